@@ -25,9 +25,9 @@ package final class Rights {
     package private(set) lazy var account = isNode ? nil : authorizer.node.replica.ledger.account(of: client.principal)
     private var cache: [Query: Bool] = [:]
     /// Log index of the last rule change when `cache` was filled. After a newer change, `cache` is emptied.
-    private var changedAt: UInt64 = 0
+    @exclusivity(unchecked) private var changedAt: UInt64 = 0
     /// Whether the current request has logged a refusal; nil if each operation is a request of its own.
-    package var hasLoggedRefusal: Bool?
+    @exclusivity(unchecked) package var hasLoggedRefusal: Bool?
 
     init(_ authorizer: Authorizer, of client: ClientIdentity, connection: (any Throttled)?) {
         (self.authorizer, self.client, self.connection) = (authorizer, client, connection)

@@ -18,7 +18,7 @@ package final class GatewayHub {
     private(set) var openedLinks: UInt64 = 0
     private var limits = ClientLimits()
     /// Size of the responses that clients have not read yet, in bytes. Requests that wait for a response count, too.
-    package internal(set) var unreadBytes = 0
+    @exclusivity(unchecked) package internal(set) var unreadBytes = 0
     /// Number of times that a link's responses have made `ClientLink.isOutputMemoryLow` true.
     package internal(set) var lowOutputMemoryCount = 0
     let waiting = LinkQueues()
@@ -42,7 +42,7 @@ package final class GatewayHub {
     package var requestTurn: (() -> Void)?
     /// Acknowledgements that a spool (a store-and-forward node) holds back until its cluster has the records; nil on
     /// all other nodes.
-    package var hold: AcknowledgementHold?
+    @exclusivity(unchecked) package var hold: AcknowledgementHold?
     package private(set) lazy var acknowledgements = Acknowledgements(self)
     package private(set) lazy var longPolls = LongPolls(self)
     package private(set) lazy var proxy = LeaderProxy(self)

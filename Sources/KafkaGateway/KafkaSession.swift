@@ -15,12 +15,12 @@ package final class KafkaSession: ClientSession {
     let writes: WriteTracker
     private let flow = WriteFlow()
     /// Name and internal id of the last topic produced to. Comparing the name is cheaper than a lookup.
-    var topicCache: (name: ByteSlice, number: UInt32)?
+    @exclusivity(unchecked) var topicCache: (name: ByteSlice, number: UInt32)?
     /// Grant for the last topic produced to.
-    var writeGrant: Grant?
+    @exclusivity(unchecked) var writeGrant: Grant?
     var gaps = SequenceGaps()
     /// Result of validating the records of the next produce request; nil if no check is needed or it is still running.
-    var recordCheck: RecordCheck?
+    @exclusivity(unchecked) var recordCheck: RecordCheck?
     let watches = WatchSet()
     var fetchSession: FetchSession?
     /// Share session that this connection has opened last.

@@ -14,8 +14,8 @@ final class QueueContext {
     let settings: NodeSettings
     private let clock: any Clock
     /// False once leadership has ended. The queues then refuse requests, and ignore all other calls.
-    private(set) var isOpen = true
-    var budget: WorkBudget
+    @exclusivity(unchecked) private(set) var isOpen = true
+    @exclusivity(unchecked) var budget: WorkBudget
 
     init(_ replica: Replica, _ leader: Leader, _ environment: QueueEnvironment) {
         self.replica = replica

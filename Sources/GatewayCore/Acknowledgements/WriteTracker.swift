@@ -26,22 +26,22 @@ package protocol WriteTrackerDelegate: AnyObject {
 package final class WriteTracker: CommitWaiter {
     /// Whether the latest write belongs to a transaction. A spool cannot forward the records of an open transaction. So
     /// it acknowledges such writes without delay, and holds only the acknowledgement of the transaction's end.
-    package var isTransactional = false
+    @exclusivity(unchecked) package var isTransactional = false
 
     private(set) var delegate: (any WriteTrackerDelegate)?
     /// Whether the tracker is in `Acknowledgements.trackers`.
-    var isListed = false
+    @exclusivity(unchecked) var isListed = false
     /// Whether the tracker is in `Acknowledgements.awaitingFlush`.
-    var isListedForFlush = false
+    @exclusivity(unchecked) var isListedForFlush = false
 
     private unowned let hub: GatewayHub
     private let replica: Replica
     /// Log index up to which writes have a known outcome and may be acknowledged. It can be below
     /// `replica.appliedIndex`, because the delegate must first learn whether any batches were rejected when their entry
     /// was applied.
-    private var releasedIndex: UInt64 = 0
+    @exclusivity(unchecked) private var releasedIndex: UInt64 = 0
     /// Last log index for which the leader calls `onCommitOutcome`, or has already called it; 0 if there is none.
-    private var awaitedIndex: UInt64 = 0
+    @exclusivity(unchecked) private var awaitedIndex: UInt64 = 0
 
     package init(_ hub: GatewayHub) {
         self.hub = hub

@@ -28,13 +28,13 @@ extension ClientLink: Throttled {
 
     /// Returns false if no quota can apply to the link.
     private func findQuotas(clientID: ByteSlice?) -> Bool {
-        let table = hub.broker.quotas
-        guard table.changedAt > 0, !isForwarded else { return false }
-        if usage.changedAt != table.changedAt || usage.clientID != clientID {
+        let changedAt = hub.broker.quotas.changedAt
+        guard changedAt > 0, !isForwarded else { return false }
+        if usage.changedAt != changedAt || usage.clientID != clientID {
             let user = client.user
             let name = ByteString(clientID ?? .empty)
             usage = QuotaUsage(
-                clientID: clientID?.detached(), changedAt: table.changedAt,
+                clientID: clientID?.detached(), changedAt: changedAt,
                 produce: hub.quotas.bucket(.producerByteRate, user: user, client: name),
                 fetch: hub.quotas.bucket(.consumerByteRate, user: user, client: name),
                 request: hub.quotas.bucket(.requestPercentage, user: user, client: name))

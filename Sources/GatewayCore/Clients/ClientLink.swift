@@ -16,24 +16,24 @@ package final class ClientLink {
     package private(set) var client: ClientIdentity
     package private(set) lazy var rights = makeRights()
     /// Account of the client's user.
-    package private(set) var account: LedgerAccount
+    @exclusivity(unchecked) package private(set) var account: LedgerAccount
     /// State of the login; nil if the client has logged in or need not log in.
-    var login: Login?
-    var usage = QuotaUsage()
+    @exclusivity(unchecked) var login: Login?
+    @exclusivity(unchecked) var usage = QuotaUsage()
     /// Time until which a quota keeps the link from reading; `zero` if the link is not throttled.
-    var mutedUntil = Instant.zero
+    @exclusivity(unchecked) var mutedUntil = Instant.zero
     /// Whether the held frames wait for `mutedUntil`.
     var holdsForQuota = false
-    package private(set) var isClosed = false
-    var activity: ClientActivity
-    package var summary: ClientSummary
+    @exclusivity(unchecked) package private(set) var isClosed = false
+    @exclusivity(unchecked) var activity: ClientActivity
+    @exclusivity(unchecked) package var summary: ClientSummary
     private let openedAt: Instant
     /// Size of the responses that the session and the connection hold, in bytes, when they were last counted.
-    private(set) var unreadBytes = 0
+    @exclusivity(unchecked) private(set) var unreadBytes = 0
 
     /// Whether the link stops reading while the log is congested. Sessions with their own backpressure set this to
     /// false.
-    package var pausesWhenCongested = true
+    @exclusivity(unchecked) package var pausesWhenCongested = true
     /// Whether the idle timeout is off, because the protocol has its own way to find dead clients.
     package var mayBeSilent = false
     /// Whether the session wants an `onSent` call once the connection's queue is empty, because it has more to send.
@@ -44,14 +44,14 @@ package final class ClientLink {
     /// stays open briefly, so that the response can still be sent.
     package var hasChangedUsers = false
 
-    private var connection: (any ClientConnection)?
-    private var session: (any ClientSession)?
+    @exclusivity(unchecked) private var connection: (any ClientConnection)?
+    @exclusivity(unchecked) private var session: (any ClientSession)?
     /// Whether the connection was told to close. Frames that it still delivers are dropped.
-    private var isClosing = false
-    private var isDirty = false
-    package private(set) var isPaused = false
+    @exclusivity(unchecked) private var isClosing = false
+    @exclusivity(unchecked) private var isDirty = false
+    @exclusivity(unchecked) package private(set) var isPaused = false
     /// Frames that wait until a leader is known, or until earlier requests of this client have completed.
-    private var held: [ByteSlice] = []
+    @exclusivity(unchecked) private var held: [ByteSlice] = []
     /// Size of the frame that waits for another thread or for its turn to write, in bytes; 0 if none does.
     private var offloadedBytes = 0 {
         didSet {

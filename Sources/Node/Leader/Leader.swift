@@ -21,15 +21,15 @@ package enum AppendResult {
 package final class Leader {
     package let term: UInt64
     /// False once the term is over.
-    package private(set) var isActive = true
+    @exclusivity(unchecked) package private(set) var isActive = true
     /// Assigns offsets to records, and tracks the changes that are not applied yet.
     package private(set) var admission: Admission
     /// Service that runs the queues. Nil once the term is over.
-    package private(set) var queueService: (any QueueService)?
+    @exclusivity(unchecked) package private(set) var queueService: (any QueueService)?
 
     let dedupClock: DedupClock
     private var waiters = WaiterQueue()
-    private var proposals = PendingProposals()
+    @exclusivity(unchecked) private var proposals = PendingProposals()
     /// Claims of the commands that are not applied yet, in log order.
     private var reservations = Deque<(index: UInt64, claims: [Reservation])>()
     private var scheduler: WriteScheduler
@@ -235,7 +235,8 @@ package final class Leader {
 
     /// Hasher for the message ids of a topic; nil if deduplication is off.
     package func idHasher(ofTopic topic: UInt32) -> IDHasher? {
-        machine.broker.idSource(ofTopic: topic).flatMap { dedupClock.hasher($0, topic: topic) }
+        guard machine.broker.hasDedupWindows else { return nil }
+        return machine.broker.idSource(ofTopic: topic).flatMap { dedupClock.hasher($0, topic: topic) }
     }
 
     /// The message that has this id, counting the entries that are not applied yet; nil if there is none.

@@ -22,7 +22,9 @@ package final class ClusterClock {
 
     private var peers = PeerClocks()
     /// The cluster time, relative to the monotonic clock. Nil until a majority of the voters' clocks is known.
-    private var offsets: ClosedRange<ClockOffset>?
+    private var offsets: ClosedRange<ClockOffset>? { didSet { last = nil } }
+    /// The last result of `plausibleMilliseconds`, with its inputs. They change only once in a turn of the event loop.
+    @exclusivity(unchecked) private var last: (own: Int64, now: Instant, time: ClosedRange<Int64>)?
     /// Offset of this node's clock at the last `update`.
     private var lastOwnOffset = ClockOffset.zero
 
@@ -44,9 +46,15 @@ package final class ClusterClock {
     /// `isKnown`. It is wide only if no majority has agreed since this node's start. The upper bound is the safe
     /// beginning of a lifetime or a delay.
     package var plausibleMilliseconds: ClosedRange<Int64> {
-        let own = context.clock.wallMilliseconds
+        let (own, now) = (context.clock.wallMilliseconds, context.clock.inputTime)
+        if let last, last.own == own, last.now == now { return last.time }
+        let time = plausibleMilliseconds(own: own, now: now.sinceStart)
+        last = (own, now, time)
+        return time
+    }
+
+    private func plausibleMilliseconds(own: Int64, now: Duration) -> ClosedRange<Int64> {
         guard let offsets else { return own...own }
-        let now = context.clock.inputTime.sinceStart
         let (earliest, latest) = (offsets.lowerBound + now, offsets.upperBound + now)
         // The wall clock and the monotonic clock are not read at the same moment, so they may differ by a millisecond.
         let isConfirmed =

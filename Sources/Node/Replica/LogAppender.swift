@@ -9,9 +9,9 @@ final class LogAppender {
     private static let entryOverhead = 512
 
     /// Memory for the entries that wait for this node's disk, in bytes.
-    private(set) var unflushedBytes = 0
+    @exclusivity(unchecked) private(set) var unflushedBytes = 0
     /// Largest timestamp of an entry so far, in milliseconds since 1970. New entries never get a smaller one.
-    private(set) var lastTimestamp: Int64
+    @exclusivity(unchecked) private(set) var lastTimestamp: Int64
     /// Whether the last entries of the log are written, but no sync for them was submitted yet.
     private var needsSync = false
 

@@ -21,13 +21,13 @@ struct MessageCount: Equatable {
 final class LeaderQueue {
     let id: QueueID
     let declaration: QueueDeclaration
-    private(set) var policy: AppliedPolicy
+    @exclusivity(unchecked) private(set) var policy: AppliedPolicy
     /// Connection to which the queue is exclusive; nil if all clients may use it.
     let owner: QueueClient?
     /// User whose rights and quota apply to the queue's dead letters: the user who declared the queue last.
     var user: ByteString
     /// `QueueState.marks`, including those that are not applied yet.
-    var marks: QueueState.Marks = []
+    @exclusivity(unchecked) var marks: QueueState.Marks = []
     var isDeleted = false
 
     var messages: ReadyMessages
@@ -36,7 +36,7 @@ final class LeaderQueue {
     /// Messages that will become dead letters; see `backlog(for:)`.
     var backlogs: [DeadLetterBacklog] = []
     /// Published messages that are not applied yet.
-    var uncommitted = MessageCount()
+    @exclusivity(unchecked) var uncommitted = MessageCount()
     /// Size of the bodies that this leader has committed from offset `start` on, and that `messages.measured` lacks.
     /// Nil without a byte limit, and if all are measured.
     var unmeasured: (start: Int64, bytes: Int64)?
@@ -47,9 +47,9 @@ final class LeaderQueue {
 
     var consumers: ConsumerRing
     var waiters = QueueWaiters()
-    var traffic = QueueTraffic()
+    @exclusivity(unchecked) var traffic = QueueTraffic()
     /// Index of this queue's part in the `PendingQueueUpdate`; nil if it has none.
-    var pendingPart: Int?
+    @exclusivity(unchecked) var pendingPart: Int?
     /// `lastAt` is the time of the last use, for `x-expires`. The queue is not deleted automatically before
     /// `keptUntil`.
     var usage: (lastAt: Instant, keptUntil: Instant)
