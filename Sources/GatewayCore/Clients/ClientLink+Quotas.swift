@@ -1,6 +1,7 @@
 import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastNode
 
 /// Quotas that apply to one connection. They are looked up again when the client id or the quota settings change.
 struct QuotaUsage {
@@ -28,7 +29,7 @@ extension ClientLink: Throttled {
 
     /// Returns false if no quota can apply to the link.
     private func findQuotas(clientID: ByteSlice?) -> Bool {
-        let changedAt = hub.broker.quotas.changedAt
+        let changedAt = replica.quotasChangedAt
         guard changedAt > 0, !isForwarded else { return false }
         if usage.changedAt != changedAt || usage.clientID != clientID {
             let user = client.user
@@ -63,7 +64,7 @@ extension ClientLink: Throttled {
     /// Charges the `bytes` of messages to `user`, for a protocol without client ids. The connection may have ended
     /// since the request, or may have another user by now.
     package func charge(_ kind: QuotaKind, bytes: Int, to user: ByteString) {
-        let changedAt = hub.broker.quotas.changedAt
+        let changedAt = replica.quotasChangedAt
         guard changedAt > 0 else { return }
         let isKnown = usage.changedAt == changedAt && user == client.user
         let bucket = isKnown ? usage.bucket(ofBytes: kind) : hub.quotas.bucket(kind, user: user, client: "")

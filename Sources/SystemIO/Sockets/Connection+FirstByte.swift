@@ -32,7 +32,8 @@ extension Connection {
         guard tls == nil, state == .open else { fatalError("connection \(id) cannot begin TLS") }
         state = .closed
         loop.unregister(descriptor)
-        handler = nil
+        if let silenceTimer { loop.cancel(silenceTimer) }
+        (handler, receiveShare) = (nil, nil)
         onReleased.take()?(self)
         listener.adopt(descriptor, peer: peer)
     }

@@ -19,12 +19,12 @@ extension Connection {
     }
 
     private func checkSilence(after delay: Duration) {
-        silenceTimer = loop.schedule(after: delay) { [weak self] in self?.onSilenceTimer() }
+        // Closing cancels the timer. A weak reference would make each use of the connection slower.
+        guard state != .closed else { return }
+        silenceTimer = loop.schedule(after: delay) { self.onSilenceTimer() }
     }
 
     private func onSilenceTimer() {
-        // After `switchToTLS`, another connection owns the socket.
-        guard state != .closed else { return }
         var milliseconds: UInt32 = 0
         let unanswered = holdfast_peer_silence(descriptor, &milliseconds)
         if unanswered < 0 { return close(.failed(SystemError("connection", peer, errno: -unanswered))) }

@@ -17,8 +17,9 @@ package final class Connection {
     package private(set) var isReadingPaused = false
     /// Memory for large frames, shared with other connections; nil if unlimited. Set it before anything is received.
     package var receiveMemory: ReceiveMemory?
-    /// Further limit for the connection's large frames; nil if it has none.
-    package weak var receiveShare: (any ReceiveShare)?
+    /// Further limit for the connection's large frames; nil if it has none. It is released with the handler: a weak
+    /// reference would make each use of its target slower.
+    package var receiveShare: (any ReceiveShare)?
 
     let loop: EventLoop
     let descriptor: Int32
@@ -160,6 +161,7 @@ extension Connection {
         }
         loop.soon {
             self.handler?.connectionClosed(self, reason: reason)
+            self.receiveShare = nil
             self.handler = nil
             self.onReleased?(self)
             self.onReleased = nil
