@@ -67,7 +67,9 @@ class KafkaWriter(BulkClient):
         super().__init__(f"Kafka producer of {topic}")
         self.topic, self.body, self.left = topic, os.urandom(size), count
         self.window = max(1, WINDOW_BYTES // size)
+        # The producer may outlive its round, and must not create its topic again in a later cluster.
         self.producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", **QUIET,
+                                  "allow.auto.create.topics": False,
                                   "message.max.bytes": max(1_000_000, size + HEADER_BYTES)})
 
     def work(self):
