@@ -153,6 +153,8 @@ final class SimulatedDiskFile {
             SimulatedDiskFile.apply(.write(offset: offset, bytes), to: &current)
         }
         if durable.count >= current.count { change(&durable) }
+        // A file that has lost its end no longer owns the blocks there, so a later write gets new ones.
+        unreadable = unreadable.filter { Self.block($0).lowerBound < size }
     }
 
     private static func apply(_ change: Change, to target: inout [UInt8]) {
