@@ -63,9 +63,20 @@ package final class GatewayHub {
         node.relay = relay
         node.replica.queueEnvironment.policy = self
         node.replica.ledger.limits.areRulesEnforced = settings.access.isEnforced
+        if settings.access.isEnforced {
+            node.replica.diskShares.isAdministrator = { [unowned self] in isAdministrator($0) }
+        }
     }
 
-    deinit { node.replica.queueEnvironment.policy = nil }
+    deinit { (node.replica.queueEnvironment.policy, node.replica.diskShares.isAdministrator) = (nil, nil) }
+
+    /// Whether a user, who need not be connected, may alter the cluster from some host.
+    func isAdministrator(_ user: Principal) -> Bool {
+        let access = settings.access
+        guard access.isEnforced, user != .cluster, !access.superUsers.contains(user) else { return true }
+        let rules = broker.rules(for: .cluster, AclResource.clusterName)
+        return authorizer.allows(rules.authorize(.alter, by: user, at: nil))
+    }
 
     package var replica: Replica { node.replica }
     package var broker: Broker { replica.broker }

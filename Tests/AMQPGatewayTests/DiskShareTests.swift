@@ -42,7 +42,7 @@ struct DiskShareTests {
         }
     }
 
-    @Test func anAdministratorsSmallQueuesGoOnUntilTwiceItsShare() throws {
+    @Test func eachQueueOfAnAdministratorHasItsOwnShare() throws {
         let (cluster, admin) = try fill(by: "admin", isEnforced: true)
         try admin.declare("r")
         let (eve, ann) = (try cluster.connect(user: "eve"), try cluster.connect(user: "ann"))
@@ -50,10 +50,11 @@ struct DiskShareTests {
         try ann.expect([], for: .publish("a", to: "r"))
         #expect(try admin.drain("r") == ["a"])
         leave(200_000, in: cluster)
-        try ann.expect([Self.blocked], for: .publish("b", to: "r"))
+        try ann.expect([], for: .publish("b", to: "r"))
+        #expect(try admin.drain("r") == ["b"])
         try admin.call(.methods(.queuePurge(name: "q")))
         cluster.nodes.run(milliseconds: 1_000)
-        #expect(try admin.drain() == ["waits"] && admin.drain("r") == ["b"])
+        #expect(try admin.drain() == ["waits"])
     }
 
     /// Without enforced rules, the queue's owner is an administrator.

@@ -3,9 +3,10 @@ import HoldfastBroker
 /// Keeps one user from filling the disks for all. An owner's share is four times as much as stays free. So the largest
 /// owner is refused first, a single topic gets four fifths of the space, and the others go on in the rest.
 ///
-/// One administrator often owns the topics of many users. So an owner above its share loses its largest topics first:
-/// a topic is blocked if it is larger than the amount that its owner lacks to twice the share. At twice the share, all
-/// of the owner's topics are blocked.
+/// An owner above its share loses its largest topics first: a topic is blocked if it is larger than the amount that its
+/// owner lacks to twice the share. At twice the share, all of the owner's topics are blocked.
+///
+/// An administrator often owns the topics of many users, so each of its topics has a share of its own.
 ///
 /// Nothing is counted while the disk has enough space for every owner. Followers count, too: they must free their old
 /// segments in time, and may lead next.
@@ -31,6 +32,9 @@ package final class DiskShares {
     package var refusals: UInt64 = 0
     /// Size of the half messages, by sender. The leader's queues count it, because the broker does not know it.
     package var halfMessageBytes = Tally<Principal>()
+
+    /// Tells the administrators from other users; nil if no access rules are enforced.
+    package var isAdministrator: ((Principal) -> Bool)?
 
     /// Called after each scan that finds an owner above its share.
     var onBlocked: () -> Void = {}
@@ -92,7 +96,7 @@ package final class DiskShares {
         for owner in owners {
             guard let share = share(of: owner), usage[owner] > share else { continue }
             isExceeded = true
-            let room = share - (usage[owner] - share)
+            let room = isAdministrator?(owner) == true ? share : share - (usage[owner] - share)
             guard room > 0 else {
                 blockedOwners.insert(owner)
                 continue

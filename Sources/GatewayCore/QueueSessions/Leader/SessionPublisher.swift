@@ -108,16 +108,8 @@ final class SessionPublisher: Publisher {
             guard !isFromSpool, let owner = hub.broker.owner(ofRecordsIn: topic), owner != rights.client.principal
             else { return true }
             guard !isConfirmed, let queue = hub.broker.queue(ofTopic: topic) else { return false }
-            return queue.session == nil && !queue.declaration.isAutoDelete && isAdministrator(owner)
+            return queue.session == nil && !queue.declaration.isAutoDelete && hub.isAdministrator(owner)
         }
-    }
-
-    /// Whether a user, who need not be connected, may alter the cluster from some host.
-    private func isAdministrator(_ user: Principal) -> Bool {
-        let access = hub.settings.access
-        guard access.isEnforced, user != .cluster, !access.superUsers.contains(user) else { return true }
-        let rules = hub.broker.rules(for: .cluster, AclResource.clusterName)
-        return hub.authorizer.allows(rules.authorize(.alter, by: user, at: nil))
     }
 
     var payer: ByteString? { quota == nil ? nil : ByteString(rights.client.user) }
