@@ -11,6 +11,8 @@ final class ClusterObserver {
         var highestSentTerm: UInt64 = 0
         var vote: (term: UInt64, candidate: Int)?
         var commit: UInt64 = 0
+        /// Voters that the machine knew at its last check.
+        var voters: [UInt32] = []
         /// True from a node's start until its first check. Meanwhile the fields below describe the previous process.
         var isRestarted = true
         /// Term that this machine leads; 0 if it does not lead.
@@ -179,7 +181,12 @@ final class ClusterObserver {
         if let wrong = compareCommitted(replica, view, from: isRestarted ? 0 : commit) { return wrong }
         if let wrong = checkDurableCommit(replica, view) { return wrong }
         observed[number].update(view, isLossUnknown: replica.isLossUnknown)
-        return view.commitIndex > commit && view.isLeader ? checkQuorum(replica, view) : nil
+        let earlier = exchange(&observed[number].voters, with: replica.voters)
+        guard view.commitIndex > commit, view.isLeader, let wrong = checkQuorum(replica, view, among: replica.voters)
+        else { return nil }
+        // In one turn, a leader may commit with the earlier voters, and then append a change of the voters.
+        let hasChanged = !isRestarted && earlier != replica.voters
+        return hasChanged ? checkQuorum(replica, view, among: earlier) : wrong
     }
 
     private func number(_ replica: some ObservedReplica) -> Int { Int(replica.node.rawValue) - 1 }
@@ -283,8 +290,7 @@ final class ClusterObserver {
 
     /// Checks I7: a majority has each committed entry on disk. If topics have `holdfast.flush=async`, a majority may
     /// have the newest entries only in memory.
-    private func checkQuorum(_ replica: some ObservedReplica, _ view: ReplicaView) -> String? {
-        let voters = replica.voters
+    private func checkQuorum(_ replica: some ObservedReplica, _ view: ReplicaView, among voters: [UInt32]) -> String? {
         let commit = view.commitIndex
         let strict = observed[number(replica)].strict.last { $0 <= commit } ?? commit
         let onDisk = replicaCount(of: strict, voters, \.onDisk)
