@@ -195,6 +195,10 @@ let administration = [
 let edited = Set(words(of: "CLUSTER_EDITED"))
 // These small modules work byte by byte. Without optimisation, `swift test` would take three times as long.
 let alwaysOptimised = ["Bytes", "SimulatedIO", "TidyTests"]
+// Swift checks each access to a property for overlap, which takes a fifth of a node's instructions. Tests and simulator
+// run with these checks. Other release builds leave them out, and inline small functions of other modules.
+let isTestBuild = Context.environment["CLUSTER_TEST_BUILD"] != nil
+let speedFlags = ["-enforce-exclusivity=unchecked", "-cross-module-optimization"]
 
 func compilerFlags(of target: Target) -> [String] {
     // The compiler checks its own intermediate code after each stage. That takes a third of its time.
@@ -215,6 +219,9 @@ for target in package.targets where target.type != .system {
         .enableUpcomingFeature("MemberImportVisibility"),
         .unsafeFlags(compilerFlags(of: target), .when(platforms: [.linux])),
     ]
+    if !isTestBuild, !target.isTest, !administration.contains(target.name), target.name != "HoldfastClient" {
+        target.swiftSettings?.append(.unsafeFlags(speedFlags, .when(platforms: [.linux], configuration: .release)))
+    }
     // A program with its own copy of Swift's runtime starts faster. Tests cannot have one.
     if isLocalBuild, target.type == .executable { target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] }
 }

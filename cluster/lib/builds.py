@@ -111,6 +111,8 @@ class Build:
         environment = {**os.environ, **fast_allocator(), "CLUSTER_TARGETS": " ".join(targets)}
         if self.is_local:
             environment |= {"CLUSTER_LOCAL_BUILD": "1", "CLUSTER_EDITED": " ".join(self.edited)}
+        if "-enable-testing" in self.options:
+            environment["CLUSTER_TEST_BUILD"] = "1"
         with session(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0) as process:
             while True:
                 if select.select([process.stdout], [], [], 1)[0]:

@@ -95,7 +95,8 @@ extension ByteSlice: Equatable {
             guard left.int64(at: offset) == right.int64(at: offset) else { return false }
             offset += 8
         }
-        return left.unsafeBytes[offset...].elementsEqual(right.unsafeBytes[offset...])
+        while offset < left.count, left[offset] == right[offset] { offset += 1 }
+        return offset == left.count
     }
 }
 

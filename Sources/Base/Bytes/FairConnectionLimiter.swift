@@ -11,7 +11,7 @@ package struct FairConnectionLimiter<Item> {
 
     /// Items for which `isWanted` is true, oldest first.
     package func items(where isWanted: (Item) -> Bool = { _ in true }) -> [Item] {
-        entries.filter { isWanted($0.value.item) }.sorted { $0.key < $1.key }.map(\.value.item)
+        entries.filter { isWanted($0.value.item) }.sorted { $0.key < $1.key }.map { $0.value.item }
     }
 
     /// Adds an item; newer items must have higher ids. Returns the evicted item, if any, which the caller must close.

@@ -56,7 +56,7 @@ private final class ScheduledLog {
         _ = scheduler.takeTurns(log)
         for client in clients {
             while client.inFlight < client.maximumInFlight,
-                scheduler.admit(client.size, of: client.flow, appliedIndex: applied, log)
+                scheduler.admit(client.size, of: client.flow, appliedIndex: applied, openIndex: log.openIndex, log)
             {
                 client.inFlight += 1
                 append(client.size, of: client)

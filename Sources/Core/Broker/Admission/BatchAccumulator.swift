@@ -8,13 +8,15 @@ struct BatchAccumulator: Sendable {
     /// ones.
     static let copyThresholdBytes = 16 << 10
 
-    /// Size in bytes of the buffers for copied batches. A single growing buffer would be copied repeatedly.
+    /// Largest size in bytes of a buffer for copied batches. A single growing buffer would be copied repeatedly.
     static let chunkBytes = 64 << 10
 
     private(set) var items: [ProduceItem] = []
     private(set) var byteCount = 0
     private var pieces: [ByteSlice] = []
-    private var copyBuffer: ByteWriter?
+    private var copyBuffer = ByteWriter(capacity: 0)
+    /// `byteCount` of the previous entry. The next entry probably has a similar size.
+    private var expectedBytes = 0
 
     var isEmpty: Bool { items.isEmpty }
 
@@ -33,13 +35,13 @@ struct BatchAccumulator: Sendable {
     }
 
     private mutating func copy(_ batch: ByteSlice) {
-        if let filled = copyBuffer?.count, filled > Self.chunkBytes - batch.count {
+        if copyBuffer.storage.capacity - copyBuffer.count < batch.count {
             flushCopyBuffer()
-            copyBuffer = ByteWriter(capacity: Self.chunkBytes)
-        } else if copyBuffer == nil {
-            copyBuffer = ByteWriter(capacity: max(batch.count, 512))
+            let earlier = byteCount - batch.count
+            let wanted = min(max(expectedBytes - earlier, earlier), Self.chunkBytes)
+            copyBuffer = ByteWriter(capacity: max(batch.count, wanted))
         }
-        copyBuffer?.bytes(batch)
+        copyBuffer.bytes(batch)
     }
 
     private mutating func add(_ item: ProduceItem) -> Bool {
@@ -60,9 +62,7 @@ struct BatchAccumulator: Sendable {
     }
 
     private mutating func flushCopyBuffer() {
-        guard var writer = copyBuffer else { return }
-        pieces.append(writer.finish())
-        copyBuffer = nil
+        if copyBuffer.count > 0 { pieces.append(copyBuffer.finish()) }
     }
 
     /// Moves all rows to `rows`, and all batches to the end of `payload`, which has `position` bytes so far.
@@ -76,6 +76,6 @@ struct BatchAccumulator: Sendable {
         position += byteCount
         items.removeAll(keepingCapacity: true)
         pieces.removeAll(keepingCapacity: true)
-        byteCount = 0
+        expectedBytes = exchange(&byteCount, with: 0)
     }
 }

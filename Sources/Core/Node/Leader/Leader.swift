@@ -91,7 +91,7 @@ package final class Leader {
 
     /// Whether the client of `flow` may write `bytes` now. If not, it gets a turn later. See `WriteScheduler`.
     package func mayWrite(_ bytes: Int, _ flow: WriteFlow) -> Bool {
-        scheduler.admit(bytes, of: flow, appliedIndex: machine.appliedIndex, log)
+        scheduler.admit(bytes, of: flow, appliedIndex: machine.appliedIndex, openIndex: openEntryIndex, log)
     }
 
     /// Lets waiting clients write, as far as the window has room.

@@ -72,12 +72,14 @@ struct WriteScheduler {
     var windowBytes: Int { max(window.bytes, quantum * 3 / 2) }
 
     /// Whether `flow` may write `bytes` now. If not, it is queued for a turn. Most calls do not evaluate `log`.
-    mutating func admit(_ bytes: Int, of flow: WriteFlow, appliedIndex: UInt64, _ log: @autoclosure () -> Log) -> Bool {
+    mutating func admit(
+        _ bytes: Int, of flow: WriteFlow, appliedIndex: UInt64, openIndex: UInt64, _ log: @autoclosure () -> Log
+    ) -> Bool {
         var round = flow.round
         if round.isWaiting { return false }
         defer { flow.round = round }
         if round.term != term || round.index <= appliedIndex {
-            round = WriteFlow.Round(term: term, index: log().openIndex, allowance: smallBytes)
+            round = WriteFlow.Round(term: term, index: openIndex, allowance: smallBytes)
         }
         if bytes > round.allowance {
             guard waiting.isEmpty, room(log()) > 0 else {
@@ -124,11 +126,12 @@ struct WriteScheduler {
     }
 
     /// Call this when all admitted writes are appended. Returns whether the leader must append an empty entry now.
-    mutating func endTurn(_ log: Log, at now: Instant) -> Bool {
-        if bulkIndex == .max { bulkIndex = log.openIndex - 1 }
+    /// Most calls do not evaluate `log`.
+    mutating func endTurn(_ log: @autoclosure () -> Log, at now: Instant) -> Bool {
+        if bulkIndex == .max { bulkIndex = log().openIndex - 1 }
         if probe == .none, !waiting.isEmpty, window.needsProbe(at: now) { probe = .draining }
-        guard probe == .draining, bulkIndex <= log.appliedIndex else { return false }
-        probe = .appended(index: log.openIndex)
+        guard probe == .draining, bulkIndex <= log().appliedIndex else { return false }
+        probe = .appended(index: log().openIndex)
         return true
     }
 

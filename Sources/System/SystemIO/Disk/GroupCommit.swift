@@ -21,10 +21,10 @@ struct GroupCommit {
     init(_ taken: [DiskBatch]) {
         steps.reserveCapacity(taken.reduce(0) { $0 + $1.operations.count })
         for batch in taken {
-            steps.append(contentsOf: batch.operations)
+            for operation in batch.operations { steps.append(operation) }
             batches.append((batch.token, steps.count - 1))
         }
-        mergeSyncs(taken)
+        if taken.count > 1 { mergeSyncs(taken) }
     }
 
     private mutating func mergeSyncs(_ taken: [DiskBatch]) {

@@ -21,10 +21,12 @@ package final class EventLoop: Clock {
     private let epoll: Int32
     private var registrations: [Registration] = []
     private var timers = TimerHeap()
-    private var mailboxes: [() -> Void] = []
+    private var mailboxes: [Inbox] = []
     private var deferredWork: [() -> Void] = []
     private var turnEndHooks: [() -> Void] = []
     private var flushables: [any TurnFlushable] = []
+    /// Empty list that takes the place of `flushables` during a flush, so that no turn allocates one.
+    private var spareFlushables: [any TurnFlushable] = []
     /// Connections whose input was postponed because a turn ran out of time, in the order in which they will be served.
     private var postponed = Deque<Connection>()
     private var stopRequested = false
@@ -43,6 +45,12 @@ package final class EventLoop: Clock {
     private struct Registration {
         var handler: (any EventHandler)?
         var generation: UInt32 = 0
+    }
+
+    /// The loop's side of a `Mailbox`.
+    private struct Inbox {
+        let signal: MailSignal
+        let drain: () -> Void
     }
 
     package init() throws(SystemError) {
@@ -85,7 +93,7 @@ extension EventLoop {
         for position in 0..<count { dispatch(readyEvents[position]) }
         servePostponed()
         if waker.awake() {
-            for drain in mailboxes { drain() }
+            for mailbox in mailboxes where mailbox.signal.take() { mailbox.drain() }
         }
         fireTimers()
         runDeferredWork()
@@ -140,8 +148,11 @@ extension EventLoop {
 
     private func flushConnections() {
         guard !flushables.isEmpty else { return }
-        let dirty = flushables
-        flushables = []
+        var dirty = exchange(&flushables, with: exchange(&spareFlushables, with: []))
+        defer {
+            dirty.removeAll(keepingCapacity: true)
+            spareFlushables = dirty
+        }
         if dirty.count == 1 { return dirty[0].flushAtTurnEnd() }
         for order in FlushOrder.allCases {
             for flushable in dirty where flushable.flushOrder == order { flushable.flushAtTurnEnd() }
@@ -201,10 +212,11 @@ extension EventLoop {
         of type: Message.Type = Message.self, _ handler: @escaping ([Message]) -> Void
     ) -> Mailbox<Message> {
         let mailbox = Mailbox<Message>(waker: waker)
-        mailboxes.append {
-            let messages = mailbox.take()
-            if !messages.isEmpty { handler(messages) }
-        }
+        mailboxes.append(
+            Inbox(signal: mailbox.signal) {
+                let messages = mailbox.take()
+                if !messages.isEmpty { handler(messages) }
+            })
         return mailbox
     }
 

@@ -5,11 +5,13 @@ import Synchronization
 package final class Mailbox<Message: Sendable>: Sendable {
     private let queue = Mutex<[Message]>([])
     private let waker: Waker
+    let signal = MailSignal()
 
     init(waker: Waker) { self.waker = waker }
 
     package func post(_ message: Message) {
         queue.withLock { $0.append(message) }
+        signal.raise()
         waker.wake()
     }
 
@@ -17,6 +19,7 @@ package final class Mailbox<Message: Sendable>: Sendable {
     package func post(contentsOf messages: [Message]) {
         guard !messages.isEmpty else { return }
         queue.withLock { $0.append(contentsOf: messages) }
+        signal.raise()
         waker.wake()
     }
 
@@ -28,4 +31,14 @@ package final class Mailbox<Message: Sendable>: Sendable {
             return taken
         }
     }
+}
+
+/// Tells the event loop which mailboxes have messages, so that it need not lock the others.
+final class MailSignal: Sendable {
+    private let isRaised = Atomic<Bool>(false)
+
+    func raise() { isRaised.store(true, ordering: .sequentiallyConsistent) }
+
+    /// Returns whether `raise` was called since the last call.
+    func take() -> Bool { isRaised.exchange(false, ordering: .sequentiallyConsistent) }
 }
