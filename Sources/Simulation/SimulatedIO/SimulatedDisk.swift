@@ -43,6 +43,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     package var isWithoutPower: Bool { callsUntilPowerLoss == 0 }
     /// Number of calls so far that change the disk.
     package private(set) var changeCount = 0
+    /// Number of bytes that were read so far.
+    package private(set) var readByteCount = 0
     /// Number of calls that failed because `capacity` was reached.
     package private(set) var noSpaceErrorCount = 0
     /// True after a write has failed because it covers only a part of an unreadable block.
@@ -237,6 +239,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         guard offset < UInt64(found.size) else { return .empty }
         let end = min(Int(offset) + count, found.size)
         guard found.isReadable(Int(offset)..<end) else { throw failure("read", path, 5, "Input/output error") }
+        readByteCount += end - Int(offset)
         return found.read(offset: Int(offset), count: count)
     }
 

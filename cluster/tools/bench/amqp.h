@@ -165,6 +165,8 @@ static inline struct client *open_client(const char *port) {
 static const char *exchange = "";
 /// Header x-delay for the next publishes; 0 for none.
 static uint64_t delay_milliseconds;
+/// Priority of the next publishes; 0 for none.
+static uint8_t message_priority;
 
 /// Publishes a persistent, mandatory message.
 static inline void send_message(struct client *client, const char *queue, const uint8_t *body, size_t size) {
@@ -177,13 +179,15 @@ static inline void send_message(struct client *client, const char *queue, const 
     begin_frame(client, HEADER_FRAME, 1);
     put_number(client, METHOD(60, 0), 4);
     put_number(client, size, 8);
-    // The flags are for headers, delivery-mode and message-id.
-    put_number(client, (delay_milliseconds ? 0x2000 : 0) | 0x1000 | (has_ids() ? 0x80 : 0), 2);
+    // The flags are for headers, delivery-mode, priority and message-id.
+    int optional = (delay_milliseconds ? 0x2000 : 0) | (message_priority ? 0x800 : 0) | (has_ids() ? 0x80 : 0);
+    put_number(client, 0x1000 | optional, 2);
     if (delay_milliseconds) {
         put_bytes(client, "\0\0\0\x0d\7x-delayI", 13);
         put_number(client, delay_milliseconds, 4);
     }
     put_number(client, 2, 1);
+    if (message_priority) put_number(client, message_priority, 1);
     if (has_ids()) put_text(client, next_id(), 1);
     end_frame(client);
     begin_frame(client, BODY_FRAME, 1);

@@ -32,6 +32,7 @@ from bench.outage import Outage
 from bench.peers.brokers import CHOICES, parse_brokers
 from bench.peers.swift_client import SwiftClient
 from bench.policies import Policies
+from bench.priorities import Priorities
 from bench.remedies import Remedies
 from bench.rocketmq import RocketMQ
 from bench.sections import AGAINST, ANY_BROKER, BESIDE, LOGINS, PLAIN, SECTIONS, method, needed_gigabytes
@@ -43,7 +44,7 @@ from wire import WireError, create_topic, leader_port
 
 # Options of each program. PROTOCOL-load is compiled from load.c.
 PROGRAMS = {"floor.c": ["-pthread"], "transaction.c": [], "crowd.c": [], "share.c": [],
-            "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
+            "queues.c": [], "priorities.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
             **{f"{name}-load.c": [f"-D{name.upper()}"] for name in ("kafka", "amqp", "nats")},
             "rocketmq-load.c": ["-DROCKETMQ", "-lcrypto"]}
 TOPIC = "bench"
@@ -77,7 +78,7 @@ def compile_programs(directory):
 
 
 class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage,
-            Policies, Remedies, RocketMQ, ShareGroups, SwiftClient, TLS):
+            Policies, Priorities, Remedies, RocketMQ, ShareGroups, SwiftClient, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"

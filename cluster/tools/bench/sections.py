@@ -111,6 +111,7 @@ SECTIONS = {
         lambda arguments: stored(one_run(arguments, 2 if arguments.beside else 0.45)), logins=True,
         beside=tuple(Figure(f"10 KB, fan-out to {queues}: publishes/s", f"fan-out-{queues}", "per_s")
                      for queues in (1, 10, 100))),
+    "priorities": Section("a backlog of 100 MB with 32 priorities: bytes read to deliver it", lambda _: stored(0.1)),
     "policies": Section(
         "100,000 queues: the longest turn during a policy, a list and a deletion", lambda _: stored()),
     "consumer": Section(

@@ -117,10 +117,16 @@ package struct PriorityIndex: Equatable, Sendable {
         return nil
     }
 
+    /// The priority that `candidate` has looked for; 0 if it has found nothing.
+    var highest: UInt8 { levels.last?.priority ?? 0 }
+
+    /// Lets `candidate` continue at `offset`. No message between its last result and there may have that priority.
+    mutating func skip(to offset: Int64) { levels[levels.count - 1].cover.remove(below: offset) }
+
     /// Checks that the message found by `candidate` has the highest priority. If not, `candidate` skips it from now on.
     mutating func confirm(_ message: ReadyMessages.Summary) -> Bool {
-        guard let highest = levels.last?.priority, highest != message.priority else { return true }
-        levels[levels.count - 1].cover.remove(below: message.offset + 1)
+        if levels.isEmpty || highest == message.priority { return true }
+        skip(to: message.offset + 1)
         return false
     }
 }

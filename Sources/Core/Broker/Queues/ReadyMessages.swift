@@ -146,6 +146,12 @@ package struct ReadyMessages: Sendable {
         !obeysPriorities || priorities?.confirm(message) ?? true
     }
 
+    /// The priority that `next` has looked for; 0 if the oldest message goes first.
+    package var nextPriority: UInt8 { obeysPriorities ? priorities?.highest ?? 0 : 0 }
+
+    /// Moves `next` to `offset` or further. `nextPriority` must be above 0, and no skipped message may have it.
+    package mutating func skipOtherPriorities(to offset: Int64) { priorities?.skip(to: offset) }
+
     /// Offset of the first ready message whose priority must still be read and passed to `rank`; nil if there is none.
     package var nextToRank: Int64? {
         mutating get {

@@ -26,7 +26,7 @@ extension Receipt: BinaryCodable {
 }
 
 extension QueueMessage {
-    fileprivate func encode(into writer: inout ByteWriter) {
+    func encode(into writer: inout ByteWriter) {
         writer.shortString(exchange)
         writer.shortString(routingKey)
         properties.encode(into: &writer)
@@ -34,7 +34,7 @@ extension QueueMessage {
     }
 
     /// Replaces this message by the next one. Its properties and body are slices of the reader's bytes.
-    fileprivate mutating func replace(from reader: inout ByteReader) throws(DecodeError) {
+    mutating func replace(from reader: inout ByteReader) throws(DecodeError) {
         try reader.shortString(replacing: &exchange)
         try reader.shortString(replacing: &routingKey)
         properties = try reader.bytes(Int(try reader.uint32()))

@@ -218,7 +218,8 @@ final class Dispatcher {
         let queue = visit.queue
         guard visit.knowsPriorities, let offset = queue.messages.next else { return false }
         visit.hasDemand = true
-        switch reader.lookUp(offset, in: queue) {
+        if queue.hasPriorities, reader.skipOtherPriorities(from: offset, in: queue) { return true }
+        switch reader.lookUp(offset, in: queue, isNext: queue.hasPriorities) {
         case .pending: return false
         case .gap(let offsets): log.skip(offsets, in: queue)
         case .message(let stored):

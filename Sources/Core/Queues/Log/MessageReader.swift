@@ -17,6 +17,8 @@ struct ReadCache {
     private var recent: MessageWindow?
     /// A second window, so that reading requeued messages or dead letters does not evict the next deliveries.
     private var other: MessageWindow?
+    /// Remains of earlier windows, in a queue with priorities.
+    fileprivate var ranked = RankedWindows()
     fileprivate var state = State.idle
     /// Whether the queue has one of the `MessageReader.permits`.
     fileprivate var hasPermit = false
@@ -28,7 +30,7 @@ struct ReadCache {
     fileprivate var oldest: (offset: Int64, time: Int64)?
 
     var isReading: Bool { if case .idle = state { awaitsPermit } else { true } }
-    fileprivate var byteCount: Int { (recent?.byteCount ?? 0) + (other?.byteCount ?? 0) }
+    fileprivate var byteCount: Int { (recent?.byteCount ?? 0) + (other?.byteCount ?? 0) + ranked.byteCount }
 
     /// Looks up an offset in the two cached windows; nil if neither has the offset.
     fileprivate mutating func find(_ offset: Int64) -> MessageLookUp? {
@@ -37,6 +39,13 @@ struct ReadCache {
             (recent, other) = (other, recent)
         }
         return recent?.lookUp(offset)
+    }
+
+    /// Returns the window in which `find` has just found an offset, but each window only once.
+    fileprivate mutating func takeUnranked() -> MessageWindow? {
+        guard recent?.isRanked == false else { return nil }
+        recent?.isRanked = true
+        return recent
     }
 
     /// Adds a window in place of the less recently used one. A window that has the offset `kept` is not evicted.
@@ -49,6 +58,7 @@ struct ReadCache {
     fileprivate mutating func dropWindows() {
         recent = nil
         other = nil
+        if !ranked.isEmpty { ranked = RankedWindows() }
     }
 }
 
@@ -76,19 +86,35 @@ final class MessageReader {
     }
 
     /// Finds a message that is ready, unacked or about to be dead-lettered. Reads it from the log if necessary.
-    func lookUp(_ offset: Int64, in queue: LeaderQueue) -> MessageLookUp {
+    /// `isNext` tells that a queue with priorities wants to deliver this offset, which is `ReadyMessages.next`.
+    func lookUp(_ offset: Int64, in queue: LeaderQueue, isNext: Bool = false) -> MessageLookUp {
         context.charge(Steps.message)
         let key = queue.key
-        if let found = queue.cache.find(offset) { return found }
+        if let found = find(offset, in: queue, isNext: isNext) { return found }
         guard let start = context.broker.partition(key)?.logStartOffset, !queue.cache.isReading else { return .pending }
         if offset < start { return .gap(offset..<start) }
         guard !context.isBudgetSpent else {
             scheduler.markDue(queue)
             return .pending
         }
-        guard records.isInMemory(key, at: offset) || acquirePermit(for: queue) else { return .pending }
-        read(queue, key, from: offset)
-        return queue.cache.find(offset) ?? .pending
+        let offsets = isNext ? offsetsToRank(around: offset, in: queue) : offset..<Int64.max
+        let first = max(offsets.lowerBound, start)
+        guard records.isInMemory(key, at: first) || acquirePermit(for: queue) else { return .pending }
+        if isNext { changeCache(of: queue) { $0.ranked.remove(at: offset) } }
+        read(queue, key, from: first, to: min(offsets.upperBound, queue.messages.end))
+        if let found = find(offset, in: queue, isNext: isNext) { return found }
+        // A read that begins before the offset may also end before it. The next one begins at the offset.
+        if first < offset, !queue.cache.isReading { scheduler.markDue(queue) }
+        return .pending
+    }
+
+    private func find(_ offset: Int64, in queue: LeaderQueue, isNext: Bool) -> MessageLookUp? {
+        guard let found = queue.cache.find(offset) else {
+            guard offset >= queue.messages.start else { return nil }
+            return queue.cache.ranked[offset]?.message(at: offset).map(MessageLookUp.message)
+        }
+        if isNext, let window = queue.cache.takeUnranked() { rank(window, around: offset, in: queue) }
+        return found
     }
 
     /// Timestamp of the oldest unsettled message. For old log segments, the offset index gives only an estimate that
@@ -105,6 +131,50 @@ final class MessageReader {
             queue.cache.oldest = (offset, stored.timestamp)
         }
         return queue.cache.oldest.flatMap { $0.offset == offset ? $0.time : nil } ?? estimate
+    }
+
+    // MARK: Priorities
+
+    /// Moves `ReadyMessages.next`, which is at `offset`, past the messages that are known to have other priorities.
+    /// Returns false if it stays.
+    func skipOtherPriorities(from offset: Int64, in queue: LeaderQueue) -> Bool {
+        guard let window = queue.cache.ranked[offset], queue.messages.nextPriority > 0 else { return false }
+        let next = window.first(withPriority: queue.messages.nextPriority, from: offset)
+        guard next > offset else { return false }
+        context.charge(Steps.message + Int(next - offset) / 64)
+        queue.messages.skipOtherPriorities(to: next)
+        return true
+    }
+
+    /// The offsets to read for the next delivery. They end at the next ranked window. A window that lacks the message
+    /// is read again as a whole, so that it gets copies of the following priorities.
+    private func offsetsToRank(around offset: Int64, in queue: LeaderQueue) -> Range<Int64> {
+        guard let offsets = queue.cache.ranked[offset]?.offsets else {
+            return offset..<queue.cache.ranked.gap(around: offset).upperBound
+        }
+        return (queue.messages.ready.first(from: offsets.lowerBound) ?? offset)..<offsets.upperBound
+    }
+
+    /// Keeps the messages of lower priorities that a window has beside the next delivery, which is at `offset`.
+    ///
+    /// Each window gets the same share of the memory as it has of the backlog. Otherwise the first windows would take
+    /// all, and the others would be read once for each priority.
+    private func rank(_ window: MessageWindow, around offset: Int64, in queue: LeaderQueue) {
+        let priority = queue.messages.nextPriority
+        guard priority > 0, queue.cache.ranked[offset] == nil, !queue.cache.ranked.isFull,
+            let backlogBytes = context.broker.partition(queue.key)?.byteCount
+        else { return }
+        let offsets = window.offsets.clamped(to: queue.cache.ranked.gap(around: offset))
+        let (messages, storedBytes) = window.part(offsets)
+        let limit = context.settings.queueReadAheadBytes
+        let memory = max(limit / 4 * 3 - (records.cachedBytes - queue.cache.byteCount), limit / 8)
+        let allowance = Int(clamping: Int128(memory) * Int128(storedBytes) / Int128(max(backlogBytes, 1)))
+        context.charge(messages.count / 4)
+        guard let ranked = RankedWindow(messages, offsets: offsets, below: priority, in: queue, allowance: allowance)
+        else { return }
+        context.charge(ranked.steps)
+        let ready = queue.messages.ready
+        changeCache(of: queue) { $0.ranked.insert(ranked, ready: ready) }
     }
 
     // MARK: Permits
@@ -137,11 +207,10 @@ final class MessageReader {
 
     // MARK: Reading
 
-    private func read(_ queue: LeaderQueue, _ key: PartitionKey, from offset: Int64) {
+    private func read(_ queue: LeaderQueue, _ key: PartitionKey, from offset: Int64, to end: Int64) {
         queue.cache.state = .reading
         // Read no more than one turn of the event loop can decode.
         let bytes = min(256 << 10, 3 * context.settings.stepsPerTurn)
-        let end = queue.messages.end
         records.read(key, from: offset, to: end, maximumBytes: bytes, hidesAborted: true) { [self] batches, isLate in
             guard context.isOpen, !queue.isDeleted else { return }
             guard let batches else {
@@ -173,7 +242,10 @@ final class MessageReader {
                 scheduler.markDue(queue)
             }
         case .read(let batches):
-            let window = MessageWindow(batches, of: queue.name.name, maximumSteps: context.settings.stepsPerTurn)
+            let steps = context.settings.stepsPerTurn
+            // Lower priorities need the first messages of the batch, too.
+            let lookBack = queue.cache.ranked.isEmpty ? 0 : Int64(min(steps / 100, 1_000))
+            let window = MessageWindow(batches, of: queue.name.name, maximumSteps: steps, lookBack: lookBack)
             context.charge(window.steps)
             cache(window, for: queue)
         }
@@ -186,18 +258,21 @@ final class MessageReader {
             oldest.cache.isEvictable = false
             evict(oldest)
         }
-        records.cachedBytes -= queue.cache.byteCount
         // Reading new messages for their priorities must not evict the messages that are delivered next.
-        queue.cache.add(window, keeping: queue.hasPriorities ? queue.messages.next : nil)
-        records.cachedBytes += queue.cache.byteCount
+        let next = queue.hasPriorities ? queue.messages.next : nil
+        changeCache(of: queue) { $0.add(window, keeping: next) }
         if !queue.cache.isEvictable { evictionOrder.append(queue) }
         queue.cache.isEvictable = true
     }
 
     /// Frees the cached messages of a queue.
-    func evict(_ queue: LeaderQueue) {
-        records.cachedBytes -= queue.cache.byteCount
-        queue.cache.dropWindows()
+    func evict(_ queue: LeaderQueue) { changeCache(of: queue) { $0.dropWindows() } }
+
+    /// Changes the windows of a queue, and counts their memory.
+    private func changeCache(of queue: LeaderQueue, _ change: (inout ReadCache) -> Void) {
+        let before = queue.cache.byteCount
+        change(&queue.cache)
+        records.cachedBytes += queue.cache.byteCount - before
     }
 
     // MARK: Events

@@ -42,7 +42,13 @@ struct MessageWindow: Sendable {
     private(set) var byteCount = 0
     /// Cost of the decoding, in `Steps`.
     private(set) var steps = 0
+    /// Size of the messages in the log, in bytes.
+    private var storedBytes = 0
+    /// Whether the window was considered for a `RankedWindow`.
+    var isRanked = false
     private let maximumSteps: Int
+    /// Offset for which the batches were read.
+    private let wanted: Int64
     /// Message of the last decoded record. The next one usually shares its exchange and routing key.
     private var message = QueueMessage.empty
 
@@ -54,9 +60,15 @@ struct MessageWindow: Sendable {
     }
 
     /// Decodes the batches of a queue. Decoding stops after about `maximumSteps`, but yields at least one message.
-    init(_ batches: CommittedBatches, of queue: ByteString, maximumSteps: Int = .max) {
+    /// If the read begins within a batch that the broker built, up to `lookBack` earlier messages are decoded, too.
+    init(_ batches: CommittedBatches, of queue: ByteString, maximumSteps: Int = .max, lookBack: Int64 = 0) {
+        let first = batches.offsets.lowerBound
         offsets = batches.offsets
+        wanted = first
         self.maximumSteps = maximumSteps
+        if let header = batches.all.first(where: { $0.header.lastOffset >= first })?.header, !header.isFromClient {
+            offsets = min(max(header.baseOffset, first - lookBack), first)..<offsets.upperBound
+        }
         for batch in batches.all {
             let header = batch.header
             steps += Steps.copying(batch.bytes.count)
@@ -71,8 +83,11 @@ struct MessageWindow: Sendable {
                 let decoded = messages.count > before ? messages[messages.count - 1].offset + 1 : header.baseOffset
                 addUnreadable(batch, at: min(max(decoded, offsets.lowerBound), header.lastOffset), of: queue)
             }
+            storedBytes += batch.bytes.count * (messages.count - before) / Int(max(header.recordCount, 1))
         }
     }
+
+    private var hasWanted: Bool { messages.last?.offset ?? -1 >= wanted }
 
     private mutating func decode(_ batch: StoredBatch, of queue: ByteString) throws {
         let header = batch.header
@@ -81,7 +96,7 @@ struct MessageWindow: Sendable {
         records.maximumHeaderBytes = StoredBatch.maximumHeaderBytes
         try records.skip(before: offsets.lowerBound, cost: 1, work: &steps)
         while let record = try records.next() {
-            if messages.count == Self.maximumMessages || steps >= maximumSteps && !messages.isEmpty {
+            if messages.count == Self.maximumMessages || steps >= maximumSteps && hasWanted {
                 offsets = offsets.clamped(to: 0..<record.offset)
                 return
             }
@@ -135,6 +150,13 @@ struct MessageWindow: Sendable {
         messages.append(stored)
         byteCount += Self.overhead + (isFromClient ? message.properties.count : 0)
         return true
+    }
+
+    /// The messages of `range`, and their approximate size in the log, in bytes.
+    func part(_ range: Range<Int64>) -> (messages: ArraySlice<StoredMessage>, storedBytes: Int) {
+        let start = messages.lowerBound { $0.offset < range.lowerBound }
+        let end = messages.lowerBound { $0.offset < range.upperBound }
+        return (messages[start..<end], storedBytes * (end - start) / max(messages.count, 1))
     }
 
     /// Finds the message at `offset`, which must be in `offsets`.
