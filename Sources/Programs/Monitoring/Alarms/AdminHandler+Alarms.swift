@@ -12,6 +12,7 @@ extension AdminHandler {
             diskAlarms,
             context.alarms.volatileDataAlarms,
             readinessAlarms,
+            context.alarms.loopLoad.alarms(of: localID),
             Alarm.ofClock(of: localID, error: .milliseconds(replica.clusterClock.ownErrorMilliseconds)),
         ]
         return sources.flatMap { $0 }

@@ -11,6 +11,7 @@ package enum AlarmCode: String, CaseIterable {
     case tooFewCopies = "too-few-copies"
     case clock
     case clocksDisagree = "clocks-disagree"
+    case eventLoopBusy = "event-loop-busy"
 
     // Disks and limits
     case diskLow = "disk-low"

@@ -20,6 +20,7 @@ package final class AlarmWatch: AdminHandler {
     /// Groups that fall behind, as of the last sample.
     package var groupIncidents: [Alarm] = []
     private(set) var retryWatch: RetryWatch?
+    private(set) var loopLoad = LoopLoad()
     private var inheritance = InheritedAlarms()
     /// Whether the last list that this node has handed over had an alarm.
     private var hasHandedOver = false
@@ -80,6 +81,7 @@ package final class AlarmWatch: AdminHandler {
     }
 
     private func check() {
+        loopLoad.sample(busy: .nanoseconds(context.loop.turnTimes.snapshot().sum), now: context.loop.now)
         let isUnready = !context.isReady && !context.isLeaving && replica.leaderID != nil
         unreadySince = isUnready ? unreadySince ?? context.loop.now : nil
         if replica.isLeader { handOver() } else { groupIncidents = [] }
