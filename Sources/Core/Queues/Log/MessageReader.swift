@@ -113,7 +113,10 @@ final class MessageReader {
             guard offset >= queue.messages.start else { return nil }
             return queue.cache.ranked[offset]?.message(at: offset).map(MessageLookUp.message)
         }
-        if isNext, let window = queue.cache.takeUnranked() { rank(window, around: offset, in: queue) }
+        // Ranking costs nearly as much as decoding, so it may have to wait for the next turn.
+        if isNext, !context.isBudgetSpent, let window = queue.cache.takeUnranked() {
+            rank(window, around: offset, in: queue)
+        }
         return found
     }
 
