@@ -13,6 +13,12 @@
         self.count = count
     }
 
+    @inlinable @inline(__always) init(unchecked storage: ByteStorage, lower: Int, count: Int) {
+        self.storage = storage
+        self.lower = lower
+        self.count = count
+    }
+
     /// Stops the process. It is a function of its own, so that its callers are small enough to be inlined.
     @usableFromInline @inline(never) static func outOfBounds(_ offset: Int, _ length: Int, of size: Int) -> Never {
         fatalError("ByteSlice: \(offset)+\(length) of \(size)")
@@ -48,11 +54,11 @@
     }
 
     /// Returns `length` bytes from `offset` on. Traps if they are not inside this slice, so decoders use `ByteReader`.
-    @inlinable package func slice(_ offset: Int, _ length: Int) -> ByteSlice {
-        guard offset >= 0 && length >= 0 && offset <= count - length else {
+    @inlinable @inline(__always) package func slice(_ offset: Int, _ length: Int) -> ByteSlice {
+        guard offset >= 0 && length >= 0 && offset <= count &- length else {
             Self.outOfBounds(offset, length, of: count)
         }
-        return ByteSlice(storage: storage, lower: lower + offset, count: length)
+        return ByteSlice(unchecked: storage, lower: lower &+ offset, count: length)
     }
 
     @inlinable package func dropFirst(_ length: Int) -> ByteSlice { slice(length, count - length) }

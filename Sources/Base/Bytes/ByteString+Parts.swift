@@ -2,7 +2,12 @@
 
 extension ByteString {
     package func hasPrefix(_ prefix: ByteString) -> Bool {
-        prefix.count <= count && withUnsafeBytes { own in prefix.withUnsafeBytes { own.starts(with: $0) } }
+        if let own = inlineKey, let other = prefix.inlineKey {
+            let (first, second) = (own.0 ^ other.0, own.1 ^ other.1)
+            let equalBits = first == 0 ? 64 &+ second.leadingZeroBitCount : first.leadingZeroBitCount
+            return other.1 & 15 <= own.1 & 15 && equalBits >= 8 &* Int(other.1 & 15)
+        }
+        return prefix.count <= count && withUnsafeBytes { own in prefix.withUnsafeBytes { own.starts(with: $0) } }
     }
 
     package func hasSuffix(_ suffix: ByteString) -> Bool {

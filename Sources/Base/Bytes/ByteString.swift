@@ -78,7 +78,7 @@ extension ByteString: Hashable, Comparable {
     /// Two numbers that sort like the bytes, if a `String` of up to 15 bytes has them in its own two words. Such a
     /// string has zeros after its bytes, and then one byte with a mark (0x20) and the count. This saves the copy that
     /// `withUTF8` makes.
-    @inline(__always) private var inlineKey: (UInt64, UInt64)? {
+    @inline(__always) var inlineKey: (UInt64, UInt64)? {
         #if _pointerBitWidth(_64) && _endian(little) && !os(Android)
             guard case .text(let text) = storage else { return nil }
             let (first, second) = unsafeBitCast(text, to: (UInt64, UInt64).self)

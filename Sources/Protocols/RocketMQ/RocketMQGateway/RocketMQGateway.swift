@@ -108,14 +108,15 @@ package final class RocketMQGateway: Gateway {
     }
 
     package func tick() {
+        let now = hub.now
         bodies.tick()
         grpc.tick()
-        consumers.tick(now: hub.now)
-        transactions.producers.tick(now: hub.now)
-        admin.tick(now: hub.now)
-        meter.tick(now: hub.now)
-        authenticator.tick(now: hub.now)
-        drain.tick(now: hub.now)
+        consumers.tick(now: now)
+        transactions.producers.tick(now: now)
+        admin.tick(now: now)
+        meter.tick(now: now)
+        authenticator.tick(now: now)
+        drain.tick(now: now)
         traffic.removeDeleted(in: hub)
     }
 

@@ -23,29 +23,10 @@ extension ByteWriter {
     }
 
     @inline(__always) mutating func literal(_ text: StaticString) {
-        append(atMost: text.utf8CodeUnitCount) { free in
-            free.copyMemory(from: UnsafeRawBufferPointer(start: text.utf8Start, count: free.count))
-            return free.count
-        }
+        write(atMost: text.utf8CodeUnitCount) { $0.literal(text) }
     }
 
-    mutating func decimal(_ value: Int64) {
-        if value < 0 { literal("-") }
-        var rest = value.magnitude
-        var length = 1
-        while rest >= 10 {
-            rest = rest / 10
-            length = length + 1
-        }
-        append(atMost: length) { digits in
-            rest = value.magnitude
-            for position in digits.indices.reversed() {
-                digits[position] = UInt8(ascii: "0") + UInt8(rest % 10)
-                rest /= 10
-            }
-            return length
-        }
-    }
+    mutating func decimal(_ value: Int64) { write(atMost: TextCursor.maximumDecimalBytes) { $0.decimal(value) } }
 
     /// Writes `value` with upper-case hexadecimal digits, two for each of its bytes.
     mutating func hexadecimal(_ value: some FixedWidthInteger & UnsignedInteger) {
@@ -84,26 +65,68 @@ extension ByteWriter {
     }
 }
 
+extension UInt64 {
+    /// A number whose lowest set bit is in the lowest byte that is `mark`; 0 if there is no such byte.
+    @inline(__always) func matches(of mark: UInt8) -> UInt64 {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        // The mark becomes zero. The subtraction then sets its top bit, and sets that of no lower byte.
+        let others = self ^ (ones &* UInt64(mark))
+        return (others &- ones) & ~others & (ones &<< 7)
+    }
+}
+
 extension UnsafeRawBufferPointer {
+    /// The bytes in `range`, which must lie inside this buffer.
+    @inline(__always) func part(_ range: Range<Int>) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(
+            start: baseAddress.unsafelyUnwrapped + range.lowerBound, count: range.upperBound &- range.lowerBound)
+    }
+
+    /// The eight bytes from `position` on, with the first one lowest. Bytes behind the end are 0.
+    @inline(__always) func chunk(at position: Int) -> UInt64 {
+        if position &+ 8 <= count {
+            return UInt64(littleEndian: loadUnaligned(fromByteOffset: position, as: UInt64.self))
+        }
+        var chunk: UInt64 = 0
+        var index = count
+        while index > position {
+            index &-= 1
+            chunk = chunk &<< 8 | UInt64(self[index])
+        }
+        return chunk
+    }
+
+    /// Position of the next byte that is `mark` or `other`; `count` if there is none. Neither may be 0.
+    @inline(__always) func position(of mark: UInt8, or other: UInt8, from start: Int) -> Int {
+        var position = start
+        while position < count {
+            let chunk = chunk(at: position)
+            let matches = chunk.matches(of: mark) | chunk.matches(of: other)
+            if matches != 0 { return position &+ matches.trailingZeroBitCount &>> 3 }
+            position &+= 8
+        }
+        return count
+    }
+
     @inlinable @inline(__always) package func equals(_ text: StaticString) -> Bool {
         guard count == text.utf8CodeUnitCount else { return false }
         var position = 0
-        while position < count, self[position] == text.utf8Start[position] { position += 1 }
+        while position < count, self[position] == text.utf8Start[position] { position &+= 1 }
         return position == count
     }
 
     /// The bytes as a decimal integer; nil if they are something else, or if the number does not fit.
-    var decimal: Int64? {
-        let isNegative = first == UInt8(ascii: "-")
+    @inline(__always) var decimal: Int64? {
+        let isNegative = count > 0 && self[0] == UInt8(ascii: "-")
         var position = isNegative ? 1 : 0
         // A number of 19 digits fits into `UInt64`.
-        guard (1...19).contains(count - position) else { return nil }
+        guard count > position, count &- position <= 19 else { return nil }
         var magnitude: UInt64 = 0
         while position < count {
             let digit = self[position] &- UInt8(ascii: "0")
             guard digit < 10 else { return nil }
-            magnitude = magnitude * 10 + UInt64(digit)
-            position += 1
+            magnitude = magnitude &* 10 &+ UInt64(digit)
+            position &+= 1
         }
         if !isNegative { return Int64(exactly: magnitude) }
         return magnitude <= Int64.min.magnitude ? Int64(truncatingIfNeeded: 0 &- magnitude) : nil

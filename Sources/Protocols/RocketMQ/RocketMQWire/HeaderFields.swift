@@ -40,9 +40,10 @@ package struct HeaderFields: Equatable, Sendable, ExpressibleByDictionaryLiteral
     /// Positions of the name and the value of the field that begins at `position`.
     @inline(__always)
     static func field(at position: Int, in bytes: UnsafeRawBufferPointer) -> (name: Range<Int>, value: Range<Int>) {
-        let nameEnd = position + 2 + Int(bytes.loadUnaligned(fromByteOffset: position, as: UInt16.self).bigEndian)
-        let valueEnd = nameEnd + 4 + Int(bytes.loadUnaligned(fromByteOffset: nameEnd, as: UInt32.self).bigEndian)
-        return ((position + 2)..<nameEnd, (nameEnd + 4)..<valueEnd)
+        // The lengths were checked when the fields were made.
+        let nameEnd = position &+ 2 &+ Int(bytes.loadUnaligned(fromByteOffset: position, as: UInt16.self).bigEndian)
+        let valueEnd = nameEnd &+ 4 &+ Int(bytes.loadUnaligned(fromByteOffset: nameEnd, as: UInt32.self).bigEndian)
+        return (Range(uncheckedBounds: (position &+ 2, nameEnd)), Range(uncheckedBounds: (nameEnd &+ 4, valueEnd)))
     }
 
     /// The raw value of a field; nil if the header has no such field.
@@ -56,7 +57,7 @@ package struct HeaderFields: Equatable, Sendable, ExpressibleByDictionaryLiteral
         var position = start
         while position < bytes.count {
             let (key, value) = field(at: position, in: bytes)
-            if UnsafeRawBufferPointer(rebasing: bytes[key]).equals(name) { return value }
+            if bytes.part(key).equals(name) { return value }
             position = value.upperBound
         }
         return nil
@@ -95,10 +96,16 @@ package struct HeaderFields: Equatable, Sendable, ExpressibleByDictionaryLiteral
 package protocol FieldValue {
     /// Reads the text of a field; nil if the text is not a value of this type.
     init?(field: ByteSlice)
+    /// Like `init(field:)`. A type that keeps no slice reads `text`, and so saves the reference that `slice` makes.
+    static func parse(_ text: UnsafeRawBufferPointer, slice: () -> ByteSlice) -> Self?
     func writeField(into writer: inout ByteWriter)
 }
 
 extension FieldValue {
+    @inline(__always) package static func parse(_ text: UnsafeRawBufferPointer, slice: () -> ByteSlice) -> Self? {
+        Self(field: slice())
+    }
+
     /// Reads the raw value of the field `name`; nil if the header has none.
     @inline(__always) static func read(_ raw: ByteSlice?, of name: StaticString) throws(RocketMQError) -> Self? {
         guard let raw else { return nil }
@@ -114,7 +121,7 @@ extension RocketMQError {
         .malformed("the header field \(name) is missing")
     }
 
-    @inline(never) fileprivate static func invalid(field name: StaticString, _ raw: ByteSlice) -> Self {
+    @inline(never) static func invalid(field name: StaticString, _ raw: ByteSlice) -> Self {
         .malformed("the header field \(name) cannot be \"\(raw.slice(0, min(raw.count, 40)).text)\"")
     }
 }
@@ -123,6 +130,10 @@ extension FieldValue where Self: FixedWidthInteger & SignedInteger {
     package init?(field: ByteSlice) {
         guard let value = field.decimal else { return nil }
         self.init(exactly: value)
+    }
+
+    @inline(__always) package static func parse(_ text: UnsafeRawBufferPointer, slice: () -> ByteSlice) -> Self? {
+        text.decimal.flatMap { Self(exactly: $0) }
     }
 
     package func writeField(into writer: inout ByteWriter) { writer.decimal(Int64(self)) }
@@ -145,6 +156,7 @@ extension Bool: FieldValue {
 extension String: FieldValue {
     package init?(field: ByteSlice) {
         self = field.text
+        if field.withUnsafeBytes({ $0.allSatisfy { $0 < 0x80 } }) { return }
         // Decoding has replaced invalid bytes, so two different names could become one.
         guard withUTF8({ text in field.withUnsafeBytes { $0.elementsEqual(text) } }) else { return nil }
     }
@@ -168,7 +180,7 @@ extension ByteSlice: FieldValue {
 }
 
 extension ByteWriter {
-    mutating func field(_ name: StaticString, _ value: some FieldValue) {
+    @inline(never) mutating func field(_ name: StaticString, _ value: some FieldValue) {
         counted(by: UInt16.self) { $0.literal(name) }
         counted(by: UInt32.self) { value.writeField(into: &$0) }
     }

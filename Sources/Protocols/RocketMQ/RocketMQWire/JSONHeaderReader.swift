@@ -28,38 +28,65 @@ struct JSONHeaderReader {
                 command.language = Language(name: try rawString())
             } else if name.equals("remark"), isAt("\"") {
                 var remark = ByteWriter(capacity: 0)
-                try string(into: &remark)
+                try remark.write(atMost: room) { text throws(RocketMQError) in try string(into: &text) }
                 command.remark = remark.finish().text
             } else {
                 try skipValue()
             }
         } while take(",")
         try expect("}")
-        skipSpace()
-        guard position == bytes.count else { throw error("the end") }
+        guard peek() == 0 else { throw error("the end") }
         guard hasCode else { throw .malformed("the JSON header has no code") }
     }
 
-    /// Reads the members of `extFields`. A number or a Boolean keeps its text, because the signature covers that text.
+    /// Upper bound of the bytes that the rest of the header can fill. A string never grows, and a field grows by at
+    /// most 2 bytes. The last field may be cut off, and a copy of a string touches up to 8 bytes behind its end.
+    private var room: Int { bytes.count - position + 2 * HeaderFields.maximumCount + 32 }
+
+    /// Reads the members of `extFields`.
     private mutating func fields() throws(RocketMQError) -> HeaderFields {
         if take("}") { return [:] }
-        var writer = ByteWriter(capacity: bytes.count - position + 32)
-        var count = 0
-        repeat {
-            count += 1
-            guard count <= HeaderFields.maximumCount else { throw error("at most \(HeaderFields.maximumCount) fields") }
-            let start = writer.count
-            let length = try writer.counted(by: UInt16.self) { name throws(RocketMQError) in try string(into: &name) }
-            guard length <= UInt16.max else { throw error("a shorter name") }
-            try expect(":")
-            let word = isAt("\"") ? nil : try word()
-            try writer.counted(by: UInt32.self) { value throws(RocketMQError) in
-                if let word { value.bytes(word) } else { try string(into: &value) }
-            }
-            if word?.equals("null") == true { writer.count = start }
-        } while take(",")
+        var writer = ByteWriter(capacity: room)
+        // A local copy of the reader can stay in registers.
+        var reader = self
+        try writer.write(atMost: room) { output throws(RocketMQError) in
+            var count = 0
+            repeat {
+                count &+= 1
+                guard count <= HeaderFields.maximumCount else {
+                    throw reader.error("at most \(HeaderFields.maximumCount) fields")
+                }
+                try reader.field(into: &output)
+            } while reader.take(",")
+        }
+        position = reader.position
         try expect("}")
         return HeaderFields(bytes: writer.finish())
+    }
+
+    /// Reads one field, and writes it as `HeaderFields` stores it. A number or a Boolean keeps its text, because the
+    /// signature covers that text.
+    @inline(__always) private mutating func field(into output: inout TextCursor) throws(RocketMQError) {
+        let start = output
+        var lengths = output
+        output.next += 2
+        try string(into: &output)
+        guard let nameLength = UInt16(exactly: output.next - (start.next + 2)) else { throw error("a shorter name") }
+        lengths.integer(nameLength)
+        try expect(":")
+        lengths = output
+        output.next += 4
+        if isAt("\"") {
+            try string(into: &output)
+        } else {
+            let word = try word()
+            if word.equals("null") {
+                output = start
+                return
+            }
+            output.bytes(word)
+        }
+        lengths.integer(UInt32(truncatingIfNeeded: output.next - (lengths.next + 4)))
     }
 
     @inline(never) private func error(_ expected: String) -> RocketMQError {
@@ -68,18 +95,21 @@ struct JSONHeaderReader {
 
     @inline(never) private func error(mark: Unicode.Scalar) -> RocketMQError { error("'\(mark)'") }
 
-    @inline(__always) private mutating func skipSpace() {
-        while position < bytes.count, bytes[position] <= UInt8(ascii: " ") { position += 1 }
+    /// Moves to the next byte that is no space, and returns it; 0 at the end.
+    @inline(__always) private mutating func peek() -> UInt8 {
+        while position < bytes.count {
+            let byte = bytes[position]
+            if byte > UInt8(ascii: " ") { return byte }
+            position &+= 1
+        }
+        return 0
     }
 
-    @inline(__always) private mutating func isAt(_ mark: Unicode.Scalar) -> Bool {
-        skipSpace()
-        return position < bytes.count && bytes[position] == UInt8(ascii: mark)
-    }
+    @inline(__always) private mutating func isAt(_ mark: Unicode.Scalar) -> Bool { peek() == UInt8(ascii: mark) }
 
     @inline(__always) private mutating func take(_ mark: Unicode.Scalar) -> Bool {
         guard isAt(mark) else { return false }
-        position += 1
+        position &+= 1
         return true
     }
 
@@ -88,19 +118,14 @@ struct JSONHeaderReader {
     }
 
     /// Reads a number, `true`, `false` or `null`.
-    private mutating func word() throws(RocketMQError) -> UnsafeRawBufferPointer {
-        skipSpace()
+    @inline(__always) private mutating func word() throws(RocketMQError) -> UnsafeRawBufferPointer {
+        _ = peek()
         let start = position
-        scan: while position < bytes.count {
-            switch bytes[position] {
-            case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "-"),
-                UInt8(ascii: "+"), UInt8(ascii: "."), UInt8(ascii: "E"):
-                position += 1
-            default: break scan
-            }
-        }
-        guard position > start else { throw error("a string or a number") }
-        return UnsafeRawBufferPointer(rebasing: bytes[start..<position])
+        var end = start
+        while end < bytes.count, bytes[end].isPartOfWord { end &+= 1 }
+        guard end > start else { throw error("a string or a number") }
+        position = end
+        return bytes.part(start..<end)
     }
 
     private mutating func integer() throws(RocketMQError) -> Int32 {
@@ -123,25 +148,23 @@ struct JSONHeaderReader {
     }
 
     /// Reads a string, and leaves its escapes as they are.
-    private mutating func rawString() throws(RocketMQError) -> UnsafeRawBufferPointer {
+    @inline(__always) private mutating func rawString() throws(RocketMQError) -> UnsafeRawBufferPointer {
         try expect("\"")
         let start = position
         while try isEscapeNext(passing: { _, _ in }) { position = min(position + 1, bytes.count) }
-        return UnsafeRawBufferPointer(rebasing: bytes[start..<(position - 1)])
+        return bytes.part(Range(uncheckedBounds: (start, position &- 1)))
     }
 
     /// Reads a string, and appends its content. The content need not be UTF-8: C++ clients send any bytes.
-    @inline(__always) private mutating func string(into writer: inout ByteWriter) throws(RocketMQError) {
+    @inline(__always) private mutating func string(into output: inout TextCursor) throws(RocketMQError) {
         try expect("\"")
         while true {
             let isEscape = try isEscapeNext { chunk, length in
-                writer.append(atMost: 8) { free in
-                    free.storeBytes(of: chunk.littleEndian, as: UInt64.self)
-                    return length
-                }
+                output.next.storeBytes(of: chunk.littleEndian, as: UInt64.self)
+                output.next += length
             }
             guard isEscape else { return }
-            try escape(into: &writer)
+            try escape(into: &output)
         }
     }
 
@@ -149,32 +172,34 @@ struct JSONHeaderReader {
     /// mark in chunks of eight, each with the number of its bytes that count.
     @inline(__always)
     private mutating func isEscapeNext(passing pass: (UInt64, Int) -> Void) throws(RocketMQError) -> Bool {
-        while position < bytes.count {
-            let chunk =
-                bytes.count - position >= 8
-                ? UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: position, as: UInt64.self))
-                : bytes[position...].reversed().reduce(0) { $0 << 8 | UInt64($1) }
-            let length = min(chunk.firstIndex(of: "\""), chunk.firstIndex(of: "\\"))
-            pass(chunk, length)
-            if length < 8 {
-                position += length + 1
-                return bytes[position - 1] == UInt8(ascii: "\\")
+        var next = position
+        while next < bytes.count {
+            let chunk = bytes.chunk(at: next)
+            let matches = chunk.matches(of: UInt8(ascii: "\"")) | chunk.matches(of: UInt8(ascii: "\\"))
+            if matches != 0 {
+                let length = matches.trailingZeroBitCount &>> 3
+                pass(chunk, length)
+                position = next &+ length &+ 1
+                return bytes[next &+ length] == UInt8(ascii: "\\")
             }
-            position = min(position + 8, bytes.count)
+            pass(chunk, 8)
+            next &+= 8
         }
+        position = bytes.count
         throw error("the end of a string")
     }
 
-    private mutating func escape(into writer: inout ByteWriter) throws(RocketMQError) {
+    @inline(__always) private mutating func escape(into output: inout TextCursor) throws(RocketMQError) {
         guard position < bytes.count else { throw error("an escape") }
-        position += 1
-        switch Unicode.Scalar(bytes[position - 1]) {
-        case "\"", "\\", "/": writer.uint8(bytes[position - 1])
-        case "b": writer.uint8(0x08)
-        case "t": writer.uint8(0x09)
-        case "n": writer.uint8(0x0a)
-        case "f": writer.uint8(0x0c)
-        case "r": writer.uint8(0x0d)
+        let letter = bytes[position]
+        position &+= 1
+        switch Unicode.Scalar(letter) {
+        case "\"", "\\", "/": output.integer(letter)
+        case "b": output.literal("\u{8}")
+        case "t": output.literal("\t")
+        case "n": output.literal("\n")
+        case "f": output.literal("\u{c}")
+        case "r": output.literal("\r")
         case "u":
             guard var value = codeUnit(at: position) else { throw error("four hexadecimal digits") }
             position += 4
@@ -184,8 +209,9 @@ struct JSONHeaderReader {
                 value = 0x10000 + (value & 0x3ff) << 10 + low & 0x3ff
                 position += 6
             }
+            if value < 0x80 { return output.integer(UInt8(value)) }
             // Java encodes half of a surrogate pair as "?", also in the text that it signs.
-            UTF8.encode(Unicode.Scalar(value) ?? "?") { writer.uint8($0) }
+            for byte in (Unicode.Scalar(value) ?? "?").utf8 { output.integer(byte) }
         default: throw error("an escape")
         }
     }
@@ -201,17 +227,13 @@ struct JSONHeaderReader {
     }
 }
 
-extension UInt64 {
-    /// Index of the lowest byte that is `mark`; 8 if there is none.
-    @inline(__always) fileprivate func firstIndex(of mark: Unicode.Scalar) -> Int {
-        let ones: UInt64 = 0x0101_0101_0101_0101
-        // The mark becomes zero. The subtraction then sets its top bit, and sets that of no lower byte.
-        let others = self ^ (ones &* UInt64(mark.value))
-        return ((others &- ones) & ~others & (ones << 7)).trailingZeroBitCount / 8
-    }
-}
-
 extension UInt8 {
+    /// Whether this byte may occur in a number, `true`, `false` or `null`.
+    @inline(__always) fileprivate var isPartOfWord: Bool {
+        self &- UInt8(ascii: "0") < 10 || self &- UInt8(ascii: "a") < 26 || self == UInt8(ascii: "-")
+            || self == UInt8(ascii: "+") || self == UInt8(ascii: ".") || self == UInt8(ascii: "E")
+    }
+
     /// Value of this byte as a hexadecimal digit; nil if it is none.
     var hexadecimalValue: UInt8? {
         let digit = self &- UInt8(ascii: "0")

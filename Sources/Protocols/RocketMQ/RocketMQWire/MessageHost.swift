@@ -62,10 +62,17 @@ package struct OffsetMessageID: Equatable, Sendable, FieldValue, CustomStringCon
         locator = Int64(truncatingIfNeeded: number(digits.suffix(16)))
     }
 
-    package func writeField(into writer: inout ByteWriter) {
-        if host.isIPv6 { writer.hexadecimal(host.address) } else { writer.hexadecimal(UInt32(host.address)) }
-        writer.hexadecimal(host.port)
-        writer.hexadecimal(UInt64(bitPattern: locator))
+    package func writeField(into writer: inout ByteWriter) { writer.write(atMost: 56) { write(into: &$0) } }
+
+    /// Writes 32 or 56 digits.
+    @inline(__always) func write(into text: inout TextCursor) {
+        if host.isIPv6 {
+            for word in (1...3).reversed() { text.hexadecimal(UInt32(truncatingIfNeeded: host.address >> (32 * word))) }
+        }
+        text.hexadecimal(UInt32(truncatingIfNeeded: host.address))
+        text.hexadecimal(host.port)
+        text.hexadecimal(UInt32(truncatingIfNeeded: locator >> 32))
+        text.hexadecimal(UInt32(truncatingIfNeeded: locator))
     }
 
     package var description: String {

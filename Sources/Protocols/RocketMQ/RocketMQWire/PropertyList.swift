@@ -37,10 +37,8 @@ package struct PropertyList: Equatable, Sendable, Sequence {
             let buffer = bytes.unsafeBytes
             while position < buffer.count {
                 let start = position
-                var separator = start
-                while separator < buffer.count, buffer[separator] != 1, buffer[separator] != 2 { separator += 1 }
-                var end = separator
-                while end < buffer.count, buffer[end] != 2 { end += 1 }
+                let separator = buffer.position(of: 1, or: 2, from: start)
+                let end = buffer.position(of: 2, or: 2, from: separator)
                 position = end + 1
                 if separator > start, separator < end {
                     return (bytes.slice(start, separator - start), bytes.slice(separator + 1, end - separator - 1))

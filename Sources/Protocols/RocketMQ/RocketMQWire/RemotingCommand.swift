@@ -173,22 +173,25 @@ extension RemotingCommand {
     package static func encodeSendResponse(
         opaque: Int32, id: OffsetMessageID, partition: Int32, offset: Int64, into writer: inout ByteWriter
     ) {
-        let start = writer.count
-        writer.uint64(0)
-        writer.literal("{\"code\":0,\"flag\":1,\"language\":\"OTHER\",\"opaque\":")
-        writer.decimal(Int64(opaque))
-        writer.literal(",\"version\":")
-        writer.decimal(Int64(ownVersion))
-        writer.literal(",\"extFields\":{\"msgId\":\"")
-        id.writeField(into: &writer)
-        writer.literal("\",\"queueId\":\"")
-        writer.decimal(Int64(partition))
-        writer.literal("\",\"queueOffset\":\"")
-        writer.decimal(offset)
-        writer.literal("\"}}")
-        let length = writer.count - start - 8
-        writer.patch(UInt32(4 + length), at: start)
-        writer.patch(UInt32(Format.json.rawValue) << 24 | UInt32(length), at: start + 4)
+        // The fixed text and the longest id and numbers have less than 256 bytes.
+        writer.write(atMost: 256) { text in
+            var lengths = text
+            text.next += 8
+            text.literal("{\"code\":0,\"flag\":1,\"language\":\"OTHER\",\"opaque\":")
+            text.decimal(Int64(opaque))
+            text.literal(",\"version\":")
+            text.decimal(Int64(ownVersion))
+            text.literal(",\"extFields\":{\"msgId\":\"")
+            id.write(into: &text)
+            text.literal("\",\"queueId\":\"")
+            text.decimal(Int64(partition))
+            text.literal("\",\"queueOffset\":\"")
+            text.decimal(offset)
+            text.literal("\"}}")
+            let length = UInt32(text.next - lengths.next - 8)
+            lengths.integer(4 + length)
+            lengths.integer(UInt32(Format.json.rawValue) << 24 | length)
+        }
     }
 
     private func writeBinary(into writer: inout ByteWriter) {

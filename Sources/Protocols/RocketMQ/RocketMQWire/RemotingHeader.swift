@@ -37,6 +37,8 @@ package struct FieldMapper {
     private let isReading: Bool
     /// The fields that are read.
     private let source: ByteSlice
+    /// The bytes of `source`.
+    private let bytes: UnsafeRawBufferPointer
     /// Position in `source` of the first field with each hash of a name; its end if there is none. Lookups begin there.
     private var starts: InlineArray<32, Int32>
     var writer: ByteWriter
@@ -44,23 +46,24 @@ package struct FieldMapper {
     private(set) var error: RocketMQError?
 
     /// Makes a mapper that reads `source`, or that writes fields if `source` is nil.
-    init(source: HeaderFields?) {
+    @inline(__always) init(source: HeaderFields?) {
         isReading = source != nil
         self.source = source?.bytes ?? .empty
         writer = ByteWriter(capacity: isReading ? 0 : 192)
         let bytes = self.source.unsafeBytes
+        self.bytes = bytes
         starts = InlineArray(repeating: Int32(bytes.count))
         var position = 0
         while position < bytes.count {
             let (name, value) = HeaderFields.field(at: position, in: bytes)
-            let hash = Self.hash(UnsafeRawBufferPointer(rebasing: bytes[name]))
-            starts[hash] = min(starts[hash], Int32(position))
+            let hash = Self.hash(bytes.part(name))
+            starts[hash] = min(starts[hash], Int32(truncatingIfNeeded: position))
             position = value.upperBound
         }
     }
 
     @inline(__always) private static func hash(_ name: UnsafeRawBufferPointer) -> Int {
-        (Int(name.last ?? 0) &+ name.count) & 31
+        name.count == 0 ? 0 : (Int(name[name.count &- 1]) &+ name.count) & 31
     }
 
     package mutating func required<Value: FieldValue>(_ name: StaticString, _ value: inout Value) {
@@ -81,10 +84,17 @@ package struct FieldMapper {
 
     @inline(__always) private mutating func read<Value: FieldValue>(_ name: StaticString) -> Value? {
         let start = starts[Self.hash(UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount))]
-        guard let range = HeaderFields.value(of: name, in: source.unsafeBytes, from: Int(start)) else { return nil }
-        do { return try Value.read(source.slice(range.lowerBound, range.count), of: name) } catch {
-            self.error = self.error ?? error
-            return nil
+        let bytes = bytes
+        guard let range = HeaderFields.value(of: name, in: bytes, from: Int(start)) else { return nil }
+        if let value = Value.parse(bytes.part(range), slice: { source.slice(range.lowerBound, range.count) }) {
+            return value
         }
+        refuse(range, of: name)
+        return nil
+    }
+
+    /// Notes that a field has no value of its type. Some clients send an empty text where they have no value.
+    @inline(never) private mutating func refuse(_ range: Range<Int>, of name: StaticString) {
+        if error == nil, !range.isEmpty { error = .invalid(field: name, source.slice(range.lowerBound, range.count)) }
     }
 }

@@ -26,7 +26,7 @@ package struct SendRequest: RemotingHeader {
 
     package init() {}
 
-    package init(_ command: RemotingCommand) throws(RocketMQError) {
+    package init(_ command: borrowing RemotingCommand) throws(RocketMQError) {
         hasShortNames = command.code != RequestCode.sendMessage.rawValue
         var mapper = FieldMapper(source: command.fields)
         map(&mapper)
@@ -35,7 +35,7 @@ package struct SendRequest: RemotingHeader {
             _ = try PropertyList(command.fields[hasShortNames ? "i" : "properties"] ?? .empty)
             throw error
         }
-        isBatch = isBatch || command.code == RequestCode.sendBatchMessage.rawValue
+        if command.code == RequestCode.sendBatchMessage.rawValue { isBatch = true }
     }
 
     /// The request code that fits `fields`.

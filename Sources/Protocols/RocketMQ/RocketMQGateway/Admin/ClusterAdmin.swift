@@ -104,6 +104,7 @@ final class ClusterAdmin {
     }
 
     func tick(now: Instant) {
+        guard figures.isDue(at: now) else { return }
         let sample = NodeFigures.Sample(time: now, traffic: gateway.totalTraffic, deliveries: gateway.meter.deliveries)
         figures.record(sample, wallTime: .milliseconds(node.replica.clusterClock.agreedMilliseconds))
     }

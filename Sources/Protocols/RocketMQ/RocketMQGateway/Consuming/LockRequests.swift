@@ -86,6 +86,7 @@ final class LockRequests {
     }
 
     func tick(now: Instant) {
+        if held.isEmpty { return }
         let due = held.filter { $0.due <= now }
         held.removeAll { $0.due <= now }
         for refusal in due { refusal.send() }

@@ -32,7 +32,7 @@ struct NodeFigures {
 
     /// Keeps a sample if one is due. `wallTime` is the time since 1970.
     mutating func record(_ sample: Sample, wallTime: Duration) {
-        guard sample.time - samples[samples.count - 1].time >= Self.interval else { return }
+        guard isDue(at: sample.time) else { return }
         if samples.count == Self.maximumSamples { samples.removeFirst() }
         samples.append(sample)
         let today = wallTime.wholeSeconds / TrafficHistory.Window.day.maximumLength.wholeSeconds
@@ -42,6 +42,9 @@ struct NodeFigures {
         }
         day = today
     }
+
+    /// Whether `record` takes a sample of this time.
+    func isDue(at time: Instant) -> Bool { time - samples[samples.count - 1].time >= Self.interval }
 
     /// `traffic` has the present counters.
     func values(_ traffic: Traffic) -> [(ByteString, ByteString)] {

@@ -29,7 +29,10 @@ struct SendDecoder: Sendable {
     /// Maximum number of messages in a batch. Clients give each message an id, so their largest batch has fewer.
     private static let maximumMessages = 1 << 16
 
-    let header: SendRequest
+    /// Compression of the body; nil if it is unknown.
+    let codec: SystemFlags.Codec?
+    let isBatch: Bool
+    let properties: PropertyList
     let body: ByteSlice
     let envelope: MessageEnvelope
     /// Timestamp of the records, in milliseconds since 1970.
@@ -40,22 +43,23 @@ struct SendDecoder: Sendable {
     var acceptsGzip = false
 
     /// Whether decoding does more than refer to the body, so that its time grows with the body's size.
-    var readsBody: Bool { header.isBatch || header.systemFlags.codec != SystemFlags.Codec.none }
+    var readsBody: Bool { isBatch || isCompressed }
+    private var isCompressed: Bool { if case .some(.none) = codec { false } else { true } }
 
     /// Decodes the send; nil if the body has more than `limit` bytes, or decompresses to more.
     func decode(limit: Int) throws(RocketMQError) -> DecodedSend? {
         guard let body = try plainBody(limit: limit) else { return nil }
-        var send = DecodedSend(bytes: body.count + header.properties.bytes.count)
-        guard header.isBatch else {
-            try add(BatchMessage(flag: header.flag, body: body, properties: header.properties), to: &send)
+        var send = DecodedSend(bytes: body.count + properties.bytes.count)
+        guard isBatch else {
+            try add(body, properties, flag: envelope.flag, to: &send)
             return send
         }
         for message in try BatchMessage.list(from: body, limit: Self.maximumMessages) {
-            try add(message, to: &send, isInBatch: true)
+            try add(message.body, message.properties, flag: message.flag, to: &send, isInBatch: true)
         }
         // A client that delays or prepares a whole batch says so in the request's own properties.
         var whole = DecodedSend()
-        try add(BatchMessage(body: .empty, properties: header.properties), to: &whole)
+        try add(.empty, properties, flag: 0, to: &whole)
         guard send.delay == nil, whole.delay == nil, !whole.isHalf else {
             throw .illegal("a batch cannot have delayed or half messages")
         }
@@ -73,7 +77,7 @@ struct SendDecoder: Sendable {
     }
 
     private func plainBody(limit: Int) throws(RocketMQError) -> ByteSlice? {
-        guard let codec = header.systemFlags.codec else { throw .illegal("the compression of the body is unknown") }
+        guard let codec else { throw .illegal("the compression of the body is unknown") }
         guard body.count <= limit else { return nil }
         do throws(CompressionError) {
             switch codec {
@@ -94,27 +98,28 @@ struct SendDecoder: Sendable {
     /// Adds the record of one message. Instructions to the broker are stored, too, unless they have their default.
     /// Consumers read `DELAY`, and clients give a message its transaction id only if it has `TRAN_MSG`.
     private func add(
-        _ message: BatchMessage, to send: inout DecodedSend, isInBatch: Bool = false
+        _ body: ByteSlice, _ properties: PropertyList, flag: Int32, to send: inout DecodedSend, isInBatch: Bool = false
     ) throws(RocketMQError) {
-        var record = NewRecord(value: message.body, timestamp: timestamp)
-        record.headers.reserveCapacity(4)
+        var key: ByteSlice?
+        var headers: [RecordHeader] = []
+        headers.reserveCapacity(4)
         var level: Int64 = 0
-        for (name, value) in message.properties {
+        for (name, value) in properties {
             if name.equals("KEYS") {
-                record.key = value.isEmpty ? nil : value
+                key = value.isEmpty ? nil : value
             } else if name.equals("DELAY") {
                 level = try Self.number(name, value)
-                if level > 0 { record.headers.append(RecordHeader(name: "DELAY", value: value)) }
+                if level > 0 { headers.append(RecordHeader(name: "DELAY", value: value)) }
             } else if name.equals("TRAN_MSG") {
                 guard ByteString(value).lowercased() == "true" else { continue }
                 send.isHalf = true
-                record.headers.append(RecordHeader(name: "TRAN_MSG", value: value))
+                headers.append(RecordHeader(name: "TRAN_MSG", value: value))
             } else if !name.equals("WAIT") || !value.equals("true") {
                 guard let text = ByteString(field: name) else { throw .illegal("names of properties must be UTF-8") }
                 guard !text.hasPrefix(MessageEnvelope.reservedPrefix) else {
                     throw .illegal("names of properties must not begin with '\(MessageEnvelope.reservedPrefix)'")
                 }
-                record.headers.append(RecordHeader(name: text, value: value))
+                headers.append(RecordHeader(name: text, value: value))
                 if let delay = try Self.timer(name, value) { send.delay = delay }
             }
         }
@@ -123,11 +128,11 @@ struct SendDecoder: Sendable {
         if envelope.retryCount > 0 || isInBatch { send.isHalf = false }
         if send.isHalf, send.delay != nil { throw .illegal("a half message cannot have a delay") }
         var envelope = envelope
-        envelope.flag = message.flag
-        envelope.wasCompressed = header.systemFlags.codec != SystemFlags.Codec.none
+        envelope.flag = flag
+        envelope.wasCompressed = isCompressed
         if send.isHalf { envelope.sender = sender }
-        record.headers.append(envelope.header)
-        send.records.append(record)
+        headers.append(envelope.header)
+        send.records.append(NewRecord(key: key, value: body, headers: headers, timestamp: timestamp))
     }
 
     /// The delay that one property asks for; nil if it is no such property.

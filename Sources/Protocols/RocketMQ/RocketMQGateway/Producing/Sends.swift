@@ -29,6 +29,14 @@ struct SendState {
     }
 }
 
+/// The facts about a topic that a send needs.
+private struct Target {
+    let shape: TopicShape
+    let isFIFO: Bool
+    /// Limits for the times of producers; nil if the topic does not keep those times.
+    let timestampLimits: TimestampLimits?
+}
+
 /// Handles sends (10, 310, 320). SEND_OK means that a majority has the records, as the topic's settings require.
 final class Sends {
     /// Maximum size of a compressed body or a batch that the event loop decodes itself, in bytes.
@@ -46,8 +54,12 @@ final class Sends {
     private var inlineBytes = 0
     /// Counter that spreads the sends without a partition.
     private var nextPartition: UInt32 = 0
-    /// The last topic that a send of this turn has found. The next send often has the same.
-    private var recent: (name: ByteString, found: TopicShape, settings: TopicSettings)?
+    /// The topic that the last send has named. The next send often names the same.
+    private var lastNamed = RocketMQTopic.template
+    /// The last topic that a send of this turn has found.
+    private var recent: Target?
+    /// Name of the topic in `recent`.
+    private var recentName = ByteString()
     /// The leader's time at the first send of this turn, in milliseconds since 1970.
     private var turnMilliseconds: Int64?
 
@@ -69,49 +81,52 @@ final class Sends {
 
     /// `isFIFO` tells whether the producer expects every consumer to get the message in order.
     func send(_ request: Request, _ header: SendRequest, isFIFO: Bool = false) throws(RocketMQError) {
-        let named = try RocketMQTopic(header.topic)
-        if let error = request.session.sending.sourceError.take() { throw RocketMQError(error) }
-        let topic = gateway.consumers.sendBacks.destination(of: header, to: named, for: request.rights)
-        let grant = try grant(toSendTo: topic, request)
+        if header.topic != lastNamed.name { lastNamed = try RocketMQTopic(header.topic) }
+        let session = request.session
+        if let error = session.sending.sourceError.take() { throw RocketMQError(error) }
+        let rights = request.rights
+        let isRetry = lastNamed.holdsRetries
+        let topic = isRetry ? gateway.consumers.sendBacks.destination(of: header, to: lastNamed, for: rights) : lastNamed
+        var grant = try grant(toSendTo: topic, request, rights)
         if topic == .template || topic == .parked {
             throw RocketMQError(.noPermission, "topic \(topic.name) takes no messages from clients")
         }
         // After a refusal, the client's retry at another node makes no duplicate. A oneway send has no retry.
         if gateway.isStopping, !request.responder.isOneway { throw .unavailable("the node stops") }
         if !request.responder.isOneway { try request.refuseIfLate() }
-        guard let key = partition(header.partition, of: topic, request.rights), let (_, found, settings) = recent else {
+        guard let key = partition(header.partition, of: topic, rights), let target = recent else {
             return try lookUp(topic, header, request)
         }
-        if isFIFO, !settings.isFIFO { return try lookUp(topic, header, request, refusal: .notFIFO(topic)) }
+        if isFIFO, !target.isFIFO { return try lookUp(topic, header, request, refusal: .notFIFO(topic)) }
         // A oneway send may be stored late, because no client repeats it. A FIFO topic refuses it to keep its order.
-        let mayBeLate = request.responder.isOneway && !settings.isFIFO
+        let mayBeLate = request.responder.isOneway && !target.isFIFO
         if request.responder.isOneway, !mayBeLate { try request.refuseIfLate() }
         // A grant from before the topic's creation is valid, but slower to check.
-        if grant.topic != key.topic { request.session.sending.grant = nil }
-        guard var send = try decode(request, header, topic, settings) else { return }
-        if named.holdsRetries, topic.holdsDeadLetters { send.delay = nil }
+        if grant.topic != key.topic { session.sending.grant = nil }
+        guard var send = try decode(request, header, topic, target) else { return }
+        if isRetry, topic.holdsDeadLetters { send.delay = nil }
         try gateway.spool?.check(send, to: topic)
-        if topic.group != nil, try holdForSources(of: send, in: key.topic, request) { return }
-        if send.isHalf || send.delay != nil, found.isQueue {
+        if topic.belongsToGroup, try holdForSources(of: send, in: key.topic, request) { return }
+        if send.isHalf || send.delay != nil, target.shape.isQueue {
             throw .illegal("the topic is an AMQP queue, which takes no delayed or half messages")
         }
-        if send.isHalf || send.delay != nil, settings.isFIFO,
+        if send.isHalf || send.delay != nil, target.isFIFO,
             send.records[0].headers.contains(where: { $0.name == "__SHARDINGKEY" })
         {
             throw .illegal("a delayed or half message with a sharding key would break the order of this FIFO topic")
         }
-        let write = grant.operation == .write ? grant : gateway.topics.grantCopying(after: grant)
-        try store(send, header, to: key, with: write, request.responder, mayBeLate: mayBeLate)
+        if grant.operation != .write { grant = gateway.topics.grantCopying(after: grant) }
+        try store(send, header, to: key, with: grant, request.responder, mayBeLate: mayBeLate)
     }
 
     /// A consumer writes its own copy of a failed message if its send-back has failed. That needs the right to read.
-    private func grant(toSendTo topic: RocketMQTopic, _ request: Request) throws(RocketMQError) -> Grant {
-        if let last = request.session.sending.grant, last.rights === request.rights, last.name == topic.storedName,
+    private func grant(toSendTo topic: RocketMQTopic, _ request: Request, _ rights: Rights) throws(RocketMQError) -> Grant {
+        if let last = request.session.sending.grant, last.rights === rights, last.name == topic.storedName,
             last.isCurrent
         {
             return last
         }
-        let grant = try request.responder.grant(topic.group == nil ? .write : .read, topic)
+        let grant = try request.responder.grant(topic.belongsToGroup ? .read : .write, topic)
         request.session.sending.grant = grant
         return grant
     }
@@ -160,13 +175,15 @@ final class Sends {
 
     /// Key of the partition that a send names; nil if this node does not know it. Otherwise `recent` is its topic.
     private func partition(_ partition: Int32, of topic: RocketMQTopic, _ rights: Rights) -> PartitionKey? {
-        if let recent, recent.name == topic.name, let key = recent.found.key(partition) { return key }
+        if let recent, recentName == topic.name, let key = recent.shape.key(partition) { return key }
         guard let found = gateway.topics.find(topic, for: rights),
             let settings = rights.view.settings(ofTopic: found.number)
         else { return nil }
-        recent = (topic.name, found, settings)
+        let limits = settings.usesLogAppendTime ? nil : settings.timestampLimits
+        recent = Target(shape: found, isFIFO: settings.isFIFO, timestampLimits: limits)
+        recentName = topic.name
         // A client that knows only the template's route takes a group's topic to have several partitions.
-        if topic.group != nil { return found.key(partition) ?? found.key(0) }
+        if topic.belongsToGroup { return found.key(partition) ?? found.key(0) }
         if partition >= 0 { return found.key(partition) }
         nextPartition &+= 1
         return found.key(Int32(nextPartition % UInt32(found.partitionCount)))
@@ -209,7 +226,7 @@ final class Sends {
     ) throws(RocketMQError) {
         let session = request.session
         let exists = gateway.topics.find(topic, for: request.rights) != nil
-        let creates = !exists && (topic.group != nil || mayCreate(topic, header, request.rights))
+        let creates = !exists && (topic.belongsToGroup || mayCreate(topic, header, request.rights))
         if let lookup = session.sending.lookup, lookup.topic == topic, lookup.creates == creates,
             clock.now < lookup.end
         {
@@ -240,21 +257,20 @@ final class Sends {
 
     /// Decodes a send. Returns nil if a worker thread does that; then the session receives the frame again.
     private func decode(
-        _ request: Request, _ header: SendRequest, _ topic: RocketMQTopic, _ settings: TopicSettings
+        _ request: Request, _ header: SendRequest, _ topic: RocketMQTopic, _ target: Target
     ) throws(RocketMQError) -> DecodedSend? {
         let session = request.session
-        let frame = request.frame
-        let body = request.command.body
-        if let decoded = session.sending.decoded.take(), decoded.frame.storage === frame.storage,
-            decoded.frame.lower == frame.lower
+        if let decoded = session.sending.decoded.take(), decoded.frame.storage === request.frame.storage,
+            decoded.frame.lower == request.frame.lower
         {
             return try decoded.result.get()
         }
         let envelope = MessageEnvelope(
             flag: header.flag, bornTimestamp: header.bornTimestamp, bornAddress: session.sending.bornAddress,
-            retryCount: topic.group == nil ? 0 : header.reconsumeTimes)
+            retryCount: topic.belongsToGroup ? header.reconsumeTimes : 0)
         let decoder = SendDecoder(
-            header: header, body: body, envelope: envelope, timestamp: timestamp(header.bornTimestamp, settings),
+            codec: header.systemFlags.codec, isBatch: header.isBatch, properties: header.properties,
+            body: request.command.body, envelope: envelope, timestamp: timestamp(header.bornTimestamp, target),
             sender: session.number, acceptsGzip: session.grpc != nil)
         guard decoder.readsBody else { return try decoder.decode().get() }
         if inlineBytes < Self.inlineBytesPerTurn {
@@ -266,19 +282,18 @@ final class Sends {
             }
         }
         request.responder.finish()
+        let frame = request.frame
         session.link.hold(frame, during: { decoder.decode() }) { session.sending.decoded = (frame, $0) }
         return nil
     }
 
     /// Timestamp for a record: the birth time, if the topic keeps the times of producers and accepts this one.
     /// RocketMQ refuses no message because of its producer's clock.
-    private func timestamp(_ born: Int64, _ settings: TopicSettings) -> Int64 {
+    private func timestamp(_ born: Int64, _ target: Target) -> Int64 {
         let now = turnMilliseconds ?? replica.clusterClock.agreedMilliseconds
         turnMilliseconds = now
-        let isKept =
-            !settings.usesLogAppendTime && born > 0
-            && settings.timestampLimits.refusal(of: born, at: now...now) == nil
-        return isKept ? born : now
+        guard born > 0, let limits = target.timestampLimits else { return now }
+        return limits.refusal(of: born, at: now...now) == nil ? born : now
     }
 }
 
@@ -300,7 +315,7 @@ private struct Receipt {
             session.gateway.traffic.countIn(Int64(count), bytes: bytes, topic: target.topic)
             session.gateway.meter.count(.sent, topic: target.topic, messages: count, bytes: bytes)
             if responder.isOneway { return responder.finish() }
-            if count == 1, transactionID == nil, responder.format == .json {
+            if count == 1, case .none = transactionID, case .json = responder.format {
                 session.write(
                     sent: Locator(first.key, offset: first.offset), partition: Int32(target.partition),
                     offset: first.offset, opaque: responder.opaque)

@@ -130,16 +130,17 @@ struct Responder {
     /// Account that is charged for `heldBytes`.
     private var heldAccount: LedgerAccount?
 
-    init(_ session: RocketMQSession, _ command: RemotingCommand) {
+    init(_ session: RocketMQSession, _ command: borrowing RemotingCommand) {
         self.session = session
         isOneway = command.isOneway
         opaque = command.opaque
         format = command.format
-        hidesErrors = command.language == .go && command.requestCode == .consumerSendMessageBack
-        isLongPoll = command.requestCode?.isLongPoll == true
+        let (code, language) = (command.requestCode, command.language)
+        hidesErrors = language == .go && code == .consumerSendMessageBack
+        isLongPoll = code?.isLongPoll == true
         session.openRequests += 1
         if isLongPoll { session.openLongPolls += 1 }
-        if isLongPoll, !isOneway, command.language == .java { session.longPollFormats[opaque] = format }
+        if isLongPoll, !isOneway, language == .java { session.longPollFormats[opaque] = format }
     }
 
     /// Returns a responder to use instead of this one. `bytes` count as held until it ends the request. Above a fifth

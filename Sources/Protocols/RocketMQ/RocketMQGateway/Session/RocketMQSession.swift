@@ -15,6 +15,7 @@ final class RocketMQSession: ClientSession {
 
     let gateway: RocketMQGateway
     let link: ClientLink
+    private let proxy: LeaderProxy
     /// Number that no other session of this process has. Later sessions have higher numbers.
     let number: UInt64
     /// This node's address in messages and their ids. C++ clients connect to it for a send-back.
@@ -52,6 +53,7 @@ final class RocketMQSession: ClientSession {
     init(_ gateway: RocketMQGateway, _ link: ClientLink, number: UInt64) {
         self.gateway = gateway
         self.link = link
+        proxy = link.hub.proxy
         self.number = number
         storeHost = gateway.routes.storeHost(of: link.client.listener)
         sending = SendState(clientHost: link.client.host)
@@ -69,9 +71,10 @@ final class RocketMQSession: ClientSession {
         if command.isResponse { return gateway.admin.relay.onResponse(command, from: self) }
         gateway.metrics.requests += 1
         if mustChangeNode(for: command) { return link.close(reason: "this node has no leader") }
-        let request = Request(command: command, frame: frame, responder: Responder(self, command))
+        let responder = Responder(self, command)
+        let request = Request(command: consume command, frame: frame, responder: responder)
         guard needsNoSignature || gateway.authenticator.admit(request) else { return }
-        if !followsRoutes, command.requestCode != .getRouteInfoByTopic { followsRoutes = true }
+        if !followsRoutes, request.command.requestCode != .getRouteInfoByTopic { followsRoutes = true }
         if gateway.drain.isMoving, gateway.drain.redirects(request) { return }
         link.rights.beginRequest()
         link.beginQuotas(clientID: nil)
@@ -228,10 +231,14 @@ final class RocketMQSession: ClientSession {
     func sendReady() {
         if output.count > 0 { pieces.append(.memory(output.finish())) }
         guard !pieces.isEmpty else { return }
-        let ready = pieces
-        pieces = []
+        var ready: [StoredBytes] = []
+        swap(&ready, &pieces)
         pieceBytes = 0
         link.send(ready)
+        // Most turns have one piece. The next turn uses the same array, and so allocates none.
+        guard ready.count == 1, pieces.isEmpty else { return }
+        ready.removeLast()
+        swap(&ready, &pieces)
     }
 
     func onSent() { if gateway.drain.isMoving { gateway.drain.onResponded(self) } }
@@ -240,7 +247,7 @@ final class RocketMQSession: ClientSession {
         let account = link.account
         let holdsTooMuch = heldBytes > 0 && account[.waitingRequests] > account.share(of: .waitingRequests) / 5
         return SessionBacklog(
-            isEmpty: openRequests == 0, isFull: holdsTooMuch || link.hub.proxy.isFull(for: account),
+            isEmpty: openRequests == 0, isFull: holdsTooMuch || proxy.isFull(for: account),
             bytes: pieceBytes + output.count)
     }
 

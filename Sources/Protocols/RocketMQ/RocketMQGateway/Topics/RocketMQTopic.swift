@@ -19,6 +19,8 @@ package struct RocketMQTopic: Hashable, Sendable {
     package let name: ByteString
     /// Name in the cluster, and for clients of other protocols.
     package let storedName: ByteString
+    package let holdsRetries: Bool
+    package let holdsDeadLetters: Bool
 
     package init(_ name: ByteString) throws(RocketMQError) {
         try Self.check(name, of: "topic", limit: Self.maximumLength)
@@ -31,8 +33,7 @@ package struct RocketMQTopic: Hashable, Sendable {
         guard !storedName.contains(ascii: "%"), Self.isValid(name, limit: Self.maximumLength) else {
             return nil
         }
-        self.name = name
-        self.storedName = storedName
+        self.init(name, storedName: storedName)
     }
 
     /// Makes the name of a retry topic. `group` must come from `GroupName.parse`.
@@ -41,17 +42,21 @@ package struct RocketMQTopic: Hashable, Sendable {
     /// Makes the name of a dead-letter topic. `group` must come from `GroupName.parse`.
     package init(deadLettersOf group: ByteString) { self.init(valid: "\(Self.deadLetterPrefix)\(group)") }
 
-    private init(valid name: ByteString) {
+    private init(valid name: ByteString) { self.init(name, storedName: name.replacing("%", with: ".")) }
+
+    private init(_ name: ByteString, storedName: ByteString) {
         self.name = name
-        storedName = name.replacing("%", with: ".")
+        self.storedName = storedName
+        holdsRetries = name.hasPrefix(Self.retryPrefix)
+        holdsDeadLetters = name.hasPrefix(Self.deadLetterPrefix)
     }
 
-    package var holdsRetries: Bool { name.hasPrefix(Self.retryPrefix) }
-    package var holdsDeadLetters: Bool { name.hasPrefix(Self.deadLetterPrefix) }
+    /// Whether the topic holds the retries or the dead letters of a group.
+    var belongsToGroup: Bool { holdsRetries || holdsDeadLetters }
 
     /// The group whose retries or dead letters the topic holds; nil for an ordinary topic.
     package var group: ByteString? {
-        guard holdsRetries || holdsDeadLetters else { return nil }
+        guard belongsToGroup else { return nil }
         return name.dropFirst(holdsRetries ? Self.retryPrefix.count : Self.deadLetterPrefix.count)
     }
 
@@ -63,11 +68,13 @@ package struct RocketMQTopic: Hashable, Sendable {
     }
 
     fileprivate static func isValid(_ name: ByteString, limit: Int) -> Bool {
-        (1...limit).contains(name.count)
-            && name.allSatisfy { byte in
-                (byte | 0x20) &- UInt8(ascii: "a") < 26 || byte &- UInt8(ascii: "0") < 10
-                    || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "%")
-            }
+        name.withUnsafeBytes { bytes in
+            (1...limit).contains(bytes.count)
+                && bytes.allSatisfy { byte in
+                    (byte | 0x20) &- UInt8(ascii: "a") < 26 || byte &- UInt8(ascii: "0") < 10
+                        || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "%")
+                }
+        }
     }
 }
 
