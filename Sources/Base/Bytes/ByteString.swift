@@ -21,8 +21,24 @@ package struct ByteString: Sendable {
     package init(_ text: String) { storage = .text(text) }
 
     package init(copying bytes: UnsafeRawBufferPointer) {
-        let isInline = bytes.count <= Self.maximumInlineBytes && bytes.allSatisfy { $0 < 0x80 }
-        storage = isInline ? .text(String(decoding: bytes, as: UTF8.self)) : .array(Array(bytes))
+        storage = Self.inlineText(bytes).map { .text($0) } ?? .array(Array(bytes))
+    }
+
+    /// A `String` of up to 15 ASCII bytes; nil for other bytes. Where `inlineKey` knows the layout of such a string,
+    /// this fills in its two words, and so saves the check for UTF-8. The marks 0xe0 stand for "inline" and "ASCII".
+    @inline(__always) private static func inlineText(_ bytes: UnsafeRawBufferPointer) -> String? {
+        guard bytes.count <= maximumInlineBytes else { return nil }
+        var (first, second) = (UInt64(0), UInt64(0))
+        for (position, byte) in bytes.enumerated() {
+            if position < 8 { first |= UInt64(byte) &<< (8 &* position) }
+            if position >= 8 { second |= UInt64(byte) &<< (8 &* position &- 64) }
+        }
+        guard (first | second) & 0x8080_8080_8080_8080 == 0 else { return nil }
+        #if _pointerBitWidth(_64) && _endian(little) && !os(Android)
+            return unsafeBitCast((first, second | UInt64(0xe0 | bytes.count) << 56), to: String.self)
+        #else
+            return String(decoding: bytes, as: UTF8.self)
+        #endif
     }
 
     /// The bytes as an array. This may allocate, so code for each message uses `withUnsafeBytes`.
@@ -159,7 +175,8 @@ extension ByteReader {
     /// Reads a string with a length prefix (u8).
     package mutating func shortString() throws(DecodeError) -> ByteString {
         let count = Int(try uint8())
-        return ByteString(try bytes(count))
+        try skip(count)
+        return ByteString(copying: UnsafeRawBufferPointer(rebasing: slice.unsafeBytes[position - count..<position]))
     }
 
     /// Reads `count` bytes that must be UTF-8, as a name.

@@ -86,7 +86,7 @@ extension QueueManager {
             case .new(let messageID): writer.store(publication, &copies, in: queue, id: messageID)
             }
         }
-        writer.finish(publication, copies)
+        writer.finish(publication, &copies)
         if full.isEmpty, undecided == 0 {
             log.record(operation, success)
             return true
@@ -155,6 +155,10 @@ extension QueueManager {
             }
         }
         return context.replica.membership.copiesBeyondMajority(minimum)
+    }
+
+    package func neededCopies(of publication: Publication) -> Int {
+        highestMinimumCopies > 1 ? neededCopies(of: [publication]) : 0
     }
 
     /// Whether enough voters answer to store `copies` copies.

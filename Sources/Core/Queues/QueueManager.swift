@@ -146,6 +146,7 @@ package final class QueueManager: QueueService {
             hasAdoptedHosts = true
             adoptVirtualHosts()
         }
+        if isIdle { return }
         repeat {
             context.budget.account = .replies
             registry.processChanges()
@@ -156,13 +157,25 @@ package final class QueueManager: QueueService {
         } while isOpen && canContinue
     }
 
+    /// Whether a pass of `endTurn` would do nothing. Each step of that pass has its condition here.
+    private var isIdle: Bool {
+        log.isIdle && !registry.hasChanges && !hasQueueWork && !hasWaitingWork && !halfMessages.meter.isDue
+            && !isImporting
+    }
+
+    private var hasQueueWork: Bool {
+        scheduler.hasWork || registry.hasUnexaminedTopics || lifecycle.hasWork || hostRemover.hasWork
+            || subscriptions.hasWork
+    }
+
+    /// Whether the messages in internal queues need work.
+    private var hasWaitingWork: Bool {
+        halfMessages.isDue || checker.isDue || delays.isDue || orphans.isDue || mover.retries.isDue
+    }
+
     /// Whether work is left for which this turn has budget.
     private var canContinue: Bool {
-        let hasWork =
-            scheduler.hasWork || registry.hasUnexaminedTopics || lifecycle.hasWork || hostRemover.hasWork
-            || subscriptions.hasWork
-            || (halfMessages.isDue || checker.isDue || delays.isDue || orphans.isDue || mover.retries.isDue)
-                && !context.replica.isCongested
+        let hasWork = hasQueueWork || hasWaitingWork && !context.replica.isCongested
         return hasWork && !context.budget.isSpent(.queues) || log.hasResults && !context.budget.isSpent(.replies)
     }
 

@@ -261,7 +261,7 @@ package final class LeaderProxy {
             receive(from: pipes.calls)
             receive(from: pipes.appends)
             if let pipe = pipes.queues {
-                receive(from: pipe)
+                receiveEvents(from: pipe)
                 pipe.flush()
                 if queues.hasOutput, pipe.hasRoom { markDue() }
             }
@@ -297,8 +297,18 @@ package final class LeaderProxy {
             case .response(let number, let payload): calls.complete(number, .success(payload))
             case .failure(let number, let error): calls.complete(number, .failure(error))
             case .notice(let id, let payload): noticeHandlers[id]?(payload)
-            case .session(.events(let client, let events, _)): queues.receive(events, for: client)
             case .append, .find, .call, .status, .session: pipe.close()
+            }
+        }
+    }
+
+    private func receiveEvents(from pipe: ProxyPipe) {
+        if let status = pipe.peerStatus { leaderStatus = status }
+        while let message = pipe.nextOfSessions() {
+            if case .events(let client, let events, _) = message {
+                queues.receive(events, for: client)
+            } else {
+                pipe.close()
             }
         }
     }

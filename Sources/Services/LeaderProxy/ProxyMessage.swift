@@ -57,9 +57,13 @@ enum ProxyMessage: Equatable {
 
     /// Approximate size in bytes, for flow control.
     var size: Int {
-        switch self {
-        case .session(.commands(_, _, let size)), .session(.events(_, _, let size)): 64 + size
-        default: 64 + (payload?.count ?? 0)
+        if case .session(let message) = self { Self.size(of: message) } else { 64 + (payload?.count ?? 0) }
+    }
+
+    static func size(of message: SessionMessage) -> Int {
+        switch message {
+        case .commands(_, _, let size), .events(_, _, let size): 64 + size
+        case .allAttached: 64
         }
     }
 }

@@ -27,10 +27,12 @@ final class ProxyPipe: SessionPipe {
     let peer: NodeID
     let term: UInt64
     let window: Int
+    private let lane: Lane
     private unowned let proxy: LeaderProxy
     private var stream: RelayStream?
-    /// Other end of the pipe, if both ends are on this node.
-    private weak var twin: ProxyPipe?
+    /// Other end of the pipe, if both ends are on this node. `onFinished` breaks the cycle. A weak reference would slow
+    /// down the reference counting of both ends.
+    private var twin: ProxyPipe?
     private(set) var isOpen = true
     /// Whether the leader has accepted the pipe.
     private(set) var isEstablished = true
@@ -40,6 +42,8 @@ final class ProxyPipe: SessionPipe {
     /// deadline plus this offset passes at the other end no later than the deadline passes here.
     private(set) var clockOffset: Duration?
     private var inbox = Deque<ProxyMessage>()
+    /// The inbox of the lane `queues`. A `SessionMessage` is much cheaper to move than a `ProxyMessage`.
+    private var sessionInbox = Deque<SessionMessage>()
     private var inboxBytes = 0
     /// Bytes of a frame that has not arrived completely.
     private var partial = ByteWriter(capacity: 0)
@@ -54,6 +58,7 @@ final class ProxyPipe: SessionPipe {
 
     private init(_ lane: Lane, to peer: NodeID, _ proxy: LeaderProxy) {
         window = lane.window
+        self.lane = lane
         self.peer = peer
         self.proxy = proxy
         term = proxy.replica.term
@@ -122,12 +127,15 @@ final class ProxyPipe: SessionPipe {
         output += [writer.finish(), payload]
     }
 
-    func write(_ message: SessionMessage) { write(ProxyMessage.session(message)) }
+    func write(_ message: SessionMessage) {
+        if let twin { twin.enqueue(ofSessions: message) } else { write(ProxyMessage.session(message)) }
+    }
+
     func markDue() { proxy.markDue() }
 
     /// Passes the output to the stream, and lets the other end send more if all its messages are handled.
     func flush() {
-        if inbox.isEmpty { stream?.release() }
+        if !hasInput { stream?.release() }
         guard outputBytes > 0 else { return }
         let pieces = output + [writer.finish()]
         output = []
@@ -139,7 +147,7 @@ final class ProxyPipe: SessionPipe {
     func keepAlive(now: Instant, isStatusUrgent: Bool = false) {
         guard stream != nil else { return }
         // The other end may have used up its credit while messages wait here.
-        if !inbox.isEmpty { lastInput = now }
+        if hasInput { lastInput = now }
         // On a slow link, the other end's status may wait for seconds behind the data of other pipes.
         if isEstablished, let busy = stream?.link?.lastBusy { lastInput = max(lastInput, busy) }
         if now - lastInput >= Self.silenceLimit { return close() }
@@ -152,7 +160,7 @@ final class ProxyPipe: SessionPipe {
 
     /// Time of the last sign of life from the other end.
     var lastHeard: Instant { peer == proxy.replica.node ? proxy.clock.now : peerStatus?.arrival ?? .zero }
-    var hasInput: Bool { !inbox.isEmpty }
+    var hasInput: Bool { inboxBytes > 0 }
     var first: ProxyMessage? { inbox.first }
 
     func next() -> ProxyMessage? {
@@ -163,20 +171,30 @@ final class ProxyPipe: SessionPipe {
     }
 
     func nextOfSessions() -> SessionMessage? {
-        switch next() {
-        case .session(let message): return message
-        case .some: close()
-        case nil: break
+        guard let message = sessionInbox.popFirst() else { return nil }
+        inboxBytes -= ProxyMessage.size(of: message)
+        guard sessionInbox.isEmpty == (inboxBytes == 0) else {
+            fatalError("\(sessionInbox.count) messages have \(inboxBytes) bytes")
         }
-        return nil
+        return message
     }
 
+    /// A message on the wrong lane closes the pipe.
     private func enqueue(_ message: ProxyMessage) {
-        if case .status(let status) = message {
-            return onStatus(status, arrival: proxy.clock.inputTime)
+        switch message {
+        case .status(let status): onStatus(status, arrival: proxy.clock.inputTime)
+        case .session(let message): enqueue(ofSessions: message)
+        default:
+            guard lane != .queues else { return close() }
+            inbox.append(message)
+            inboxBytes += message.size
         }
-        inbox.append(message)
-        inboxBytes += message.size
+    }
+
+    private func enqueue(ofSessions message: SessionMessage) {
+        guard lane == .queues else { return close() }
+        inboxBytes += ProxyMessage.size(of: message)
+        sessionInbox.append(message)
     }
 
     private func onStatus(_ status: ProxyStatus, arrival: Instant) {
@@ -197,7 +215,7 @@ final class ProxyPipe: SessionPipe {
     private func decode(_ bytes: ByteSlice) throws(DecodeError) {
         var rest = bytes
         neededBytes = 4
-        while rest.count >= neededBytes {
+        while isOpen, rest.count >= neededBytes {
             var reader = ByteReader(rest)
             let length = Int(try reader.uint32())
             if length > 2 * ProxyMessage.maximumPayloadBytes { throw .badLength(position: 0, length: Int64(length)) }

@@ -44,6 +44,12 @@ package struct MessageProperties: Equatable, Sendable {
         try reader.requireEnd()
     }
 
+    /// Whether encoded properties have no `headers`, `replyTo`, `expiration` or `userID`. Only these four are checked
+    /// or changed at a publish, so the others need no decoding.
+    package static func areOpaque(_ bytes: ByteSlice) -> Bool {
+        bytes.count >= 2 && bytes.uint16(at: 0) & (0x2000 | 0x0200 | 0x0100 | 0x0010) == 0
+    }
+
     package func encode() -> ByteSlice {
         var writer = ByteWriter()
         var flags: UInt16 = 0

@@ -41,12 +41,16 @@ package struct QueueMessage: Equatable, Sendable {
     /// Value of the record's header `hf.amqp`.
     package var envelope: ByteSlice {
         var writer = ByteWriter(capacity: 2 + exchange.count + routingKey.count + properties.count)
+        writeEnvelope(to: &writer)
+        return writer.finish()
+    }
+
+    package func writeEnvelope(to writer: inout ByteWriter) {
         writer.uint8(UInt8(exchange.count))
-        writer.text(exchange)
+        if !exchange.isEmpty { writer.text(exchange) }
         writer.uint8(UInt8(routingKey.count))
         writer.text(routingKey)
         writer.bytes(properties)
-        return writer.finish()
     }
 
     /// Converts a record of `queue` into a message. Also returns the decoded properties.

@@ -68,7 +68,9 @@ package struct SessionTable: Sendable {
         switch change.kind {
         case .open(let node): insert(SessionState(node: node), for: client)
         case .claim: states[client]?.hasClaims = true
-        case .progress(let number, let outcomes): states[client]?.advance(to: number, outcomes)
+        case .progress(let number, let outcomes):
+            // An index changes the state in its place. An optional chain would move it out and back.
+            if let index = states.index(forKey: client) { states.values[index].advance(to: number, outcomes) }
         case .forget(let number): states[client]?.outcomes.removeAll { $0.numbers.upperBound <= number }
         case .end: if let state = states.removeValue(forKey: client) { countByNode[state.node]? -= 1 }
         }

@@ -70,15 +70,21 @@ extension RoutableMessage: BinaryCodable {
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(.empty)
-        try message.replace(from: &reader)
+        let message = QueueMessage(
+            exchange: try reader.shortString(), routingKey: try reader.shortString(),
+            properties: try reader.bytes(Int(try reader.uint32())), body: try reader.bytes(Int(try reader.uint32())))
         let lifetime = try reader.int64()
+        let priority = UInt8(exactly: try reader.int16())
+        let hasKeys = try reader.uint8() != 0
+        let recordKey = hasKeys ? try ByteSlice?(from: &reader) : nil
+        let extraKeys = hasKeys ? try reader.shortStrings() : []
+        let hiddenKeys = hasKeys ? try reader.shortStrings() : []
+        self.init(message)
         attributes.lifetime = lifetime < 0 ? nil : lifetime
-        attributes.priority = UInt8(exactly: try reader.int16())
-        guard try reader.uint8() != 0 else { return }
-        recordKey = try ByteSlice?(from: &reader)
-        extraKeys = try reader.shortStrings()
-        hiddenKeys = try reader.shortStrings()
+        attributes.priority = priority
+        self.recordKey = recordKey
+        self.extraKeys = extraKeys
+        self.hiddenKeys = hiddenKeys
     }
 }
 

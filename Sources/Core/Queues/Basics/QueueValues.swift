@@ -157,7 +157,7 @@ package struct Publication: Sendable {
     /// Target queues; empty if the message is unroutable, or only delayed.
     package var queues: [QueueID]
     /// Targets that the default exchange has found by their names; empty if `routingKey` alone has led there.
-    package internal(set) var namedQueues: [QueueID] = []
+    package internal(set) var namedQueues: [QueueID]
     var message: QueueMessage
     /// Key of the message's record.
     let key: ByteSlice?
@@ -174,11 +174,17 @@ package struct Publication: Sendable {
     /// Whether the publisher holds unacked messages of about this size. Only the shares of the disk look at this.
     package var isResult = false
 
-    init(_ message: QueueMessage, _ attributes: MessageAttributes, key: ByteSlice?, to queues: [QueueID]) {
+    @inline(__always) init(
+        _ message: QueueMessage, _ attributes: MessageAttributes, key: ByteSlice?, to queues: [QueueID],
+        named: [QueueID] = [], history: ByteSlice? = nil, delayed: DelayedCopies? = nil
+    ) {
+        plainHeaders = PlainHeaders(of: message, key: key).extent
         self.queues = queues
+        namedQueues = named
         self.message = message
         self.key = key
-        plainHeaders = PlainHeaders(of: message, key: key).extent
+        self.history = history
+        self.delayed = delayed
         lifetime = attributes.lifetime
         priority = attributes.priority
     }

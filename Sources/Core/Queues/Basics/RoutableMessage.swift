@@ -16,9 +16,8 @@ package struct RoutableMessage {
 
     package init(_ message: QueueMessage) { self.message = message }
 
-    var allKeys: [ByteString] {
-        extraKeys.isEmpty && hiddenKeys.isEmpty ? [message.routingKey] : [message.routingKey] + extraKeys + hiddenKeys
-    }
+    var hasFurtherKeys: Bool { !extraKeys.isEmpty || !hiddenKeys.isEmpty }
+    var allKeys: [ByteString] { hasFurtherKeys ? [message.routingKey] + extraKeys + hiddenKeys : [message.routingKey] }
 }
 
 /// The decoded properties of a stored message, in the format of their protocol. The queues decode them only for a dead

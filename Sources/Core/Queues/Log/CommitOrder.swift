@@ -42,6 +42,7 @@ struct CommitOrder {
 
     var isIdle: Bool { applied == added }
     var hasResults: Bool { isConfirmed || !results.isEmpty }
+    var hasWork: Bool { hasResults || !unproposed.isEmpty || !waits.isEmpty }
     /// Whether a client waits for the entry that is still being filled.
     var awaitsPendingEntry: Bool { waits.last?.entries ?? 0 > added }
 
@@ -118,19 +119,20 @@ struct CommitOrder {
     }
 
     /// Removes and returns the next client callback that is due; nil if none is. Callbacks keep their order.
-    mutating func takeReply() -> (() -> Void)? {
+    /// Call the result with true.
+    mutating func takeReply() -> ((_ isStored: Bool) -> Void)? {
         if !results.isEmpty {
             let (done, result) = results.removeFirst()
-            return { done(result) }
+            return { _ in done(result) }
         }
         guard let wait = waits.first, wait.entries <= applied, wait.barrier <= confirmedBarrier else { return nil }
         waits.removeFirst()
-        return { wait.done(true) }
+        return wait.done
     }
 
     /// Calls all remaining client callbacks, because leadership has ended. Unfinished requests fail.
     mutating func end() {
-        while let reply = takeReply() { reply() }
+        while let reply = takeReply() { reply(true) }
         for case .command(_, _, let done) in proposed.takeAll().map(\.proposal) + unproposed.takeAll() { done(nil) }
         for wait in waits.takeAll() { wait.done(false) }
     }

@@ -22,7 +22,7 @@ struct PendingQueueUpdate {
         fileprivate var ids: [RecordID] = []
 
         fileprivate mutating func count(_ publication: Publication) {
-            let own = queue.settings.priority(of: publication.priority)
+            let own = queue.hasPriorities ? queue.settings.priority(of: publication.priority) : 0
             priority = added.count == 0 || priority == own ? own : nil
             added.add(bytes: publication.message.body.count)
         }
@@ -62,6 +62,12 @@ struct PendingQueueUpdate {
     /// Timestamp that all new queue messages in this entry share, in milliseconds since 1970; nil before the first.
     private(set) var timestamp: Int64?
 
+    /// Bytes that the entry's first batch reserves. A batch that grows step by step is copied at each step.
+    private var reservedBytes: Int
+
+    /// `expectedBytes` is the size of the first batch of the entry before.
+    init(expectedBytes: Int = 0) { reservedBytes = min(expectedBytes + expectedBytes / 2, PartitionIndex.mergedBytes) }
+
     var isEmpty: Bool { byteCount == 0 }
 
     /// Index of the queue's part in `parts`. The part is added if it is missing.
@@ -87,7 +93,8 @@ struct PendingQueueUpdate {
         }
         if parts[index].builder == nil {
             let followsFullBatch = parts[index].batches.last.map { $0.sharedNumber == nil } ?? false
-            let capacity = followsFullBatch ? max(size, PartitionIndex.mergedBytes) : size
+            let capacity = max(size, followsFullBatch ? PartitionIndex.mergedBytes : reservedBytes)
+            reservedBytes = 0
             parts[index].builder = RecordBatchBuilder(capacity: capacity, attributes: RecordBatch.logAppendTimeBit)
         }
         if let id, let position = parts[index].builder?.recordCount {

@@ -32,6 +32,8 @@ final class QueueLog: CommitWaiter {
     var hasSpaceForMoves: Bool { context.replica.diskSpace.hasSpaceToDrain(bytes: unproposedBytes) }
     /// Whether a command was applied or leadership was confirmed, and `endTurn` has not handled that yet.
     var hasResults: Bool { commits.hasResults }
+    /// Whether there is nothing to propose, no read barrier to begin, and no client to reply to.
+    var isIdle: Bool { pending.isEmpty && !commits.hasWork && !scheduler.needsReadBarrier }
 
     // MARK: Requests
 
@@ -235,7 +237,7 @@ final class QueueLog: CommitWaiter {
         if pending.isEmpty { return }
         let (batches, steps) = pending.finish()
         commits.add(.update(pending, batches, steps))
-        pending = PendingQueueUpdate()
+        pending = PendingQueueUpdate(expectedBytes: batches.first?.bytes.count ?? 0)
     }
 
     // MARK: Proposing and committing
@@ -307,7 +309,7 @@ final class QueueLog: CommitWaiter {
     func replyToClients() {
         while context.isOpen, !context.isBudgetSpent, let reply = commits.takeReply() {
             context.charge(Steps.message)
-            reply()
+            reply(true)
         }
     }
 

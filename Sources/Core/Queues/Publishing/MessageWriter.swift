@@ -9,6 +9,9 @@ final class MessageWriter {
     private let registry: QueueRegistry
     private let log: QueueLog
     private let scanner: QueueScanner
+    /// Memory for the envelope and the record headers of a message. The next message uses it again.
+    private var envelope = ByteWriter(capacity: 0)
+    private var spareHeaders: [RecordHeader] = []
 
     init(context: QueueContext, registry: QueueRegistry, log: QueueLog, scanner: QueueScanner) {
         self.context = context
@@ -79,7 +82,7 @@ final class MessageWriter {
         for case (let number, let queue?) in publication.queues.map(registry.queue).enumerated() {
             store(publication, &copies, in: queue, id: ids.isEmpty ? nil : ids[number])
         }
-        finish(publication, copies)
+        finish(publication, &copies)
     }
 
     /// Adds a message to one queue. Call `finish` after the last queue.
@@ -95,7 +98,12 @@ final class MessageWriter {
             queue.expiringAtOnce.add(bytes: publication.message.body.count)
         }
         if copies.headers.isEmpty {
-            copies.headers = [RecordHeader(name: QueueMessage.envelopeHeader, value: publication.message.envelope)]
+            swap(&copies.headers, &spareHeaders)
+            // The writer takes new memory if a slice still refers to the old.
+            envelope.count = 0
+            publication.message.writeEnvelope(to: &envelope)
+            let value = ByteSlice(storage: envelope.storage, lower: 0, count: envelope.count)
+            copies.headers.append(RecordHeader(name: QueueMessage.envelopeHeader, value: value))
             if let history = publication.history {
                 copies.headers.append(RecordHeader(name: QueueMessage.historyHeader, value: history))
             }
@@ -109,10 +117,14 @@ final class MessageWriter {
     }
 
     /// Stores the copy that the message's queues share, and the copies of delayed exchanges.
-    func finish(_ publication: Publication, _ copies: Copies) {
+    func finish(_ publication: Publication, _ copies: inout Copies) {
         if let delayed = publication.delayed { store(publication, delayed) }
-        if copies.targets.isEmpty { return }
-        log.append(publication, headers: copies.headers, to: copies.targets) { arrivalTime }
+        if !copies.targets.isEmpty {
+            log.append(publication, headers: copies.headers, to: copies.targets) { arrivalTime }
+        }
+        if copies.headers.isEmpty { return }
+        copies.headers.removeAll(keepingCapacity: true)
+        swap(&copies.headers, &spareHeaders)
     }
 
     private func store(_ publication: Publication, _ delayed: DelayedCopies) {

@@ -52,6 +52,7 @@ final class QueueRegistry {
         firstPolicyVersion = policies.version
     }
 
+    var hasChanges: Bool { !changedTopics.isEmpty }
     var hasUnexaminedTopics: Bool { !unexamined.isEmpty || examinedVersion != policies.version }
 
     // MARK: Finding

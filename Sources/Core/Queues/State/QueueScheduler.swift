@@ -99,7 +99,8 @@ final class QueueScheduler {
     // MARK: Taking work
 
     func tick() {
-        if let ids = timers.removeValue(forKey: context.replica.ticks) { elapsed.append(contentsOf: ids) }
+        guard !timers.isEmpty, let ids = timers.removeValue(forKey: context.replica.ticks) else { return }
+        elapsed.append(contentsOf: ids)
     }
 
     func onLeadershipConfirmed() {

@@ -82,6 +82,12 @@ package final class AMQPGateway: Gateway {
     }
 
     package func endTurn() {
+        spentTime = .zero
+        if sessions.isEmpty, stalled.isEmpty, awaitingBudget.isEmpty, uncheckedSessions.isEmpty,
+            uncheckedChannels.isEmpty
+        {
+            return
+        }
         if lowOutputMemoryCount != hub.lowOutputMemoryCount {
             lowOutputMemoryCount = hub.lowOutputMemoryCount
             for session in sessions where session.link.isOutputMemoryLow { session.updateCredit() }
@@ -92,7 +98,6 @@ package final class AMQPGateway: Gateway {
         }
         checkConsumers()
         isResuming = true
-        spentTime = .zero
         while hasBudget, let session = awaitingBudget.popFirst() { session.retry() }
         isResuming = false
         if !awaitingBudget.isEmpty { hub.turns.request?() }

@@ -6,22 +6,18 @@ extension AMQPMethod {
     /// method is unknown.
     package init(_ payload: ByteSlice) throws(AMQPError) {
         var fields = FieldReader(reader: ByteReader(payload))
-        let method: AMQPMethod?
         do throws(DecodeError) {
             let id = (try fields.uint16(), try fields.uint16())
             switch id.0 {
-            case ..<40: method = try fields.connectionMethod(id)
-            case ..<60: method = try fields.declarationMethod(id)
-            default: method = try fields.messageMethod(id)
+            case ..<40: self = try fields.connectionMethod(id)
+            case ..<60: self = try fields.declarationMethod(id)
+            default: self = try fields.messageMethod(id)
             }
-            if method != nil { try fields.reader.requireEnd() }
+            try fields.reader.requireEnd()
         } catch {
-            throw AMQPError(.frameError, "cannot decode a method: \(error)")
-        }
-        guard let method else {
+            guard fields.isUnknown else { throw AMQPError(.frameError, "cannot decode a method: \(error)") }
             throw AMQPError(.notImplemented, "unknown method \(payload.uint16(at: 0)).\(payload.uint16(at: 2))")
         }
-        self = method
     }
 }
 
@@ -31,6 +27,13 @@ private struct FieldReader {
     /// Unread bits of the method's flag byte; nil before the first flag. Consecutive flags share one byte, lowest bit
     /// first, and no method has two such bytes.
     var bits: UInt8?
+    /// Whether reading has failed because no method has the id.
+    var isUnknown = false
+
+    mutating func unknown(_ id: (UInt16, UInt16)) -> DecodeError {
+        isUnknown = true
+        return .badValue("method", Int64(id.1))
+    }
 
     mutating func uint16() throws(DecodeError) -> UInt16 { try reader.uint16() }
     mutating func uint32() throws(DecodeError) -> UInt32 { try reader.uint32() }
@@ -55,7 +58,7 @@ private struct FieldReader {
         try CloseReply(code: uint16(), text: text(), method: uint32())
     }
 
-    mutating func connectionMethod(_ id: (UInt16, UInt16)) throws(DecodeError) -> AMQPMethod? {
+    mutating func connectionMethod(_ id: (UInt16, UInt16)) throws(DecodeError) -> AMQPMethod {
         switch id {
         case (10, 10):
             try reader.skip(2)
@@ -97,11 +100,11 @@ private struct FieldReader {
         case (30, 11):
             try reader.skip(2)
             return .accessRequestOk
-        default: return nil
+        default: throw unknown(id)
         }
     }
 
-    mutating func declarationMethod(_ id: (UInt16, UInt16)) throws(DecodeError) -> AMQPMethod? {
+    mutating func declarationMethod(_ id: (UInt16, UInt16)) throws(DecodeError) -> AMQPMethod {
         switch id {
         case (40, 10):
             return try .exchangeDeclare(
@@ -130,11 +133,11 @@ private struct FieldReader {
         case (50, 41): return try .queueDeleteOk(messages: uint32())
         case (50, 50): return try .queueUnbind(queue: firstName(), exchange: text(), key: text(), arguments: table())
         case (50, 51): return .queueUnbindOk
-        default: return nil
+        default: throw unknown(id)
         }
     }
 
-    mutating func messageMethod(_ id: (UInt16, UInt16)) throws(DecodeError) -> AMQPMethod? {
+    mutating func messageMethod(_ id: (UInt16, UInt16)) throws(DecodeError) -> AMQPMethod {
         switch id {
         case (60, 10): return try .qos(size: uint32(), count: uint16(), isGlobal: bit())
         case (60, 11): return .qosOk
@@ -169,7 +172,7 @@ private struct FieldReader {
         case (90, 21): return .txCommitOk
         case (90, 30): return .txRollback
         case (90, 31): return .txRollbackOk
-        default: return nil
+        default: throw unknown(id)
         }
     }
 }

@@ -15,9 +15,12 @@ package struct FrameWriter {
     package init(maximumFrame: Int = 128 << 10) { self.maximumFrame = maximumFrame }
 
     /// Size of the collected frames, in bytes.
-    package var count: Int { writer.count + insertedBytes }
+    package private(set) var count = 0
 
-    package mutating func protocolHeader() { writer.bytes(AMQPFrame.protocolHeader) }
+    package mutating func protocolHeader() {
+        writer.bytes(AMQPFrame.protocolHeader)
+        count += AMQPFrame.protocolHeader.count
+    }
 
     package mutating func heartbeat() { frame(.heartbeat, .empty, channel: 0) }
 
@@ -26,7 +29,7 @@ package struct FrameWriter {
         let start = writer.count
         method.encode(into: &writer)
         writer.patch(UInt32(writer.count - start), at: start - 4)
-        writer.uint8(AMQPFrame.endMark)
+        end()
     }
 
     /// Writes the header and body frames that follow a method with content.
@@ -45,7 +48,7 @@ package struct FrameWriter {
         writer.uint32(UInt32(ContentHeader.basicClass) << 16)
         writer.uint64(bodySize)
         writer.bytes(properties)
-        writer.uint8(AMQPFrame.endMark)
+        end()
     }
 
     package mutating func frame(_ kind: AMQPFrame.Kind, _ payload: ByteSlice, channel: UInt16) {
@@ -56,7 +59,7 @@ package struct FrameWriter {
             inserts.append((writer.count, payload))
             insertedBytes += payload.count
         }
-        writer.uint8(AMQPFrame.endMark)
+        end()
     }
 
     private mutating func begin(_ kind: AMQPFrame.Kind, _ channel: UInt16, size: Int) {
@@ -66,24 +69,39 @@ package struct FrameWriter {
         writer.uint32(UInt32(size))
     }
 
-    /// Returns the pieces to send, in order. The writer is empty afterwards.
-    package mutating func finish() -> [ByteSlice] {
+    private mutating func end() {
+        writer.uint8(AMQPFrame.endMark)
+        count = writer.count + insertedBytes
+    }
+
+    /// Passes the pieces to send to `take`, in order. The writer is empty afterwards.
+    package mutating func finish(_ take: (ByteSlice) -> Void) {
         let bytes = writer.finish()
-        var pieces: [ByteSlice] = []
         var start = 0
         for (position, payload) in inserts {
-            pieces += [bytes.slice(start, position - start), payload]
+            take(bytes.slice(start, position - start))
+            take(payload)
             start = position
         }
-        if start < bytes.count { pieces.append(bytes.dropFirst(start)) }
+        if start < bytes.count { take(bytes.dropFirst(start)) }
         inserts = []
         insertedBytes = 0
+        count = 0
+    }
+
+    /// Returns the pieces to send, in order. The writer is empty afterwards.
+    package mutating func finish() -> [ByteSlice] {
+        var pieces: [ByteSlice] = []
+        finish { pieces.append($0) }
         return pieces
     }
 
     /// Like `finish`, but copies the pieces into one.
     package mutating func finishJoined() -> ByteSlice {
-        if inserts.isEmpty { return writer.finish() }
+        if inserts.isEmpty {
+            count = 0
+            return writer.finish()
+        }
         var joined = ByteWriter(capacity: count)
         for piece in finish() { joined.bytes(piece) }
         return joined.finish()

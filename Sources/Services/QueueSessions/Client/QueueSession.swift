@@ -50,6 +50,7 @@ package final class QueueSession {
     private static var maximumOperations: Int { 20_000 }
 
     let id: QueueClient
+    let usage: UserUsage
     private unowned let owner: QueueSessions
     private var delegate: (any QueueSessionDelegate)?
     private var identity: Attachment
@@ -82,8 +83,12 @@ package final class QueueSession {
     /// Whether the session is in the owner's list of those that wait for memory.
     var awaitsMemory = false
 
-    init(id: QueueClient, _ identity: Attachment, _ owner: QueueSessions, _ delegate: any QueueSessionDelegate) {
+    init(
+        id: QueueClient, _ identity: Attachment, _ usage: UserUsage, _ owner: QueueSessions,
+        _ delegate: any QueueSessionDelegate
+    ) {
         self.id = id
+        self.usage = usage
         self.identity = identity
         self.owner = owner
         self.delegate = delegate

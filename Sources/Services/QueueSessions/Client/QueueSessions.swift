@@ -15,6 +15,12 @@ package protocol SessionHost: AnyObject {
     func whenApplied(_ index: UInt64, _ body: @escaping () -> Void)
 }
 
+/// Memory of one user's pending messages. The user's sessions share it, so that a message needs no lookup by name.
+final class UserUsage {
+    fileprivate var bytes = 0
+    fileprivate var sessionCount = 0
+}
+
 /// All `QueueSession`s of a node. They share one `SessionPipe` to the leader, and the memory for pending messages.
 package final class QueueSessions {
     unowned let host: any SessionHost
@@ -31,7 +37,8 @@ package final class QueueSessions {
     private var hasReportedAll = false
     /// Sessions that may have something to send, in round-robin order.
     private var ready = Deque<QueueSession>()
-    private var usage = Tally<Principal>()
+    /// Users that have a session.
+    private var usageOfUser: [Principal: UserUsage] = [:]
     private var awaitingMemory: [QueueSession] = []
     private var hasFreedMemory = false
     /// Whether the node needs a pipe to the leader. False until its first use.
@@ -53,7 +60,7 @@ package final class QueueSessions {
     /// Number of sessions that wait for a leader.
     package var detachedCount: Int { detached.count { !$0.isAttached && !$0.hasEnded } }
     /// Memory of the messages that have no outcome yet, in bytes.
-    package var pendingBytes: Int { usage.total }
+    package private(set) var pendingBytes = 0
 
     var isNodeStopping: Bool { host.isStopping }
 
@@ -64,7 +71,10 @@ package final class QueueSessions {
         delegate: any QueueSessionDelegate
     ) -> QueueSession {
         let identity = Attachment(client: client, clientName: name, host: host, outbox: outbox)
-        let session = QueueSession(id: entropy.next() | 1, identity, self, delegate)
+        let usage = usageOfUser[client.principal] ?? UserUsage()
+        usageOfUser[client.principal] = usage
+        usage.sessionCount += 1
+        let session = QueueSession(id: entropy.next() | 1, identity, usage, self, delegate)
         byID[session.id] = session
         detached.append(session)
         unreported.append(session)
@@ -91,19 +101,21 @@ package final class QueueSessions {
     func hasMemory(for session: QueueSession, isIdle: Bool) -> Bool {
         let limit = maximumBytes * (isIdle ? 2 : 1)
         // The rule of `ResourceLimits`. It holds for the anonymous user too, because this memory only makes them wait.
-        if usage.total < limit / 2 || usage[session.user] < limit - usage.total - 1 { return true }
+        if pendingBytes < limit / 2 || session.usage.bytes < limit - pendingBytes - 1 { return true }
         if !session.awaitsMemory { awaitingMemory.append(session) }
         session.awaitsMemory = true
         return false
     }
 
     func charge(_ bytes: Int, to session: QueueSession) {
-        usage.add(bytes, to: session.user)
+        pendingBytes += bytes
+        session.usage.bytes += bytes
         if bytes < 0 { hasFreedMemory = true }
     }
 
     func onEnded(_ session: QueueSession) {
-        byID[session.id] = nil
+        if byID.removeValue(forKey: session.id) != nil { session.usage.sessionCount -= 1 }
+        if session.usage.sessionCount == 0 { usageOfUser[session.user] = nil }
         if session.hasUnsent { list(session) }
     }
 
@@ -172,6 +184,7 @@ package final class QueueSessions {
     package func abandon() {
         for session in byID.values { session.abandon() }
         byID = [:]
+        usageOfUser = [:]
         detached = []
         unreported = []
         ready = []

@@ -9,13 +9,13 @@ struct ConsumerTimeouts {
     private static let workPerTick = 20_000
     private static let overhead = 8
 
-    /// Sessions that the current scan has not reached yet.
+    /// Sessions with deliveries that the current scan has not reached yet.
     private var remaining: [QueueClient] = []
     private var nextScan = Instant.zero
 
     mutating func check(_ sessions: [QueueClient: LeaderSession], now: Instant) {
         if remaining.isEmpty, now >= nextScan {
-            remaining = sessions.keys.sorted()
+            remaining = sessions.compactMap { $0.value.hasClaims ? $0.key : nil }.sorted()
             nextScan = now + Self.interval
         }
         var work = 0

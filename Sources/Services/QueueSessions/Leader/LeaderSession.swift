@@ -23,6 +23,18 @@ final class LeaderSession {
         var operation: ChannelOperation
     }
 
+    /// A message whose id was last seen in an open Kafka transaction, and the end of its wait. It is a class, because
+    /// each test of a large optional struct copies it.
+    private final class Undecided {
+        let message: Publication
+        let deadline: Instant
+
+        init(_ message: Publication, until deadline: Instant) {
+            self.message = message
+            self.deadline = deadline
+        }
+    }
+
     /// Maximum size of the operations that wait, in bytes. A node that keeps to its own limits stays below it.
     private static let maximumInboxBytes = 256 << 20
     /// Time for which the publishes of a closed connection may wait for a quota or for the log.
@@ -57,8 +69,8 @@ final class LeaderSession {
     var allowance = ResultAllowance()
     /// Topic number of the queue for whose share of the disk the next publish waits.
     private var awaitedQueue: UInt32?
-    /// Message of the next operation whose id was last seen in an open Kafka transaction, and the end of its wait.
-    private var undecided: (message: Publication, deadline: Instant)?
+    /// Message of the next operation, if it waits for a Kafka transaction.
+    private var undecided: Undecided?
     /// Time until which no such message waits, because one has waited in vain. Otherwise their waits would add up.
     private var refusesUndecidedUntil = Instant.zero
     /// Time until which earlier waits shorten the next one. So many short waits take at most half of the time, too.
@@ -260,52 +272,54 @@ final class LeaderSession {
         publisher.refreshQuota()
         publisher.forgetRights()
         let mayLackShare = !isStaged && publisher.replica.diskShares.isExceeded
-        let mayRouteAgain = mayLackShare || manager.mayLackDelayQueues || manager.isImporting
         while batch.count > 0, !channel.hasFailed {
             if manager.isBusy { return .outOfBudget }
+            let (unread, size, options) = (batch, batch.firstSize, batch.firstOptions)
+            let own = number
+            func advance() {
+                unreported = number
+                isReportUrgent = true
+                number += 1
+                if isStaged { channel.stagedBytes += size } else { allowance.onPublished(bytes: size) }
+            }
             do throws(QueueError) {
-                if try mustWait(toStore: isStaged ? nil : batch.firstSize, on: channel) { return .stalled }
-                let size = batch.firstSize
-                let unread = mayRouteAgain || !isStaged && manager.mayAwaitTransactions ? batch : nil
-                let next: (message: RoutableMessage, options: PublishOptions)
-                do { next = try batch.next() } catch { throw .broker(.unreadableRecords) }
-                let routed = Result { () throws(QueueError) in
-                    var publication = try publisher.route(next.message, next.options)
-                    publication.isResult = mayLackShare && allowance.covers(size)
-                    return publication
+                if try mustWait(toStore: isStaged ? nil : size, on: channel) { return .stalled }
+                let message: RoutableMessage
+                do { message = try batch.next() } catch { throw .broker(.unreadableRecords) }
+                var publication: Publication
+                do throws(QueueError) {
+                    publication = try publisher.route(message, options)
+                } catch {
+                    if error.needsRoutingAgain, mayLackShare || manager.mayLackDelayQueues || manager.isImporting {
+                        batch = unread
+                        return .stalled
+                    }
+                    advance()
+                    throw error
                 }
-                if let unread, case .failure(let error) = routed, error.needsRoutingAgain {
-                    batch = unread
-                    return .stalled
+                if mayLackShare {
+                    publication.isResult = allowance.covers(size)
+                    if let queue = publisher.awaitedQueue(of: publication, isConfirmed: options.contains(.confirmed)) {
+                        batch = unread
+                        awaitedQueue = queue
+                        continue
+                    }
                 }
-                if isStaged { channel.stagedBytes += size }
-                if mayLackShare, let unread, case .success(let publication) = routed,
-                    let queue = publisher.awaitedQueue(of: publication, isConfirmed: next.options.contains(.confirmed))
-                {
-                    batch = unread
-                    awaitedQueue = queue
-                    continue
-                }
-                if !isStaged, let unread, manager.mayAwaitTransactions, case .success(let publication) = routed,
-                    manager.awaitsTransaction(publication)
-                {
+                if !isStaged, manager.mayAwaitTransactions, manager.awaitsTransaction(publication) {
                     if beginWait(for: publication) {
                         batch = unread
                         return .stalled
                     }
                     // Without a confirm, only the channel's end tells the publisher of the refusal.
-                    guard next.options.contains(.confirmed) else {
+                    guard options.contains(.confirmed) else {
                         batch = unread
                         throw .broker(.originalInTransaction)
                     }
                 }
-                unreported = number
-                isReportUrgent = true
-                number += 1
-                if !isStaged { allowance.onPublished(bytes: size) }
-                take(routed, next.options, number: number - 1, on: channel, isStaged: isStaged)
+                advance()
+                try take(publication, options, number: own, on: channel, isStaged: isStaged)
             } catch {
-                fail(channel, at: number, error)
+                fail(channel, at: own, error)
             }
         }
         if batch.count > 0 {
@@ -316,28 +330,22 @@ final class LeaderSession {
     }
 
     private func take(
-        _ routed: Result<Publication, QueueError>, _ options: PublishOptions, number: UInt64, on channel: LeaderChannel,
-        isStaged: Bool
-    ) {
-        do {
-            let publication = try routed.get()
-            if isStaged { return try channel.stage(publication, options) }
-            if publication.isUnroutable {
-                countUnrouted(publication, options)
-                record(number, .unrouted)
-            } else {
-                let isKept = publish(publication, number: number, isConfirmed: options.contains(.confirmed))
-                if !isKept, options.contains(.confirmed) { channel.unknownRefusal = number }
-            }
-        } catch {
-            fail(channel, at: number, error)
+        _ publication: Publication, _ options: PublishOptions, number: UInt64, on channel: LeaderChannel, isStaged: Bool
+    ) throws(QueueError) {
+        if isStaged { return try channel.stage(publication, options) }
+        if publication.isUnroutable {
+            countUnrouted(publication, options)
+            record(number, .unrouted)
+        } else {
+            let isKept = publish(publication, number: number, isConfirmed: options.contains(.confirmed))
+            if !isKept, options.contains(.confirmed) { channel.unknownRefusal = number }
         }
     }
 
     /// Returns false if the message is refused and has no copy. Only then may its job come again: each repetition would
     /// add a copy. Without a confirm, `min.insync.replicas` does not apply: the publisher would not learn of a refusal.
     private func publish(_ publication: Publication, number: UInt64, isConfirmed: Bool) -> Bool {
-        let copies = isConfirmed ? manager.neededCopies(of: CollectionOfOne(publication)) : 0
+        let copies = isConfirmed ? manager.neededCopies(of: publication) : 0
         guard manager.canStore(copies: copies) else {
             record(number, .refused)
             return false
@@ -380,7 +388,7 @@ final class LeaderSession {
         let now = server.node.clock.now
         let limit = server.timeouts.undecided
         guard now >= refusesUndecidedUntil else { return false }
-        undecided = (message, now + (limit - max(waitsCountUntil - now, .zero)))
+        undecided = Undecided(message, until: now + (limit - max(waitsCountUntil - now, .zero)))
         return true
     }
 
@@ -426,26 +434,42 @@ final class LeaderSession {
         let reported = outcomes
         outcomes = []
         isReportUrgent = false
-        whenAcknowledged(copies: reported.neededCopies) { [self] copies in
-            if let copies { send(.committed(through: last, resolve(reported, copies: copies))) }
+        server.acknowledgements.whenAcknowledged(manager) { [self] isStored in
+            guard isStored else { return }
+            guard let wait = nextWait(for: reported.neededCopies) else {
+                return send(reported, through: last, copies: 0)
+            }
+            whenCopied(wait) { [self] in if let copies = $0 { send(reported, through: last, copies: copies) } }
         }
     }
 
-    /// Calls `done` when the operations so far may be acknowledged, or with nil if leadership ends first. If `copies`
-    /// is above 0, `done` also waits for them, and gets the number that was reached. The calls keep their order.
-    func whenAcknowledged(copies: Int = 0, _ done: @escaping (_ copies: Int?) -> Void) {
-        let acknowledgements = server.acknowledgements
-        acknowledgements.whenAcknowledged(manager) { [self] isStored in
-            guard isStored else { return done(nil) }
-            // A later wait must not end before an earlier one, so it asks for at least as many copies.
-            let own = copies > 0 ? acknowledgements.copyWait(for: max(copies, copying?.wait.copies ?? 0)) : nil
-            guard let wait = own ?? copying?.wait else { return done(0) }
-            copying = (wait, (copying?.count ?? 0) + 1)
-            acknowledgements.whenCopied(wait) { [self] reached in
-                copying?.count -= 1
-                if copying?.count == 0 { copying = nil }
-                done(reached)
-            }
+    private func send(_ outcomes: [OperationOutcome], through last: UInt64, copies: Int) {
+        send(.committed(through: last, resolve(outcomes, copies: copies)))
+    }
+
+    /// Calls `done` with true when the operations so far may be acknowledged, or with false if leadership ends first.
+    /// These calls and the reports keep their order.
+    func whenAcknowledged(_ done: @escaping (Bool) -> Void) {
+        server.acknowledgements.whenAcknowledged(manager) { [self] isStored in
+            guard isStored, let wait = nextWait(for: 0) else { return done(isStored) }
+            whenCopied(wait) { done($0 != nil) }
+        }
+    }
+
+    /// The wait for a report or a response that needs `copies`; nil if it need not wait. A later wait must not end
+    /// before an earlier one, so it asks for at least as many copies.
+    private func nextWait(for copies: Int) -> CopyWait? {
+        guard copies > 0 else { return copying?.wait }
+        return server.acknowledgements.copyWait(for: max(copies, copying?.wait.copies ?? 0))
+    }
+
+    /// `done` gets the number of copies that was reached, or nil if leadership ends first.
+    private func whenCopied(_ wait: CopyWait, _ done: @escaping (_ copies: Int?) -> Void) {
+        copying = (wait, (copying?.count ?? 0) + 1)
+        server.acknowledgements.whenCopied(wait) { [self] reached in
+            copying?.count -= 1
+            if copying?.count == 0 { copying = nil }
+            done(reached)
         }
     }
 

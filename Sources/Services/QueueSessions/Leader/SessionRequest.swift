@@ -52,7 +52,7 @@ struct SessionRequest {
         case .consume(let name, let description): consume(name, description)
         case .cancel(let consumer): cancel(channel?.consumers[consumer])
         case .get(let name, let options): get(name, options)
-        case .sync: session.whenAcknowledged { finishAfterCascade($0 != nil) }
+        case .sync: session.whenAcknowledged { finishAfterCascade($0) }
         case .close:
             manager.disconnect(client, session.cascade, absentSince: session.absentSince)
             manager.whenStored(finishAfterCascade)

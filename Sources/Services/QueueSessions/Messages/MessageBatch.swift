@@ -47,23 +47,25 @@ package struct MessageBatch: Equatable {
     /// Size of the first message, in bytes.
     var firstSize: Int { bytes.count < 4 ? 0 : min(Int(bytes.uint32(at: 0)), bytes.count) }
 
-    /// Whether the publisher waits for a confirm of the first message, in a batch that this node has built.
-    var isConfirmed: Bool { PublishOptions(rawValue: bytes[4]).contains(.confirmed) }
+    /// Options of the first message; none if the batch is too short.
+    var firstOptions: PublishOptions { PublishOptions(rawValue: bytes.count > 4 ? bytes.uint8(at: 4) : 0) }
+    /// Whether the publisher waits for a confirm of the first message.
+    var isConfirmed: Bool { firstOptions.contains(.confirmed) }
 
     /// Removes and decodes the first message.
-    mutating func next() throws(DecodeError) -> (message: RoutableMessage, options: PublishOptions) {
+    mutating func next() throws(DecodeError) -> RoutableMessage {
         var reader = ByteReader(bytes)
-        try reader.skip(4)
-        let options = PublishOptions(rawValue: try reader.uint8())
+        try reader.skip(5)
         let message = try RoutableMessage(from: &reader)
         bytes = bytes.dropFirst(bytes.count - reader.remaining)
         count = count - 1
-        return (message, options)
+        return message
     }
 
     /// Like `next`, for a batch that this node has built.
     mutating func removeFirst() -> (message: RoutableMessage, options: PublishOptions) {
-        do { return try next() } catch { fatalError("MessageBatch: \(error) with \(count) messages left") }
+        let options = firstOptions
+        do { return (try next(), options) } catch { fatalError("MessageBatch: \(error) with \(count) messages left") }
     }
 
     /// Removes messages from a batch that this node has built.

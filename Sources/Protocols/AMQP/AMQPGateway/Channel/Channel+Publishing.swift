@@ -78,8 +78,28 @@ extension Channel {
 
     private func finishMessage(body: ByteSlice) throws(AMQPError) {
         guard let head = dropIncoming(), let bytes = head.properties else { return }
-        var message = QueueMessage(exchange: head.exchange, routingKey: head.key, properties: bytes, body: body)
-        var properties = try Self.decode(bytes)
+        var routable = RoutableMessage(
+            QueueMessage(exchange: head.exchange, routingKey: head.key, properties: bytes, body: body))
+        guard MessageProperties.areOpaque(bytes), transaction == nil, !gateway.settings.isSpool,
+            !Self.isReply(routable.message)
+        else { return try publishDecoding(routable.message, isMandatory: head.isMandatory) }
+        do { routable.attributes = try MessageAttributes(bytes) } catch { throw Self.undecodable(error) }
+        gateway.countPublished(routable.message)
+        queues.publish(routable, beginPublish(isMandatory: head.isMandatory))
+    }
+
+    /// Counts a publish that waits for its outcome, and returns its options.
+    private func beginPublish(isMandatory: Bool) -> PublishOptions {
+        var options: PublishOptions = isMandatory ? .mandatory : []
+        if confirmed != nil { options.insert(.confirmed) }
+        if confirmed != nil || transaction != nil { openPublishes += 1 }
+        return options
+    }
+
+    /// Publishes a message to which further rules apply: of its properties, of a transaction, a spool or a reply.
+    @inline(never) private func publishDecoding(_ message: QueueMessage, isMandatory: Bool) throws(AMQPError) {
+        var message = message
+        var properties = try Self.decode(message.properties)
         if let claimed = properties.userID { try session.rules.checkUserID(claimed) }
         let asksForReply = properties.replyTo == Self.replyQueue
         if asksForReply {
@@ -92,11 +112,9 @@ extension Channel {
         }
         gateway.countPublished(message)
         if transaction != nil { try countMessage(message, properties) }
-        var options: PublishOptions = head.isMandatory ? .mandatory : []
-        if confirmed != nil { options.insert(.confirmed) }
-        if confirmed != nil || transaction != nil { openPublishes += 1 }
+        let options = beginPublish(isMandatory: isMandatory)
         if gateway.settings.isSpool {
-            queues.publish(Outbox.record(of: message, head.isMandatory ? .mandatory : .publish), options)
+            queues.publish(Outbox.record(of: message, isMandatory ? .mandatory : .publish), options)
         } else if let reply = Self.reply(message, properties) {
             // A reply needs no right. If it came back, a user without rights would learn a key that it can write to.
             queues.publish(reply, asksForReply && !session.link.rights.areUnlimited ? .reply : options.union(.reply))
@@ -106,14 +124,20 @@ extension Channel {
     }
 
     static func decode(_ properties: ByteSlice) throws(AMQPError) -> MessageProperties {
-        do { return try MessageProperties(properties) } catch {
-            throw AMQPError(.frameError, "cannot decode the properties of a message: \(error)")
-        }
+        do { return try MessageProperties(properties) } catch { throw undecodable(error) }
+    }
+
+    private static func undecodable(_ error: DecodeError) -> AMQPError {
+        AMQPError(.frameError, "cannot decode the properties of a message: \(error)")
+    }
+
+    private static func isReply(_ message: QueueMessage) -> Bool {
+        message.exchange.isEmpty && message.routingKey.hasPrefix(replyQueue)
     }
 
     /// The message, addressed to the queue of its receiver; nil if it is no direct reply.
     static func reply(_ message: QueueMessage, _ properties: MessageProperties) -> RoutableMessage? {
-        guard message.exchange.isEmpty, message.routingKey.hasPrefix(replyQueue) else { return nil }
+        guard isReply(message) else { return nil }
         var message = message
         message.routingKey = QueueName.replyQueue(forKey: message.routingKey)
         var reply = RoutableMessage(message)

@@ -83,7 +83,9 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
         guard output.count > 0 else { return }
         heartbeats.hasSent = true
         if link.hasFetchQuota { _ = link.chargeFetch(output.count) }
-        link.send(output.finish().map(StoredBytes.memory))
+        var pieces: [StoredBytes] = []
+        output.finish { pieces.append(.memory($0)) }
+        link.send(pieces)
     }
 
     func onSent() {
@@ -92,12 +94,15 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     }
 
     var backlog: SessionBacklog {
-        let limit = link.mustLogIn ? Self.bytesBeforeLogin : Self.readAhead
+        let isFull = (inputState.isWaiting || inputState.isStalled) && hasEnoughInput
+        return SessionBacklog(isEmpty: !inputState.isWaiting, isFull: isFull, bytes: output.count)
+    }
+
+    /// Whether the link of a paused session must stop reading.
+    private var hasEnoughInput: Bool {
         // The end of the socket's input drops the frames that wait. So the link must not read that far yet.
         let hasWaitingFrames = phase == .open && !inputState.isBlocked && input.bufferedBytes > 0
-        let isPaused = inputState.isWaiting || inputState.isStalled
-        let isFull = isPaused && (hasWaitingFrames || input.bufferedBytes >= limit)
-        return SessionBacklog(isEmpty: !inputState.isWaiting, isFull: isFull, bytes: output.count)
+        return hasWaitingFrames || input.bufferedBytes >= (link.mustLogIn ? Self.bytesBeforeLogin : Self.readAhead)
     }
 
     func onDismissed(reason: String) { fail(AMQPError(.connectionForced, reason)) }
