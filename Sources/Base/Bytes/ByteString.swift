@@ -28,7 +28,8 @@ package struct ByteString: Sendable {
     /// this fills in its two words, and so saves the check for UTF-8. The marks 0xe0 stand for "inline" and "ASCII".
     @inline(__always) private static func inlineText(_ bytes: UnsafeRawBufferPointer) -> String? {
         guard bytes.count <= maximumInlineBytes else { return nil }
-        var (first, second) = (UInt64(0), UInt64(0))
+        var first: UInt64 = 0
+        var second: UInt64 = 0
         for (position, byte) in bytes.enumerated() {
             if position < 8 { first |= UInt64(byte) &<< (8 &* position) }
             if position >= 8 { second |= UInt64(byte) &<< (8 &* position &- 64) }
@@ -203,6 +204,7 @@ extension ByteWriter {
     package mutating func shortString(_ text: ByteString) {
         let count = min(text.count, 255)
         uint8(UInt8(count))
+        if count == 0 { return }
         text.withUnsafeBytes { bytes(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
     }
 

@@ -58,13 +58,14 @@ final class MessageRouter {
         throws(QueueError) -> Targets?
     {
         func isAllowed(_ queue: QueueName) -> Bool { publisher?.mayWrite(to: queue) ?? true }
-        if given.message.exchange.isEmpty {
+        let name = QueueName(host: host, name: given.message.exchange)
+        if name.name.isEmpty {
+            if context.broker.isImporting(exchange: name) { throw .exchangeInImport }
             // One key needs no array.
             return given.hasFurtherKeys
                 ? targets(named: given.allKeys, host: host, isAllowed: isAllowed)
                 : targets(named: CollectionOfOne(given.message.routingKey), host: host, isAllowed: isAllowed)
         }
-        let name = QueueName(host: host, name: given.message.exchange)
         let exchange = try registry.existing(exchange: name)
         if exchange.isInternal { throw .internalExchange(name) }
         if context.broker.isImporting(exchange: name) { throw .exchangeInImport }

@@ -274,7 +274,9 @@ final class LeaderSession {
         let mayLackShare = !isStaged && publisher.replica.diskShares.isExceeded
         while batch.count > 0, !channel.hasFailed {
             if manager.isBusy { return .outOfBudget }
-            let (unread, size, options) = (batch, batch.firstSize, batch.firstOptions)
+            let unread = batch
+            let size = batch.firstSize
+            let options = batch.firstOptions
             let own = number
             func advance() {
                 unreported = number

@@ -37,7 +37,7 @@ final class SessionPublisher: Publisher {
     }
 
     func refreshQuota() {
-        let changedAt = replica.broker.quotas.changedAt
+        let changedAt = replica.quotasChangedAt
         guard changedAt != quotasChangedAt else { return }
         quota = authorizer.quotas.bucket(.producerByteRate, user: rights.client.user, client: "")
         quotasChangedAt = changedAt
