@@ -121,7 +121,7 @@ package final class RocketMQGateway: Gateway {
     }
 
     package func endTurn() {
-        sends.endTurn()
+        if openedSessions > 0 { sends.endTurn() }
         consumers.endTurn()
     }
 

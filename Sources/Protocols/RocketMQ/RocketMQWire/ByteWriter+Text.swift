@@ -66,8 +66,10 @@ extension ByteWriter {
 }
 
 extension UInt64 {
-    /// A number whose lowest set bit is in the lowest byte that is `mark`; 0 if there is no such byte.
-    @inline(__always) func matches(of mark: UInt8) -> UInt64 {
+    /// A number whose lowest set bit is in the lowest byte that is `mark` or `other`; 0 if there is no such byte.
+    @inline(__always) func matches(of mark: UInt8, or other: UInt8) -> UInt64 { matches(of: mark) | matches(of: other) }
+
+    @inline(__always) private func matches(of mark: UInt8) -> UInt64 {
         let ones: UInt64 = 0x0101_0101_0101_0101
         // The mark becomes zero. The subtraction then sets its top bit, and sets that of no lower byte.
         let others = self ^ (ones &* UInt64(mark))
@@ -76,6 +78,12 @@ extension UInt64 {
 }
 
 extension UnsafeRawBufferPointer {
+    @inline(__always) var isASCII: Bool {
+        var position = 0
+        while position < count, self[position] < 0x80 { position &+= 1 }
+        return position == count
+    }
+
     /// The bytes in `range`, which must lie inside this buffer.
     @inline(__always) func part(_ range: Range<Int>) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(
@@ -100,8 +108,7 @@ extension UnsafeRawBufferPointer {
     @inline(__always) func position(of mark: UInt8, or other: UInt8, from start: Int) -> Int {
         var position = start
         while position < count {
-            let chunk = chunk(at: position)
-            let matches = chunk.matches(of: mark) | chunk.matches(of: other)
+            let matches = chunk(at: position).matches(of: mark, or: other)
             if matches != 0 { return position &+ matches.trailingZeroBitCount &>> 3 }
             position &+= 8
         }

@@ -156,7 +156,7 @@ extension Bool: FieldValue {
 extension String: FieldValue {
     package init?(field: ByteSlice) {
         self = field.text
-        if field.withUnsafeBytes({ $0.allSatisfy { $0 < 0x80 } }) { return }
+        if field.withUnsafeBytes({ $0.isASCII }) { return }
         // Decoding has replaced invalid bytes, so two different names could become one.
         guard withUTF8({ text in field.withUnsafeBytes { $0.elementsEqual(text) } }) else { return nil }
     }
@@ -169,6 +169,11 @@ extension ByteString: FieldValue {
     package init?(field: ByteSlice) {
         guard let text = String(field: field) else { return nil }
         self.init(text)
+    }
+
+    @inline(__always) package static func parse(_ text: UnsafeRawBufferPointer, slice: () -> ByteSlice) -> Self? {
+        // A short name needs no allocation.
+        text.count < 16 && text.isASCII ? ByteString(copying: text) : ByteString(field: slice())
     }
 
     package func writeField(into writer: inout ByteWriter) { writer.text(self) }

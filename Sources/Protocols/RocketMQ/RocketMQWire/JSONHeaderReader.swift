@@ -2,10 +2,18 @@ import HoldfastBytes
 
 /// Reads a JSON header in one pass. `JSONValue` would allocate memory for each field of each send.
 struct JSONHeaderReader {
-    private let bytes: UnsafeRawBufferPointer
+    // A stored buffer would be tested for a nil address at each use.
+    private let base: UnsafeRawPointer
+    private let count: Int
     private var position = 0
 
-    init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
+    @inline(__always) private var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: base, count: count) }
+
+    /// The caller keeps `header` alive while it reads.
+    init(_ header: ByteSlice) {
+        base = UnsafeRawPointer(header.storage.base) + header.lower
+        count = header.count
+    }
 
     mutating func read(into command: inout RemotingCommand) throws(RocketMQError) {
         var hasCode = false
@@ -41,7 +49,7 @@ struct JSONHeaderReader {
 
     /// Upper bound of the bytes that the rest of the header can fill. A string never grows, and a field grows by at
     /// most 2 bytes. The last field may be cut off, and a copy of a string touches up to 8 bytes behind its end.
-    private var room: Int { bytes.count - position + 2 * HeaderFields.maximumCount + 32 }
+    private var room: Int { count - position + 2 * HeaderFields.maximumCount + 32 }
 
     /// Reads the members of `extFields`.
     private mutating func fields() throws(RocketMQError) -> HeaderFields {
@@ -50,10 +58,10 @@ struct JSONHeaderReader {
         // A local copy of the reader can stay in registers.
         var reader = self
         try writer.write(atMost: room) { output throws(RocketMQError) in
-            var count = 0
+            var fields = 0
             repeat {
-                count &+= 1
-                guard count <= HeaderFields.maximumCount else {
+                fields &+= 1
+                guard fields <= HeaderFields.maximumCount else {
                     throw reader.error("at most \(HeaderFields.maximumCount) fields")
                 }
                 try reader.field(into: &output)
@@ -71,8 +79,9 @@ struct JSONHeaderReader {
         var lengths = output
         output.next += 2
         try string(into: &output)
-        guard let nameLength = UInt16(exactly: output.next - (start.next + 2)) else { throw error("a shorter name") }
-        lengths.integer(nameLength)
+        let nameLength = output.next - (start.next + 2)
+        guard nameLength <= 0xffff else { throw error("a shorter name") }
+        lengths.integer(UInt16(truncatingIfNeeded: nameLength))
         try expect(":")
         lengths = output
         output.next += 4
@@ -97,7 +106,7 @@ struct JSONHeaderReader {
 
     /// Moves to the next byte that is no space, and returns it; 0 at the end.
     @inline(__always) private mutating func peek() -> UInt8 {
-        while position < bytes.count {
+        while position < count {
             let byte = bytes[position]
             if byte > UInt8(ascii: " ") { return byte }
             position &+= 1
@@ -122,7 +131,7 @@ struct JSONHeaderReader {
         _ = peek()
         let start = position
         var end = start
-        while end < bytes.count, bytes[end].isPartOfWord { end &+= 1 }
+        while end < count, bytes[end].isPartOfWord { end &+= 1 }
         guard end > start else { throw error("a string or a number") }
         position = end
         return bytes.part(start..<end)
@@ -151,7 +160,7 @@ struct JSONHeaderReader {
     @inline(__always) private mutating func rawString() throws(RocketMQError) -> UnsafeRawBufferPointer {
         try expect("\"")
         let start = position
-        while try isEscapeNext(passing: { _, _ in }) { position = min(position + 1, bytes.count) }
+        while try isEscapeNext(passing: { _, _ in }) { position = min(position + 1, count) }
         return bytes.part(Range(uncheckedBounds: (start, position &- 1)))
     }
 
@@ -164,7 +173,10 @@ struct JSONHeaderReader {
                 output.next += length
             }
             guard isEscape else { return }
-            try escape(into: &output)
+            // Only copies go to a function that is not inlined, so that the originals can stay in registers.
+            var (reader, rest) = (self, output)
+            try reader.escape(into: &rest)
+            (position, output) = (reader.position, rest)
         }
     }
 
@@ -173,9 +185,9 @@ struct JSONHeaderReader {
     @inline(__always)
     private mutating func isEscapeNext(passing pass: (UInt64, Int) -> Void) throws(RocketMQError) -> Bool {
         var next = position
-        while next < bytes.count {
+        while next < count {
             let chunk = bytes.chunk(at: next)
-            let matches = chunk.matches(of: UInt8(ascii: "\"")) | chunk.matches(of: UInt8(ascii: "\\"))
+            let matches = chunk.matches(of: UInt8(ascii: "\""), or: UInt8(ascii: "\\"))
             if matches != 0 {
                 let length = matches.trailingZeroBitCount &>> 3
                 pass(chunk, length)
@@ -185,12 +197,12 @@ struct JSONHeaderReader {
             pass(chunk, 8)
             next &+= 8
         }
-        position = bytes.count
+        position = count
         throw error("the end of a string")
     }
 
-    @inline(__always) private mutating func escape(into output: inout TextCursor) throws(RocketMQError) {
-        guard position < bytes.count else { throw error("an escape") }
+    @inline(never) private mutating func escape(into output: inout TextCursor) throws(RocketMQError) {
+        guard position < count else { throw error("an escape") }
         let letter = bytes[position]
         position &+= 1
         switch Unicode.Scalar(letter) {
@@ -217,7 +229,7 @@ struct JSONHeaderReader {
     }
 
     private func codeUnit(at start: Int) -> UInt32? {
-        guard start + 4 <= bytes.count else { return nil }
+        guard start + 4 <= count else { return nil }
         var value: UInt32 = 0
         for index in start..<(start + 4) {
             guard let digit = bytes[index].hexadecimalValue else { return nil }

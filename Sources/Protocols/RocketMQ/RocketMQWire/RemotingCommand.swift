@@ -123,7 +123,7 @@ extension RemotingCommand {
         let header = frame.slice(4, length)
         switch format {
         case .json:
-            var reader = JSONHeaderReader(header.unsafeBytes)
+            var reader = JSONHeaderReader(header)
             try reader.read(into: &self)
             withExtendedLifetime(header) {}
         case .binary:

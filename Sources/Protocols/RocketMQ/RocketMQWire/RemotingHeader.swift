@@ -37,8 +37,8 @@ package struct FieldMapper {
     private let isReading: Bool
     /// The fields that are read.
     private let source: ByteSlice
-    /// The bytes of `source`.
-    private let bytes: UnsafeRawBufferPointer
+    /// Address of the bytes of `source`.
+    private let base: UnsafeRawPointer
     /// Position in `source` of the first field with each hash of a name; its end if there is none. Lookups begin there.
     private var starts: InlineArray<32, Int32>
     var writer: ByteWriter
@@ -50,8 +50,8 @@ package struct FieldMapper {
         isReading = source != nil
         self.source = source?.bytes ?? .empty
         writer = ByteWriter(capacity: isReading ? 0 : 192)
-        let bytes = self.source.unsafeBytes
-        self.bytes = bytes
+        base = UnsafeRawPointer(self.source.storage.base) + self.source.lower
+        let bytes = UnsafeRawBufferPointer(start: base, count: self.source.count)
         starts = InlineArray(repeating: Int32(bytes.count))
         var position = 0
         while position < bytes.count {
@@ -84,7 +84,7 @@ package struct FieldMapper {
 
     @inline(__always) private mutating func read<Value: FieldValue>(_ name: StaticString) -> Value? {
         let start = starts[Self.hash(UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount))]
-        let bytes = bytes
+        let bytes = UnsafeRawBufferPointer(start: base, count: source.count)
         guard let range = HeaderFields.value(of: name, in: bytes, from: Int(start)) else { return nil }
         if let value = Value.parse(bytes.part(range), slice: { source.slice(range.lowerBound, range.count) }) {
             return value

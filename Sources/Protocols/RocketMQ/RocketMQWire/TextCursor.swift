@@ -58,7 +58,8 @@ struct TextCursor {
 extension ByteWriter {
     /// Appends the bytes that `fill` writes. `fill` must touch at most `limit` bytes.
     @inline(__always)
-    mutating func write<Failure>(atMost limit: Int, _ fill: (inout TextCursor) throws(Failure) -> Void) throws(Failure) {
+    mutating func write<Failure>(atMost limit: Int, _ fill: (inout TextCursor) throws(Failure) -> Void) throws(Failure)
+    {
         reserve(limit)
         let start = storage.base + count
         var cursor = TextCursor(next: start)

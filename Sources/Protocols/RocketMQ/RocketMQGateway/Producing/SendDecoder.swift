@@ -115,7 +115,9 @@ struct SendDecoder: Sendable {
                 send.isHalf = true
                 headers.append(RecordHeader(name: "TRAN_MSG", value: value))
             } else if !name.equals("WAIT") || !value.equals("true") {
-                guard let text = ByteString(field: name) else { throw .illegal("names of properties must be UTF-8") }
+                guard let text = ByteString.parse(name.unsafeBytes, slice: { name }) else {
+                    throw .illegal("names of properties must be UTF-8")
+                }
                 guard !text.hasPrefix(MessageEnvelope.reservedPrefix) else {
                     throw .illegal("names of properties must not begin with '\(MessageEnvelope.reservedPrefix)'")
                 }

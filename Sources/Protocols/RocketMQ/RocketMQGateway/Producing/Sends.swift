@@ -86,7 +86,8 @@ final class Sends {
         if let error = session.sending.sourceError.take() { throw RocketMQError(error) }
         let rights = request.rights
         let isRetry = lastNamed.holdsRetries
-        let topic = isRetry ? gateway.consumers.sendBacks.destination(of: header, to: lastNamed, for: rights) : lastNamed
+        let topic =
+            isRetry ? gateway.consumers.sendBacks.destination(of: header, to: lastNamed, for: rights) : lastNamed
         var grant = try grant(toSendTo: topic, request, rights)
         if topic == .template || topic == .parked {
             throw RocketMQError(.noPermission, "topic \(topic.name) takes no messages from clients")
@@ -120,7 +121,9 @@ final class Sends {
     }
 
     /// A consumer writes its own copy of a failed message if its send-back has failed. That needs the right to read.
-    private func grant(toSendTo topic: RocketMQTopic, _ request: Request, _ rights: Rights) throws(RocketMQError) -> Grant {
+    private func grant(toSendTo topic: RocketMQTopic, _ request: Request, _ rights: Rights) throws(RocketMQError)
+        -> Grant
+    {
         if let last = request.session.sending.grant, last.rights === rights, last.name == topic.storedName,
             last.isCurrent
         {
