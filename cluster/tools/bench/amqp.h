@@ -7,7 +7,7 @@
 #define METHOD(class, method) ((uint32_t)(class) << 16 | (method))
 
 enum { METHOD_FRAME = 1, HEADER_FRAME = 2, BODY_FRAME = 3, FRAME_END = 206 };
-enum { FRAME_BYTES = 131072, BUFFER_BYTES = 1 << 20, PATIENCE_SECONDS = 120 };
+enum { FRAME_BYTES = 131072, BUFFER_BYTES = 1 << 20, PATIENCE_SECONDS = 120, PREFETCH = 1000 };
 enum {
     CONNECTION_START = METHOD(10, 10), CONNECTION_START_OK, CONNECTION_TUNE = METHOD(10, 30), CONNECTION_TUNE_OK,
     CONNECTION_OPEN = METHOD(10, 40), CONNECTION_CLOSE = METHOD(10, 50),
@@ -159,6 +159,30 @@ static inline struct client *open_client(const char *port) {
     await(client, CONNECTION_OPEN + 1);
     call(client, CHANNEL_OPEN, 1);
     return client;
+}
+
+/// Connects and starts a consumer. The request leaves with the next wait for a frame.
+static inline struct client *subscribe(const char *port, const char *queue, int has_acks) {
+    struct client *client = open_client(port);
+    begin_method(client, BASIC_QOS);
+    put_number(client, PREFETCH, 6);
+    put_number(client, 0, 1);
+    end_frame(client);
+    await(client, BASIC_QOS + 1);
+    begin_method(client, BASIC_CONSUME);
+    put_number(client, 0, 2);
+    put_text(client, queue, 1);
+    put_number(client, has_acks ? 0 : 2, 2);  // No consumer tag; the flag no-ack
+    put_number(client, 0, 4);
+    end_frame(client);
+    return client;
+}
+
+static inline void send_ack(struct client *client, uint64_t tag, int is_multiple) {
+    begin_method(client, BASIC_ACK);
+    put_number(client, tag, 8);
+    put_number(client, (uint64_t)is_multiple, 1);
+    end_frame(client);
 }
 
 /// Exchange for all publishes. The empty name is the default exchange.

@@ -74,6 +74,11 @@ static inline int connect_to(const char *host, const char *port) {
     return connection;
 }
 
+/// Sends all bytes on a socket that blocks.
+static inline void send_all(int socket, const void *bytes, size_t count) {
+    if (send(socket, bytes, count, MSG_NOSIGNAL) != (ssize_t)count) fail("send: %s", strerror(errno));
+}
+
 /// Writes `value` as `count` decimal digits.
 static inline void put_digits(uint8_t *at, uint64_t value, int count) {
     for (; count--; value /= 10) at[count] = (uint8_t)('0' + value % 10);

@@ -1,32 +1,39 @@
 """cluster/bench --beside: compares two builds. They run in turn, so that changes of the machine's speed affect both."""
 
 import statistics
+import time
 
+from bench.peers.loads import figure as figure_text
 from bench.sections import SECTIONS
+
+HEADING = ("section", "figure", "other", "this", "times better", "single runs")
+
+
+def compared_lines(name, other, this):
+    """Yields the lines of the table for a section. `other` and `this` are the results of each build, by series."""
+    for figure in SECTIONS[name].beside:
+        runs = [[result[figure.key] for result in results[figure.series]] for results in (other, this)]
+
+        def better(theirs, ours):
+            larger, smaller = (ours, theirs) if figure.more_is_better else (theirs, ours)
+            return larger / smaller if smaller else float("nan")
+
+        medians, single = list(map(statistics.median, runs)), list(map(better, *runs))
+        yield (name, figure.label, *map(figure_text, medians), f"{better(*medians):.2f}",
+               f"{min(single):.2f} to {max(single):.2f}")
 
 
 def compare(builds, arguments, measure, note):
-    """Measures both `builds` in turn, as often as --runs says. Returns the lines of a table.
+    """Measures each section with both `builds` in turn, as often as --runs says. Yields the lines of a table.
 
-    `measure(binary)` measures the chosen sections once and returns {series: [result]}.
+    `measure(binary, name)` measures a section once and returns {series: [result]}.
     """
-    seen = [{}, {}]
-    for number in range(arguments.runs):
-        for build, results in zip(builds, seen):
-            note(f"\nRound {number + 1} of {arguments.runs}: {build}")
-            for series, values in measure(build).items():
-                results.setdefault(series, []).extend(values)
-
-    def medians(series, key):
-        return [statistics.median(result[key] for result in results[series]) for results in seen]
-
-    lines = [("section", "figure", "other", "this", "times better")]
     for name in arguments.sections:
-        for figure in SECTIONS[name].beside:
-            other, this = medians(figure.series, figure.key)
-            better = this / other if figure.more_is_better else other / this
-            lines.append((name, figure.label, f"{other:,.0f}", f"{this:,.0f}", f"{better:.2f}"))
-            if "written_per_byte" in seen[1][figure.series][0]:
-                written = (f"{one:.2f}" for one in medians(figure.series, "written_per_byte"))
-                lines.append((name, "    written to disk per byte produced, each node", *written, ""))
-    return lines
+        seen, began = [{}, {}], time.monotonic()
+        for run in range(arguments.runs):
+            for build, results in zip(builds, seen):
+                note(f"\nRound {run + 1} of {arguments.runs}: {build}")
+                for series, values in measure(build, name).items():
+                    results.setdefault(series, []).extend(values)
+        note(f"\n{name} took {time.monotonic() - began:.0f} s")
+        yield from compared_lines(name, *seen)

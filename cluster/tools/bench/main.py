@@ -1,4 +1,4 @@
-"""cluster/bench: measures the speed of a three-node cluster and, in the same run, of the bare disk."""
+"""cluster/bench: measures the speed of a three-node cluster and, in the same run, of its floor."""
 
 import argparse
 import json
@@ -17,12 +17,14 @@ from pathlib import Path
 from arguments import positive as at_least_one, positive_number as positive, whole
 from bench import logins
 from bench.against import Against
-from bench.comparison import compare
+from bench.comparison import HEADING, compare
 from bench.costs import Costs, resident_megabytes
 from bench.dedup import Dedup
 from bench.delayed import Delayed
+from bench.end_to_end import EndToEnd
 from bench.fan_out import FanOut
 from bench.fetch_sessions import FetchSessions
+from bench.leader_cost import LeaderCost
 from bench.limits import Limits
 from bench.long_log import Backup, LongLog
 from bench.mixed import Mixed
@@ -32,6 +34,7 @@ from bench.outage import Outage
 from bench.peers.brokers import CHOICES, parse_brokers
 from bench.peers.swift_client import SwiftClient
 from bench.policies import Policies
+from bench.readme import Readme
 from bench.remedies import Remedies
 from bench.rocketmq import RocketMQ
 from bench.sections import AGAINST, ANY_BROKER, BESIDE, LOGINS, PLAIN, SECTIONS, method, needed_gigabytes
@@ -42,7 +45,7 @@ from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_b
 from wire import WireError, create_topic, leader_port
 
 # Options of each program. PROTOCOL-load is compiled from load.c.
-PROGRAMS = {"floor.c": ["-pthread"], "transaction.c": [], "crowd.c": [], "share.c": [],
+PROGRAMS = {"floor.c": [], "transaction.c": [], "crowd.c": [], "share.c": [],
             "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
             **{f"{name}-load.c": [f"-D{name.upper()}"] for name in ("kafka", "amqp", "nats")},
             "rocketmq-load.c": ["-DROCKETMQ", "-lcrypto"]}
@@ -76,14 +79,13 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage,
-            Policies, Remedies, RocketMQ, ShareGroups, SwiftClient, TLS):
+class Bench(Backup, Costs, Dedup, Delayed, EndToEnd, FanOut, FetchSessions, LeaderCost, Limits, LongLog, Mixed,
+            Neighbours, OpenPages, Outage, Policies, Readme, Remedies, RocketMQ, ShareGroups, SwiftClient, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
         self.rows = []
         self.raw = {}
-        self.floors = {}
         self.section = None
         self.cluster = None
         self.binary = binary or require_binary()
@@ -168,26 +170,24 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
         note(f"  writing {count:,} records of 1 KB")
         return self.run("producer", self.bootstrap, TOPIC, count, 1024, *self.login_settings)
 
-    def measure_floor(self):
-        note("\nThe floor: three threads, each with pwrite + fdatasync on its own preallocated file")
-        for label, size in (("1 KB", 1024), ("128 KB", 131072), ("1 MB", 1048576)):
-            result = self.run("floor", default_root(), size, self.scaled(5, 1))
-            note(f"  {label}: {json.dumps(result)}")
-            self.floors.setdefault(label, []).append(result)
-
-    def floor(self, label, key):
-        return statistics.mean(result[key] for result in self.floors[label])
+    def measure_floor(self, kind, milliseconds):
+        """Runs floor.c, which has the kinds `ack` and `bulk`. Returns its result."""
+        self.keep(f"floor-{kind}", self.run("floor", default_root(), kind, milliseconds))
+        return self.raw[f"floor-{kind}"][-1]
 
     def section_latency(self):
         with self.new_topic() as target:
-            self.record_runs("latency", "kafka-load", *target, 1024, f"count={self.scaled(20000, 2000)}")
+            for _ in range(self.arguments.runs):
+                self.record("latency", "kafka-load", *target, 1024, f"count={self.scaled(20000, 2000)}")
+                ours, floor = self.raw["latency"][-1], self.measure_floor("ack", self.scaled(3000, 700))
+                ours["times_floor"] = ours["median_us"] / floor["median_us"]
 
     def row_latency(self):
-        floor, seen = self.floor("1 KB", "median_us"), self.median("latency", "median_us")
-        ours = seen["median_us"]
-        self.row("1 KB, one in flight: median", f"{ours:.0f} µs", f"≤ {3 * floor:.0f} µs (3 × floor)",
-                 ours <= 3 * floor, f"{floor:.0f} µs", ours / floor)
-        self.row("    99th percentile", f"{seen['p99_us']:.0f} µs")
+        seen, floor = (self.median(series, "median_us") for series in ("latency", "floor-ack"))
+        ratio = self.median("latency", "times_floor")["times_floor"]
+        self.row("1 KB, one in flight: median", f"{seen['median_us']:.0f} µs", "≤ 1.5 × floor", ratio <= 1.5,
+                 f"{floor['median_us']:.0f} µs", ratio)
+        self.row("    99th percentile", f"{seen['p99_us']:.0f} µs", "", None, f"{floor['p99_us']:.0f} µs")
 
     def section_throughput(self):
         for size in (1024, 100):
@@ -196,9 +196,11 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
                 with self.new_topic():
                     self.record(f"throughput-{size}", "producer", self.bootstrap, TOPIC,
                                 self.scaled(1_000_000, 100_000), size, *self.login_settings)
+                if size == 1024 and not self.arguments.beside:
+                    self.measure_floor("bulk", self.scaled(3000, 700))
 
     def row_throughput(self):
-        floor, seen = self.floor("1 MB", "mb_per_s_per_thread"), self.median("throughput-1024", "records_per_s")
+        floor, seen = self.median("floor-bulk", "mb_per_s")["mb_per_s"], self.median("throughput-1024", "records_per_s")
         large, small = seen["mb_per_s"], self.median("throughput-100", "records_per_s")["records_per_s"]
         self.row("librdkafka producer, 1 KB", f"{large:.0f} MB/s", "≥ 180 MB/s", large >= 180, f"{floor:.0f} MB/s",
                  large / floor)
@@ -217,20 +219,10 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
                 self.record_runs(f"pipeline-{size}", "kafka-load", *target, size, f"count={count}", "window=1000")
 
     def row_pipeline(self):
-        floor = 1e6 / self.floor("1 KB", "median_us")
         for size, label, target in ((100, "100 bytes", 150_000), (1024, "1 KB", 90_000)):
             ours = self.median(f"pipeline-{size}", "records_per_s")["records_per_s"]
-            self.row(f"{label}, 1,000 in flight", f"{ours:,.0f} acks/s", f"≥ {target:,} acks/s", ours >= target,
-                     f"{floor:,.0f} fsyncs/s", ours / floor)
+            self.row(f"{label}, 1,000 in flight", f"{ours:,.0f} acks/s", f"≥ {target:,} acks/s", ours >= target)
             self.row_written(f"pipeline-{size}")
-
-    def section_connections(self):
-        with self.new_topic() as target:
-            self.record_runs("connections", "kafka-load", *target, 1024, f"count={self.scaled(200_000, 20_000)}",
-                             "connections=200")
-
-    def row_connections(self):
-        self.row("1 KB, 200 connections", f"{self.median('connections', 'records_per_s')['records_per_s']:,.0f} acks/s")
 
     def section_consumer(self):
         count = self.scaled(2_000_000, 200_000)
@@ -311,12 +303,7 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
             method(owner, "section", name)()
 
     def measure(self):
-        if with_floor := [name for name in self.arguments.sections if SECTIONS[name].floor]:
-            self.measure_floor()
-            self.play(self, with_floor)
-            note("\nThe floor again, to show whether the speed of the machine has changed")
-            self.measure_floor()
-        self.play(self, [name for name in self.arguments.sections if name not in with_floor])
+        self.play(self, self.arguments.sections)
         for name in self.arguments.sections:
             self.section = name
             method(self, "row", name)()
@@ -325,18 +312,14 @@ class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLo
         print(f"\n{os.cpu_count()} cores, {platform.system()} {platform.release()}, three nodes on this machine, "
               f"quorum fsync; median of {self.arguments.runs} runs" + (", --quick: short runs" if self.quick else "")
               + (", with logins" if self.arguments.logins else ""))
-        for label, results in self.floors.items():
-            print(f"floor {label}: " + "; then ".join(
-                f"median {result['median_us']:.0f} µs, {result['mb_per_s_per_thread']:.0f} MB/s per thread"
-                for result in results))
         print_aligned([("section", "figure", "ours", "target", "met", "floor", "ratio")] + [
             (row.section, row.figure, row.ours, row.target, {True: "yes", False: "NO", None: ""}[row.met], row.floor,
              "" if row.ratio is None else f"{row.ratio:.2f}") for row in self.rows])
 
     def save(self):
         path = default_root() / "bench-results.json"
-        path.write_text(json.dumps({"floors": self.floors, "raw": self.raw,
-                                    "rows": [vars(row) for row in self.rows]}, indent=2, ensure_ascii=False) + "\n")
+        saved = {"raw": self.raw, "rows": [vars(row) for row in self.rows]}
+        path.write_text(json.dumps(saved, indent=2, ensure_ascii=False) + "\n")
         print(f"\nEvery run: {path}")
 
 
@@ -347,11 +330,19 @@ def print_aligned(lines):
         print("  ".join(cell.ljust(width) for cell, width in zip(line, widths)).rstrip())
 
 
-def measure_once(arguments, binary):
-    """Measures the chosen sections once with the program `binary`. Returns the raw results of each series."""
-    bench = Bench(argparse.Namespace(**{**vars(arguments), "runs": 1}), binary)
-    bench.measure()
-    return bench.raw
+def print_beside(arguments, binary):
+    """Compares `binary` with the program of --beside. After a failure or Ctrl-C, prints the sections that are done."""
+    def measure_once(build, name):
+        bench = Bench(argparse.Namespace(**{**vars(arguments), "runs": 1}), build)
+        bench.play(bench, [name])
+        return bench.raw
+
+    lines = [HEADING]
+    try:
+        for line in compare((arguments.beside, binary), arguments, measure_once, note):
+            lines.append(line)
+    finally:
+        print_aligned(lines)
 
 
 def program(text):
@@ -385,7 +376,8 @@ def chosen_sections(parser, parsed):
 def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="cluster/bench", allow_abbrev=False, formatter_class=argparse.RawDescriptionHelpFormatter,
-        description="Measures a new three-node cluster and the bare disk. Sections:" + listed(PLAIN)
+        description="Measures a new three-node cluster and its floor. CLUSTER_HOLDFAST may name a built program."
+                    "\nSections:" + listed(PLAIN)
                     + "\nSections with --against (all but the first two need rabbitmq or nothing):" + listed(AGAINST))
     parser.add_argument("--quick", action="store_true", help="short runs, only to check that everything works")
     parser.add_argument("--sections", metavar="NAME,…", help="sections to measure, with commas (default all)")
@@ -397,6 +389,8 @@ def parse(arguments):
     other.add_argument("--against", type=parse_brokers, metavar="BROKER,…",
                        help=f"compare with other brokers: {CHOICES}; or 'nothing'. Those with an address must run "
                             "already; the others are installed into .build/ and started")
+    other.add_argument("--readme", action="store_true",
+                       help="measure the table of README.md in 5 runs, and rewrite it; --quick only prints it")
     parser.add_argument("--logins", action="store_true",
                         help="turn authorization on; the clients log in as a user with access rules. Also with "
                              "--beside. Only in the sections " + ", ".join(LOGINS))
@@ -425,13 +419,15 @@ def parse(arguments):
     parser.add_argument("--keep", action="store_true",
                         help="keep the data and logs of each section's last cluster in .cluster/bench-SECTION.run")
     parsed = parser.parse_args(arguments)
+    if parsed.readme and (parsed.sections or parsed.logins):
+        parser.error("--readme cannot be used with --sections or --logins")
     parsed.sections = chosen_sections(parser, parsed)
     if parsed.picture and ("curve" not in parsed.sections or not parsed.picture.parent.is_dir()):
         parser.error("--picture needs the section curve of --against, and a folder that exists")
     parsed.load_seconds = parsed.load_seconds or (0.3 if parsed.quick else 3)
     parsed.messages = parsed.messages or (50_000 if parsed.quick else 1_000_000)
     parsed.queues = parsed.queues or (1000 if parsed.quick else 100_000)
-    parsed.runs = parsed.runs or (1 if parsed.quick else 3)
+    parsed.runs = parsed.runs or (1 if parsed.quick else 5 if parsed.readme else 3)
     parsed.gigabytes = parsed.gigabytes or (0.2 if parsed.quick else 2.0)
     parsed.entries = parsed.entries or (1_000_000 if parsed.quick else 20_000_000)
     return parsed
@@ -456,10 +452,11 @@ def main():
         bench = Bench(arguments)
         compile_programs(bench.directory)
         if arguments.beside:
-            builds = (arguments.beside, bench.binary)
-            print_aligned(compare(builds, arguments, lambda binary: measure_once(arguments, binary), note))
+            print_beside(arguments, bench.binary)
             return 0
-        if arguments.against:
+        if arguments.readme:
+            bench.write_readme()
+        elif arguments.against:
             against = Against(bench)
             bench.play(against, arguments.sections)
             for table in against.tables:

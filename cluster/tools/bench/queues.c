@@ -13,7 +13,7 @@
 // `declare` and `publish` stop after COUNT or after MILLISECONDS, whichever comes first.
 #include "amqp.h"
 
-enum { DECLARING_CONNECTIONS = 16, PREFETCH = 1000, LATENCY_SAMPLES = 1 << 20 };
+enum { DECLARING_CONNECTIONS = 16, LATENCY_SAMPLES = 1 << 20 };
 
 static void report(uint64_t count, uint64_t began, const char *more) {
     double seconds = (double)(now_nanoseconds() - began) / 1e9;
@@ -124,22 +124,6 @@ static void publish_unconfirmed(const char *port, const char *queue, uint64_t co
     report(count, began, "");
 }
 
-static struct client *subscribe(const char *port, const char *queue, int has_acks) {
-    struct client *client = open_client(port);
-    begin_method(client, BASIC_QOS);
-    put_number(client, PREFETCH, 6);
-    put_number(client, 0, 1);
-    end_frame(client);
-    await(client, BASIC_QOS + 1);
-    begin_method(client, BASIC_CONSUME);
-    put_number(client, 0, 2);
-    put_text(client, queue, 1);
-    put_number(client, has_acks ? 0 : 2, 2);  // No consumer tag; the flag no-ack
-    put_number(client, 0, 4);
-    end_frame(client);
-    return client;
-}
-
 /// Receives `count` whole messages and acks all but the first `held`. If `every` is above 1, an ack covers that many.
 static void receive(struct client *client, uint64_t count, uint64_t every, uint64_t held) {
     for (uint64_t number = 1; number <= count; number++) {
@@ -148,10 +132,7 @@ static void receive(struct client *client, uint64_t count, uint64_t every, uint6
         uint64_t missing = number_at(next_frame(client).bytes + 4, 8);
         while (missing) missing -= next_frame(client).count;
         if (number <= held || (number % every && number < count)) continue;
-        begin_method(client, BASIC_ACK);
-        put_number(client, tag, 8);
-        put_number(client, every > 1, 1);
-        end_frame(client);
+        send_ack(client, tag, every > 1);
     }
 }
 

@@ -7,10 +7,14 @@ and `Bench.row_long_log` adds the lines to the table. A section of --against has
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from bench.peers.brokers import PROTOCOLS
+
 # Disk space in GB for one node besides its records: the active segment, the spare one, snapshots and index files.
 NODE_GIGABYTES = 0.3
 # Disk space in GB that must stay free. A node refuses records below its setting min-free-bytes.
 RESERVE_GIGABYTES = 0.4
+# Messages per second in the section end-to-end, and the places of its consumer
+RATES, PLACES = (1000, 10_000), ("leader", "follower")
 
 
 @dataclass(frozen=True)
@@ -28,8 +32,6 @@ class Section:
     summary: str
     # Function of the parsed arguments: the most disk space that the section takes at one time, in GB.
     disk: Callable
-    # Whether the bare disk is measured before and after the section.
-    floor: bool = False
     # Figures that --beside compares. --beside refuses a section without figures.
     beside: tuple = ()
     # Whether the section runs with --against, and only then.
@@ -59,21 +61,36 @@ def percentile(label, series):
 
 SECTIONS = {
     "latency": Section(
-        "one record of 1 KB in flight", lambda arguments: stored(all_runs(arguments, 0.03)), floor=True, logins=True,
-        beside=(Figure("1 KB, one in flight: median, µs", "latency", "median_us", more_is_better=False),)),
+        "one record of 1 KB in flight, in turn with the floor", lambda arguments: stored(all_runs(arguments, 0.03)),
+        beside=(Figure("1 KB, one in flight: median, µs", "latency", "median_us", more_is_better=False),
+                Figure("    times the floor", "latency", "times_floor", more_is_better=False)), logins=True),
     "throughput": Section(
         "librdkafka producer with records of 1 KB and of 100 bytes", lambda arguments: stored(one_run(arguments, 1.03)),
-        floor=True, beside=(Figure("librdkafka producer, 1 KB: MB/s", "throughput-1024", "mb_per_s"),
-                            Figure("librdkafka producer, 100 bytes: records/s", "throughput-100", "records_per_s")),
-        logins=True),
+        beside=(Figure("librdkafka producer, 1 KB: MB/s", "throughput-1024", "mb_per_s"),
+                Figure("librdkafka producer, 100 bytes: records/s", "throughput-100", "records_per_s")), logins=True),
     "pipeline": Section(
         "one record of 100 bytes or 1 KB per request, 1,000 requests in flight on one connection",
-        lambda arguments: stored(all_runs(arguments, 0.62)), floor=True, logins=True,
+        lambda arguments: stored(all_runs(arguments, 0.62)), logins=True,
         beside=(Figure("100 bytes, 1,000 in flight: acks/s", "pipeline-100", "records_per_s"),
                 Figure("1 KB, 1,000 in flight: acks/s", "pipeline-1024", "records_per_s"))),
     "connections": Section(
-        "200 connections, each with one record of 1 KB in flight", lambda arguments: stored(all_runs(arguments, 0.25)),
-        beside=(Figure("1 KB, 200 connections: acks/s", "connections", "records_per_s"),), logins=True),
+        "200 connections, each with one record of 1 KB in flight: rate and time of the leader's loop, by protocol",
+        lambda arguments: stored(all_runs(arguments, 0.45)), logins=True,
+        beside=tuple(figure for protocol, title in PROTOCOLS.items() for figure in (
+            Figure(f"{title}, 1 KB, 200 connections: acks/s", f"connections-{protocol}", "records_per_s"),
+            Figure("    the leader's loop, for a request: µs", f"connections-{protocol}", "loop_us", False)))),
+    "instructions": Section(
+        "the same load under callgrind: instructions and system calls of the leader for a request", lambda _: stored(),
+        beside=tuple(Figure(label, f"instructions-{protocol}", key, False)
+                     for protocol, title in PROTOCOLS.items() for label, key in (
+                         (f"{title}: instructions of the leader for a request", "instructions"),
+                         ("    in its loop", "loop_instructions"), ("    system calls", "system_calls")))),
+    "end-to-end": Section(
+        "time from producer to consumer at fixed rates: by protocol, at the leader and at a follower",
+        lambda arguments: stored(one_run(arguments, 0.95)),
+        beside=tuple(Figure(f"{rate:,}/s, {title}, consumer at the {place}: median, µs",
+                            f"end-to-end-{protocol}-{place}-{rate}", "median_us", False)
+                     for rate in RATES for place in PLACES for protocol, title in PROTOCOLS.items())),
     "mixed": Section(
         "small requests beside a bulk producer at full speed", lambda arguments: stored(one_run(arguments, 0.85)),
         beside=(percentile("1 KB record alone", "mixed-alone"),
@@ -207,5 +224,7 @@ def method(owner, prefix, name):
 
 def needed_gigabytes(arguments):
     """Free disk space that the chosen sections need. Each deletes its data when it ends, except with --keep."""
+    if arguments.readme:
+        return stored(0.6) + RESERVE_GIGABYTES
     sizes = [SECTIONS[name].disk(arguments) for name in arguments.sections]
     return (sum if arguments.keep else max)(sizes) + RESERVE_GIGABYTES

@@ -5,11 +5,14 @@
 //   connections   Number of connections; default 1.
 //   window        Most messages in flight on each connection; default 1.
 //   rate          Messages per second of all connections together; needs ms. The default is as many as possible.
+//   consumer      Port of a consumer (consumer.h). Latency then ends when a message arrives there. It needs a rate,
+//                 one connection, and an empty topic or queue.
+//   pause         If 1, prints an empty line after the warm-up. After each line it waits for one on standard input.
 //
 // With a rate, latency counts from the planned send time. So a stall counts for all messages that it holds up, and not
 // only for those in flight (coordinated omission).
 #define _GNU_SOURCE
-#include "protocol.h"
+#include "consumer.h"
 
 #include <sys/epoll.h>
 #include <sys/timerfd.h>
@@ -34,9 +37,10 @@ struct link {
     uint8_t in[INPUT_BYTES];
 };
 
-static uint64_t message_count, milliseconds, connections = 1, window = 1, rate;
+static uint64_t message_count, milliseconds, connections = 1, window = 1, rate, consumer_port, pauses;
 static struct produce_request request;
 static struct link *links;
+static struct consumer consumer;
 static int poller, timer;
 static uint64_t *samples, sample_room;
 /// The warm-up or the measurement. It sends until it has sent `count` messages, or until `deadline`.
@@ -52,8 +56,8 @@ static void add_sample(uint64_t nanoseconds) {
     samples[phase.sampled++] = nanoseconds;
 }
 
-static void watch(int operation, int descriptor, uint32_t events, struct link *link) {
-    struct epoll_event event = {.events = events, .data.ptr = link};
+static void watch(int operation, int descriptor, uint32_t events, void *owner) {
+    struct epoll_event event = {.events = events, .data.ptr = owner};
     if (epoll_ctl(poller, operation, descriptor, &event)) fail("epoll_ctl: %s", strerror(errno));
 }
 
@@ -94,11 +98,11 @@ static void settle(struct link *link, struct response response, uint64_t now) {
     if (response.number < link->oldest || response.number >= link->sent) {
         fail("a response to message %zu, which is not in flight", (size_t)response.number);
     }
-    if (response.kind == BUSY && message_count) fail("the broker is busy and has refused a message");
+    if (response.kind == BUSY && (message_count || consumer_port)) fail("the broker is busy and has refused a message");
     for (uint64_t one = response.kind == STORED_UP_TO ? link->oldest : response.number; one <= response.number; one++) {
         uint64_t *since = &link->since[one % window];
         if (!*since) continue;
-        add_sample(response.kind == BUSY ? NEVER : now - *since);
+        if (!consumer_port) add_sample(response.kind == BUSY ? NEVER : now - *since);
         *since = 0;
         phase.answered++;
         phase.refused += response.kind == BUSY;
@@ -120,6 +124,21 @@ static void pull(struct link *link) {
         at += one.size;
     }
     memmove(link->in, link->in + at, link->in_count -= at);
+}
+
+/// Reads the consumer's messages. They arrive in the order of the plan, so their place tells the planned time.
+static void consume(void) {
+    size_t room = sizeof consumer.in - consumer.in_count, at = 0;
+    if (!room) fail("a response is too long for the consumer");
+    ssize_t count = recv(consumer.socket, consumer.in + consumer.in_count, room, 0);
+    if (count <= 0) fail("receive: %s", count ? strerror(errno) : "the broker closed the consumer's connection");
+    consumer.in_count += (size_t)count;
+    uint64_t now = now_nanoseconds(), before = consumer.received;
+    for (size_t size; (size = read_delivery(&consumer, consumer.in + at, consumer.in_count - at));) at += size;
+    if (at) memmove(consumer.in, consumer.in + at, consumer.in_count -= at);
+    if (consumer.received > links->sent) fail("the consumer has received more messages than were sent");
+    for (; before < consumer.received; before++) add_sample(now - planned_time(phase.sampled));
+    if (now > phase.deadline + NEVER) fail("the consumer lacks messages after %d s", TIMEOUT_MILLISECONDS / 1000);
 }
 
 /// Sends on all connections, and sets the timer for the next planned message.
@@ -144,27 +163,30 @@ static void run(uint64_t count, uint64_t nanoseconds) {
     }
     for (uint64_t i = 0; i < connections; i++) links[i].planned = i;
     tick();
-    while (phase.answered < phase.sent || is_sending(now_nanoseconds())) {
+    while (phase.answered < phase.sent || phase.sampled < phase.sent || is_sending(now_nanoseconds())) {
         struct epoll_event events[EVENTS];
         int ready = epoll_wait(poller, events, EVENTS, TIMEOUT_MILLISECONDS);
         if (ready < 0 && errno != EINTR) fail("epoll_wait: %s", strerror(errno));
         if (ready == 0) fail("no response for %d s", TIMEOUT_MILLISECONDS / 1000);
         for (int i = 0; i < ready; i++) {
-            struct link *link = events[i].data.ptr;
-            if (!link) {
+            void *owner = events[i].data.ptr;
+            if (!owner) {
                 tick();
-                continue;
+            } else if (owner == &consumer) {
+                consume();
+            } else {
+                if (events[i].events & ~EPOLLOUT) pull(owner);
+                push(owner);
             }
-            if (events[i].events & ~EPOLLOUT) pull(link);
-            push(link);
         }
     }
     while (rate && phase.sampled < phase.count) add_sample(NEVER);
 }
 
 static void set_option(char *text) {
-    const char *name = strsep(&text, "="), *names[] = {"count", "ms", "connections", "window", "rate"};
-    uint64_t *values[] = {&message_count, &milliseconds, &connections, &window, &rate};
+    const char *name = strsep(&text, "=");
+    const char *names[] = {"count", "ms", "connections", "window", "rate", "consumer", "pause"};
+    uint64_t *values[] = {&message_count, &milliseconds, &connections, &window, &rate, &consumer_port, &pauses};
     for (size_t i = 0; text && i < sizeof names / sizeof *names; i++) {
         if (strcmp(name, names[i])) continue;
         *values[i] = number_argument(name, text);
@@ -187,6 +209,21 @@ static void open_links(const char *host, const char *port) {
     }
 }
 
+static void start_consumer(const char *host, const char *topic) {
+    if (!rate || connections > 1) fail("a consumer needs a rate and one connection");
+    char port[24];
+    snprintf(port, sizeof port, "%zu", (size_t)consumer_port);
+    consumer.topic = topic;
+    open_consumer(&consumer, host, port);
+    watch(EPOLL_CTL_ADD, consumer.socket, EPOLLIN, &consumer);
+}
+
+/// Lets the caller look at the broker while all connections are open and idle.
+static void wait_for_caller(void) {
+    fflush(stdout);
+    getchar();
+}
+
 int main(int count, char **words) {
     for (int i = 5; i < count; i++) set_option(words[i]);
     if (!message_count == !milliseconds || (rate && !milliseconds)) {
@@ -194,8 +231,13 @@ int main(int count, char **words) {
     }
     request = make_produce_request(words[3], number_argument("BYTES", words[4]));
     open_links(words[1], words[2]);
+    if (consumer_port) start_consumer(words[1], words[3]);
     run(message_count / 10 + 1, milliseconds * 100000);
     size_t warm_up = phase.sent;
+    if (pauses) {
+        puts("");
+        wait_for_caller();
+    }
     clock_t busy_before = clock();
     run(message_count, milliseconds * 1000000);
     double seconds = (double)(now_nanoseconds() - phase.began) / 1e9;
@@ -208,5 +250,6 @@ int main(int count, char **words) {
            "\"worst_us\": %.1f, \"missed\": %zu, \"sent\": %zu, \"sent_bytes\": %zu, \"busy_percent\": %.2f}\n",
            records, seconds, (double)records / seconds, median, p99, (double)samples[phase.sampled - 1] / 1000.0,
            (size_t)phase.sampled - records, sent, sent * request.count, busy_percent);
+    if (pauses) wait_for_caller();
     return 0;
 }
