@@ -1,12 +1,16 @@
-"""How cluster/bench chooses its sections, and how much disk space they need. Nothing is measured here."""
+"""How cluster/bench chooses its sections, how much disk space they need, and its tables. Nothing is measured."""
 
 import sys
 
 import pytest
 
 from bench.against import Against
+from bench.comparison import compare
+from bench.leader_cost import read_profile
 from bench.main import Bench, parse
+from bench.readme import README, replace_rows, table_rows
 from bench.sections import AGAINST, PLAIN, needed_gigabytes
+from nodes import ClusterError
 
 
 def names_of_methods(owner, prefix):
@@ -35,6 +39,7 @@ def test_sections_are_chosen_by_name():
     (["--sections", "memory", "--beside", sys.executable], "memory cannot run with --beside"),
     (["--sections", "mixed", "--logins"], "mixed cannot run with --logins; the sections with --logins are: latency"),
     (["--logins", "--against", "nothing"], "--logins cannot be used with --against"),
+    (["--readme", "--sections", "latency"], "--readme cannot be used with --sections"),
 ))
 def test_a_wrong_section_is_refused_with_the_possible_names(arguments, problem, capsys):
     with pytest.raises(SystemExit) as ended:
@@ -46,3 +51,33 @@ def test_a_default_run_needs_ten_gigabytes_and_larger_sizes_need_more():
     assert needed_gigabytes(parse([])) <= 10
     assert needed_gigabytes(parse(["--against", "rabbitmq"])) <= 10
     assert needed_gigabytes(parse(["--sections", "long-log", "--entries", "100000000"])) > 30
+
+
+def test_two_builds_run_in_turn_and_less_time_is_better():
+    calls, times = [], iter((400, 200, 300, 300, 900, 100))
+
+    def measure(build, name):
+        calls.append((build, name))
+        return {"transactions": [{"transaction_us": next(times)}]}
+
+    arguments = parse(["--beside", sys.executable, "--sections", "transactions", "--runs", "3"])
+    (*_, other, this, better, single), = compare(("old", "new"), arguments, measure, print)
+    assert calls == [("old", "transactions"), ("new", "transactions")] * 3
+    assert (other, this, better, single) == ("400", "200", "2.00", "1.00 to 9.00")
+
+
+def test_a_profile_counts_the_costs_of_a_called_function_once():
+    lines = ["events: Ir sysCount sysTime", "summary: 37 2 9", "", "fn=turn", "0 10", "cfn=send", "calls=2 0",
+             "* 27 2 9", "", "fn=send", "28 20", "+1 7 2 9", "-3"]
+    assert read_profile(line + "\n" for line in lines) == (37, {"send": 2})
+
+
+def test_readme_gets_new_rows_for_holdfast_and_keeps_those_of_other_brokers():
+    before, rows = README.read_text(), list(table_rows(lambda *_: 1234, "today"))
+    changed = [(old, new) for old, new in zip(before.split("\n"), replace_rows(before, rows).split("\n"), strict=True)
+               if old != new]
+    assert [new.split(" | ")[0] for _, new in changed] == [
+        "| Holdfast, Kafka port", "| Holdfast, AMQP port", "| Holdfast, RocketMQ port", "| the floor"]
+    assert all(old.count("|") == new.count("|") and "| 1,234 µs |" in new for old, new in changed)
+    with pytest.raises(ClusterError, match="needs one row for 'Holdfast, Kafka port'"):
+        replace_rows("", rows)

@@ -8,10 +8,13 @@ import pytest
 
 import wire
 from bench import logins
+from bench.end_to_end import RackedNode
 from bench.main import Bench, compile_programs, parse
-from bench.peers.brokers import declare_queue, parse_brokers
+from bench.mixed import metric
+from bench.peers.brokers import PROTOCOLS, declare_queue, parse_brokers
 from bench.peers.loads import RATES, curve_points, new_topic
 from bench.peers.picture import Curve, chart, draw
+from bench.sections import PLACES
 from certificates import SASL
 from nodes import ClusterError
 
@@ -111,3 +114,19 @@ def test_the_load_generator_in_each_protocol(bench, new_cluster, capfd):
     # All messages are planned for the first millisecond, so the median includes 1,000 earlier round trips.
     result = load_with_answer(bench, b'{"seq":1}', "ms=1", "rate=2000000")
     assert result["records"] + result["missed"] == 2000 and result["median_us"] > 1000
+
+
+@pytest.mark.slow(seconds=3)
+def test_each_message_reaches_the_consumer_at_the_leader_and_at_a_follower(bench, new_cluster):
+    bench.cluster = new_cluster(node_type=RackedNode)
+    for protocol in PROTOCOLS:
+        for place in PLACES:
+            # The load generator fails if the consumer gets more or fewer messages than were sent.
+            assert bench.end_to_end(protocol, place, 2000, 100)["records"] > 0
+    assert metric(bench.followers()[0], "kafka_follower_fetched_bytes_total") > 0
+
+
+def test_the_floor_ends_all_its_processes_and_leaves_no_file(bench, scratch):
+    assert bench.run("floor", scratch, "ack", 10)["records"] > 0
+    assert bench.run("floor", scratch, "bulk", 10)["mb_per_s"] > 0
+    assert not list(scratch.iterdir())
