@@ -2,13 +2,15 @@
 
 import json
 import os
+import struct
 import subprocess
+import time
 from collections import Counter
 from pathlib import Path
 
 from bench.mixed import metric
 from bench.peers.brokers import PROTOCOLS, declare_queue
-from nodes import ClusterError, Node
+from nodes import ClusterError, Node, default_root
 from wire import create_topic
 
 TOPIC = "bench"
@@ -17,16 +19,30 @@ COUNTED_ELECTION_MS, OTHER_ELECTION_MS, HEARTBEAT_MS = 2000, 60_000, 600
 
 
 class CountedNode(Node):
-    """A node of the section `instructions`. Node 1 runs under callgrind, and leads."""
+    """A node of the section `instructions`. Node 1 runs under callgrind, and leads. See also slow_clock.c."""
+
+    @property
+    def clock_file(self):
+        return self.cluster.directory / "slow-from"
+
+    def format(self):
+        self.clock_file.write_bytes(bytes(8))
+        super().format()
+
+    def slow_all_clocks(self):
+        with self.clock_file.open("r+b") as file:
+            file.write(struct.pack("q", time.monotonic_ns()))
 
     def serve_command(self):
         election = COUNTED_ELECTION_MS if self.number == 1 else OTHER_ELECTION_MS
-        command = [*super().serve_command(), f"--election-ms={election}", f"--heartbeat-ms={HEARTBEAT_MS}"]
-        if self.number != 1:
-            return command
+        return ["env", f"LD_PRELOAD={default_root() / 'bench-programs' / 'slow_clock'}",
+                f"BENCH_SLOW_FROM={self.clock_file}", *(self.callgrind_command() if self.number == 1 else ()),
+                *super().serve_command(), f"--election-ms={election}", f"--heartbeat-ms={HEARTBEAT_MS}"]
+
+    def callgrind_command(self):
         return ["valgrind", "--tool=callgrind", "--instr-atstart=no", "--separate-threads=yes", "--collect-systime=yes",
                 "--compress-strings=no", f"--callgrind-out-file={self.directory / 'callgrind'}",
-                f"--vgdb-prefix={self.directory / 'vgdb'}", *command]
+                f"--vgdb-prefix={self.directory / 'vgdb'}"]
 
     def tell_callgrind(self, *words):
         done = subprocess.run(["vgdb", f"--vgdb-prefix={self.directory / 'vgdb'}", f"--pid={self.pid}", *words],
@@ -51,7 +67,9 @@ def read_profile(lines):
             instructions += int(own)
             calls[function] += int(system)
         is_call = line.startswith("calls=")
-    return instructions, +calls
+    # Reading the clock is a system call only under callgrind.
+    return instructions, Counter({name: count for name, count in calls.items()
+                                  if count and not name.startswith("clock_gettime")})
 
 
 def loop_nanoseconds(node):
@@ -117,6 +135,7 @@ class LeaderCost:
 
         def start():
             counts = turns_and_entries(leader)
+            leader.slow_all_clocks()
             leader.tell_callgrind("instrumentation", "on")
             return counts
 

@@ -44,7 +44,7 @@ from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_b
 from wire import WireError, create_topic, leader_port
 
 # Options of each program. PROTOCOL-load is compiled from load.c.
-PROGRAMS = {"floor.c": [], "transaction.c": [], "crowd.c": [], "share.c": [],
+PROGRAMS = {"floor.c": [], "transaction.c": [], "crowd.c": [], "share.c": [], "slow_clock.c": ["-shared", "-fPIC"],
             "queues.c": [], "producer.c": ["-lrdkafka"], "consumer.c": ["-lrdkafka"],
             **{f"{name}-load.c": [f"-D{name.upper()}"] for name in ("kafka", "amqp", "nats")},
             "rocketmq-load.c": ["-DROCKETMQ", "-lcrypto"]}
