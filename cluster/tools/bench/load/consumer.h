@@ -26,13 +26,13 @@ struct consumer {
 #define NEXT_OFFSET_KEY "\"nextBeginOffset\":\""
 #define NO_MESSAGE_START "{\"code\":19,"
 
-/// Sends a pull (11) for as many messages as Java's client asks for.
+/// Sends a pull (11). Java's client asks for 32 messages, but the other consumers here have no such limit.
 static inline void ask(struct consumer *consumer) {
     uint8_t frame[1024];
     int length = snprintf(
         (char *)frame + 8, sizeof frame - 8,
         "{\"code\":11,\"extFields\":{\"consumerGroup\":\"bench\",\"topic\":\"%.255s\",\"queueId\":\"0\","
-        "\"queueOffset\":\"%zu\",\"maxMsgNums\":\"32\",\"sysFlag\":\"6\",\"commitOffset\":\"0\","
+        "\"queueOffset\":\"%zu\",\"maxMsgNums\":\"1000\",\"sysFlag\":\"6\",\"commitOffset\":\"0\","
         "\"suspendTimeoutMillis\":\"%d\",\"subscription\":\"*\",\"subVersion\":\"0\"},\"flag\":0,"
         "\"language\":\"JAVA\",\"opaque\":1,\"version\":409}",
         consumer->topic, (size_t)consumer->received, WAIT_MILLISECONDS);
