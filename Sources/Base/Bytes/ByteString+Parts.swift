@@ -3,7 +3,8 @@
 extension ByteString {
     package func hasPrefix(_ prefix: ByteString) -> Bool {
         if let own = inlineKey, let other = prefix.inlineKey {
-            let (first, second) = (own.0 ^ other.0, own.1 ^ other.1)
+            let first = own.0 ^ other.0
+            let second = own.1 ^ other.1
             let equalBits = first == 0 ? 64 &+ second.leadingZeroBitCount : first.leadingZeroBitCount
             return other.1 & 15 <= own.1 & 15 && equalBits >= 8 &* Int(other.1 & 15)
         }

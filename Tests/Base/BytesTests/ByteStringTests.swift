@@ -11,6 +11,14 @@ import Testing
         #expect(decomposed.hasPrefix("e") && !composed.hasPrefix("e"))
     }
 
+    @Test func aPrefixIsFoundInShortAndLongTexts() {
+        let runs = (0...17).map { String(repeating: "a", count: $0) }
+        let texts = runs.flatMap { [$0, $0 + "b", $0 + "\0"] }.map { ByteString($0) }
+        for text in texts {
+            #expect(texts.filter { text.hasPrefix($0) } == texts.filter { text.bytes.starts(with: $0.bytes) })
+        }
+    }
+
     @Test(arguments: ["", "a", "\u{e9}", "fifteen letters", "sixteen letters.", "a long name with \u{e9} in it"])
     func theOriginOfTheBytesDoesNotMatter(text: String) {
         let forms = [ByteString(text), ByteString(Array(text.utf8)), ByteString(ByteSlice(utf8: text))]

@@ -174,9 +174,11 @@ struct JSONHeaderReader {
             }
             guard isEscape else { return }
             // Only copies go to a function that is not inlined, so that the originals can stay in registers.
-            var (reader, rest) = (self, output)
+            var reader = self
+            var rest = output
             try reader.escape(into: &rest)
-            (position, output) = (reader.position, rest)
+            position = reader.position
+            output = rest
         }
     }
 

@@ -64,7 +64,7 @@ extension ByteWriter {
         let start = storage.base + count
         var cursor = TextCursor(next: start)
         try fill(&cursor)
-        precondition(cursor.next - start <= limit, "TextCursor: more bytes than reserved")
+        guard cursor.next - start <= limit else { fatalError("TextCursor: more bytes than reserved") }
         count &+= cursor.next - start
     }
 }

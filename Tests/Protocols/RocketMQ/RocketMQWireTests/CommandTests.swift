@@ -154,6 +154,18 @@ struct CommandTests {
         #expect(short.finish() == general.finish())
     }
 
+    @Test func theFieldsThatGrowMostFitTheirMemory() throws {
+        let members = [String](repeating: #""":0"#, count: HeaderFields.maximumCount).joined(separator: ",")
+        #expect(try command(fields: "{\(members)}").fields.bytes.count == 7 * HeaderFields.maximumCount)
+    }
+
+    @Test(arguments: [0, 9, 10, -1, 999_999_999_999_999_999, 1_000_000_000_000_000_000, Int64.max, Int64.min])
+    func numbersAreWrittenWithAllTheirDigits(value: Int64) {
+        var writer = ByteWriter(capacity: 0)
+        writer.decimal(value)
+        #expect(writer.finish().text == String(value))
+    }
+
     @Test func sendsRoundTripInBothSpellingsAndHaveLimits() throws {
         for isShort in [false, true] {
             let send = SendRequest.with {

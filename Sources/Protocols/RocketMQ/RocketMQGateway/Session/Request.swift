@@ -135,7 +135,8 @@ struct Responder {
         isOneway = command.isOneway
         opaque = command.opaque
         format = command.format
-        let (code, language) = (command.requestCode, command.language)
+        let code = command.requestCode
+        let language = command.language
         hidesErrors = language == .go && code == .consumerSendMessageBack
         isLongPoll = code?.isLongPoll == true
         session.openRequests += 1
