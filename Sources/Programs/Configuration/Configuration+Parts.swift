@@ -25,6 +25,7 @@ extension Configuration {
         settings.rewriteCheckInterval = rewriteCheckInterval
         settings.tasks = tasks
         for resource in Resource.allCases { settings.limits[resource] = memory.scaled(settings.limits[resource]) }
+        settings.queueReadAheadBytes = memory.scaled(settings.queueReadAheadBytes)
         settings.dedupBytes = dedupBytes
         settings.limits[.largeRequests] = arrivingRequestBytes
         settings.limits[.grpcRequests] = max(arrivingRequestBytes, HTTP2Memory.minimumBytes)

@@ -88,6 +88,12 @@ import Testing
         #expect(complaint(Self.minimum + ["--memory-bytes=512MiB"]).contains("memory-bytes '512MiB'"))
     }
 
+    @Test(arguments: [("1GiB", 32), ("8GiB", 256), ("1TiB", 256)])
+    func theReadAheadOfQueuesShrinksWithTheMemory(memory: String, mebibytes: Int) throws {
+        let settings = try configuration(Self.minimum + ["--memory-bytes", memory]).nodeSettings
+        #expect(settings.queueReadAheadBytes == mebibytes << 20)
+    }
+
     @Test func defaultsAreWhatHelpSays() throws {
         let made = try configuration(Self.minimum)
         #expect(made.node == NodeID(1))

@@ -26,6 +26,8 @@ struct ReadCache {
     fileprivate var awaitsPermit = false
     /// Whether the queue is in `MessageReader.evictionOrder`.
     fileprivate var isEvictable = false
+    /// Whether the queue is in `MessageReader.rankingOrder`.
+    fileprivate var isRanking = false
     /// Offset and timestamp of the oldest unsettled message, as last read for a report.
     fileprivate var oldest: (offset: Int64, time: Int64)?
 
@@ -75,7 +77,9 @@ final class MessageReader {
     private var waiting = Deque<LeaderQueue>()
     /// Queues that may have cached messages, in the order in which they were first cached.
     private var evictionOrder = Deque<LeaderQueue>()
-    /// Length of `evictionOrder` after the last `prune`. It also has the cursors of streams.
+    /// Queues that may have `RankedWindows`, in the order in which they began to rank.
+    private var rankingOrder = Deque<LeaderQueue>()
+    /// Length of the longer order after the last `prune`. `evictionOrder` also has the cursors of streams.
     private var prunedCount = 0
 
     init(_ context: QueueContext, _ scheduler: QueueScheduler) {
@@ -178,6 +182,18 @@ final class MessageReader {
         context.charge(ranked.steps)
         let ready = queue.messages.ready
         changeCache(of: queue) { $0.ranked.insert(ranked, ready: ready) }
+        if !queue.cache.isRanking { rankingOrder.append(queue) }
+        queue.cache.isRanking = true
+        evictRankedWindows()
+    }
+
+    /// Frees ranked windows while the memory is full. They go before all other windows, so that a queue with priorities
+    /// never takes the memory that another queue needs for its next deliveries.
+    private func evictRankedWindows() {
+        while records.isFull, let oldest = rankingOrder.popFirst() {
+            oldest.cache.isRanking = false
+            changeCache(of: oldest) { $0.ranked = RankedWindows() }
+        }
     }
 
     // MARK: Permits
@@ -257,6 +273,7 @@ final class MessageReader {
     private func cache(_ window: MessageWindow, for queue: LeaderQueue) {
         queue.cache.state = .idle
         releasePermit(of: queue)
+        evictRankedWindows()
         while records.isFull, let oldest = evictionOrder.popFirst() {
             oldest.cache.isEvictable = false
             evict(oldest)
@@ -286,16 +303,18 @@ final class MessageReader {
         releasePermit(of: queue)
     }
 
-    /// Removes deleted queues from `evictionOrder` if they are the majority. `queueCount` is the number of live queues.
+    /// Removes deleted queues from both orders if they are the majority. `queueCount` is the number of live queues.
     func prune(queueCount: Int) {
-        guard evictionOrder.count > 2 * max(queueCount, prunedCount) else { return }
+        guard max(evictionOrder.count, rankingOrder.count) > 2 * max(queueCount, prunedCount) else { return }
         evictionOrder.removeAll(where: \.isDeleted)
-        prunedCount = evictionOrder.count
+        rankingOrder.removeAll(where: \.isDeleted)
+        prunedCount = max(evictionOrder.count, rankingOrder.count)
     }
 
     func close() {
         waiting = []
         evictionOrder = []
+        rankingOrder = []
         records.reset()
     }
 

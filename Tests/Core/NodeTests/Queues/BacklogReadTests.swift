@@ -29,11 +29,12 @@ struct BacklogReadTests {
         private let readBefore: Int
         private let storedBytes: Int
 
-        init(_ shape: Shape, memory: Int = 256 << 20) throws {
+        init(_ shape: Shape, memory: Int = 256 << 20, before: (QueueRig) throws -> Void = { _ in }) throws {
             let rig = try QueueRig(count: 1) {
                 ($0.cacheBytes, $0.queueReadAheadBytes, $0.scrubInterval) = (0, memory, .seconds(3_600))
                 $0.log.segmentBytes = 1 << 20
             }
+            try before(rig)
             try rig.declare("q", ["x-max-priority": .int32(Int32(shape.priorities - 1))])
             try rig.declare("other")
             var random = SplitMix64(seed: 7)
@@ -95,6 +96,62 @@ struct BacklogReadTests {
         let isInOrder = taker.bodies == backlog.expected
         #expect(isInOrder)
         #expect((150...400).contains(backlog.readPercent))
+    }
+
+    /// Another queue begins to read first, so its window is the oldest when the memory becomes full.
+    @Test func rankedWindowsNeverDisplaceTheWindowsOfOtherQueues() throws {
+        let memory = 4 << 20
+        let body = String(repeating: ".", count: 100_000)
+        func beginToRead(_ name: ByteString, _ rig: QueueRig) throws -> QueueID {
+            try rig.declare(name)
+            try rig.publish([body, body], to: name)
+            let taker = try rig.consume(name, room: 1)
+            try #require(rig.cluster.run(until: { taker.room == 0 }))
+            return taker.queue
+        }
+        var first: QueueID = 0
+        let backlog = try Backlog(Shape(count: 6_000), memory: memory) { first = try beginToRead("first", $0) }
+        let rig = backlog.rig
+        let taker = try rig.consume("q", room: 0)
+        _ = try backlog.deliver(250, to: taker)
+        let records = try rig.manager.reader.records
+        try #require(records.cachedBytes > memory / 2)
+        for number in 0..<30 {
+            let before = records.cachedBytes
+            _ = try beginToRead("later \(number)", rig)
+            if records.cachedBytes < before { break }
+        }
+        try #require(records.cachedBytes < memory / 4 * 3)
+        let queue = try #require(try rig.manager.registry.queue(first))
+        let before = records.cachedBytes
+        try rig.manager.reader.evict(queue)
+        #expect(before - records.cachedBytes >= body.count)
+        _ = try backlog.deliver(5_750, to: taker)
+        let isInOrder = taker.bodies == backlog.expected
+        #expect(isInOrder)
+        #expect(try rig.manager.checkInvariants() == nil)
+    }
+
+    /// Urgent messages arrive behind ranked windows, and messages of all priorities return into them.
+    @Test(arguments: [1 << 20, 256 << 20])
+    func publishesAndRequeuesDuringTheDeliveriesKeepTheOrder(memory: Int) throws {
+        let backlog = try Backlog(Shape(count: 2_000), memory: memory)
+        let rig = backlog.rig
+        let taker = try rig.consume("q", room: 0)
+        var waiting = backlog.expected
+        for round in 0..<10 {
+            let deliveries = try backlog.deliver(150, to: taker)
+            let isInOrder = deliveries.map(\.message.body.text) == Array(waiting.prefix(150))
+            try #require(isInOrder, "round \(round)")
+            try rig.settle(Array(deliveries[..<100]), .ack)
+            try rig.settle(Array(deliveries[100...]), .requeue)
+            waiting.removeFirst(100)
+            var properties = MessageProperties()
+            properties.priority = 31
+            #expect(try rig.manager.publish(try rig.route("urgent \(round)", to: "q", properties)))
+            rig.cluster.run(milliseconds: 100)
+            waiting.insert("urgent \(round)", at: 0)
+        }
     }
 
     /// The held messages are not ready while their neighbours are ranked, so they get no copies.
