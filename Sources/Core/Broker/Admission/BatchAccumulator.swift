@@ -15,7 +15,9 @@ struct BatchAccumulator: Sendable {
     private(set) var byteCount = 0
     private var pieces: [ByteSlice] = []
     private var copyBuffer = ByteWriter(capacity: 0)
-    /// `byteCount` of the previous entry. The next entry probably has a similar size.
+    /// Bytes that this entry has copied.
+    private var copiedBytes = 0
+    /// Bytes that the previous entry has copied, less those reserved since. The next entry probably has a similar size.
     private var expectedBytes = 0
 
     var isEmpty: Bool { items.isEmpty }
@@ -36,12 +38,14 @@ struct BatchAccumulator: Sendable {
 
     private mutating func copy(_ batch: ByteSlice) {
         if copyBuffer.storage.capacity - copyBuffer.count < batch.count {
+            // A large batch ends a buffer, whose unused room no limit counts. So only a full buffer gets a larger one.
+            let capacity = max(batch.count, min(max(expectedBytes, 2 * copyBuffer.count), Self.chunkBytes))
+            expectedBytes = max(expectedBytes - capacity, 0)
             flushCopyBuffer()
-            let earlier = byteCount - batch.count
-            let wanted = min(max(expectedBytes - earlier, earlier), Self.chunkBytes)
-            copyBuffer = ByteWriter(capacity: max(batch.count, wanted))
+            copyBuffer = ByteWriter(capacity: capacity)
         }
         copyBuffer.bytes(batch)
+        copiedBytes += batch.count
     }
 
     private mutating func add(_ item: ProduceItem) -> Bool {
@@ -76,6 +80,7 @@ struct BatchAccumulator: Sendable {
         position += byteCount
         items.removeAll(keepingCapacity: true)
         pieces.removeAll(keepingCapacity: true)
-        expectedBytes = exchange(&byteCount, with: 0)
+        byteCount = 0
+        expectedBytes = exchange(&copiedBytes, with: 0)
     }
 }
