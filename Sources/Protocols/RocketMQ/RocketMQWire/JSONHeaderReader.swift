@@ -2,6 +2,9 @@ import HoldfastBytes
 
 /// Reads a JSON header in one pass. `JSONValue` would allocate memory for each field of each send.
 struct JSONHeaderReader {
+    /// Maximum number of members. Each `remark` and each `extFields` reserves memory for the rest of the header.
+    static let maximumMembers = 64
+
     // A stored buffer would be tested for a nil address at each use.
     private let base: UnsafeRawPointer
     private let count: Int
@@ -17,8 +20,11 @@ struct JSONHeaderReader {
 
     mutating func read(into command: inout RemotingCommand) throws(RocketMQError) {
         var hasCode = false
+        var members = 0
         try expect("{")
         repeat {
+            members += 1
+            guard members <= Self.maximumMembers else { throw error("at most \(Self.maximumMembers) members") }
             let name = try rawString()
             try expect(":")
             if name.equals("code") {

@@ -159,6 +159,45 @@ struct CommandTests {
         #expect(try command(fields: "{\(members)}").fields.bytes.count == 7 * HeaderFields.maximumCount)
     }
 
+    @Test(arguments: [#","remark":"""#, #","extFields":{"":0}"#])
+    func aHeaderCannotReserveMemoryAgainAndAgain(member: String) throws {
+        func read(count: Int) throws -> RemotingCommand {
+            let members = String(repeating: member, count: count - 1)
+            return try RemotingCommand(frame: CapturedFrames.frame(#"{"code":310\#(members)}"#))
+        }
+        #expect(try read(count: JSONHeaderReader.maximumMembers).code == 310)
+        #expect(throws: RocketMQError.self) { try read(count: JSONHeaderReader.maximumMembers + 1) }
+    }
+
+    /// The reader looks at eight bytes at a time, so the header ends at each position of a string and of an escape.
+    @Test func aHeaderThatIsCutOffIsRefused() throws {
+        let header = #"{"code":1,"remark":"a\n\ud83d\ude00","x":["\""],"extFields":{"a\t":"0123456789\u0001","b":12}}"#
+        let whole = try RemotingCommand(frame: CapturedFrames.frame(header))
+        #expect(whole.remark == "a\n😀" && whole.fields == ["a\t": "0123456789\u{1}", "b": 12])
+        for length in 0..<header.count {
+            #expect(throws: RocketMQError.self) {
+                try RemotingCommand(frame: CapturedFrames.frame(String(header.prefix(length))))
+            }
+        }
+    }
+
+    @Test func propertiesAreFoundAsByASearchOfSingleBytes() throws {
+        // The other bytes differ from the separators in one bit, or make a subtraction borrow.
+        let alphabet: [UInt8] = [0, 1, 2, 3, 0x81, 0x82]
+        for padding in 0...9 {
+            for number in 0..<1_296 {
+                let bytes =
+                    [UInt8](repeating: 0x61, count: padding) + [1, 6, 36, 216].map { alphabet[number / $0 % 6] }
+                let expected = bytes.split(separator: 2).flatMap { entry -> [ByteSlice] in
+                    guard let mark = entry.firstIndex(of: 1), mark > entry.startIndex else { return [] }
+                    return [ByteSlice(Array(entry[..<mark])), ByteSlice(Array(entry[(mark + 1)...]))]
+                }
+                let found = try PropertyList(ByteSlice(bytes)).flatMap { [$0.name, $0.value] }
+                try #require(found == expected, "\(bytes)")
+            }
+        }
+    }
+
     @Test(arguments: [0, 9, 10, -1, 999_999_999_999_999_999, 1_000_000_000_000_000_000, Int64.max, Int64.min])
     func numbersAreWrittenWithAllTheirDigits(value: Int64) {
         var writer = ByteWriter(capacity: 0)
