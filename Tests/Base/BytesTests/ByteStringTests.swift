@@ -19,6 +19,18 @@ import Testing
         }
     }
 
+    /// A short text is made from the two words of a `String`, so this checks that layout.
+    @Test(arguments: 0...17) func aCopiedTextIsAnOrdinaryString(count: Int) {
+        for last: UInt8 in [0, 0x20, 0x7f, 0x80] {
+            let bytes = Array(((0x41...0x51).map { UInt8($0) } + [last]).suffix(count))
+            let copied = ByteString(ByteSlice(bytes))
+            let expected = String(validating: bytes, as: UTF8.self)
+            #expect(copied.bytes == bytes && copied.validText == expected)
+            #expect(copied.validText?.hashValue == expected?.hashValue)
+            #expect(copied.validText.map { $0 + "\u{e9}" } == expected.map { $0 + "\u{e9}" })
+        }
+    }
+
     @Test(arguments: ["", "a", "\u{e9}", "fifteen letters", "sixteen letters.", "a long name with \u{e9} in it"])
     func theOriginOfTheBytesDoesNotMatter(text: String) {
         let forms = [ByteString(text), ByteString(Array(text.utf8)), ByteString(ByteSlice(utf8: text))]
