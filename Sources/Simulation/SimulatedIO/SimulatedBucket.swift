@@ -1,0 +1,147 @@
+import HoldfastBytes
+import HoldfastPorts
+
+/// Bucket in memory that fails like a real one. Each process reaches it through a `SimulatedObjectStore`. The same seed
+/// and the same calls give the same run.
+package final class SimulatedBucket {
+    package enum Operation: Sendable { case put, get, list, delete }
+
+    package struct Request: Sendable {
+        package let operation: Operation
+        /// Name of the object, or the prefix of a list.
+        package let name: String
+        /// Number that the sender has given to `connect`.
+        package let sender: Int
+        /// Contents of a put; empty for other requests.
+        package let bytes: ByteSlice
+    }
+
+    /// Faults for the requests that are sent from now on. Times are in milliseconds.
+    package struct Faults: Sendable {
+        /// Time until a request takes effect. Its answer takes another such time.
+        package var latency: ClosedRange<UInt64> = 0...0
+        /// Time after which a request without an answer fails.
+        package var timeout: UInt64 = 1_000
+        /// Error with which all requests fail, without an effect; nil while the bucket works.
+        package var outage: ObjectStoreError.Kind?
+        /// Whether all requests time out, without an effect.
+        package var isSilent = false
+        /// Share of the requests that fail without an effect.
+        package var failedPerMille = 0
+        /// Share of the requests that take effect, but time out.
+        package var unansweredPerMille = 0
+        /// Share of the requests that time out, and take effect `lateness` after that.
+        package var latePerMille = 0
+        package var lateness: ClosedRange<UInt64> = 1...5_000
+
+        package init() {}
+    }
+
+    /// Outcome of a request that a fault has hit.
+    package enum Mishap: Sendable { case outage, failed, unanswered, late }
+
+    package var faults = Faults()
+    /// Maximum number of objects in a page of a list.
+    package var pageSize = ObjectPage.maximumCount
+    /// Aims a fault at single requests. Where it returns nil, `faults` decides.
+    package var aim: ((Request) -> Mishap?)?
+    /// Called when a request is sent, with the fault that hits it.
+    package var onRequest: ((Request, Mishap?) -> Void)?
+    /// Called just before a request takes effect.
+    package var onEffect: ((Request) -> Void)?
+    /// Names of all objects, sorted by their bytes.
+    package private(set) var names: [String] = []
+
+    let clock: any Clock
+    private var objects: [String: (bytes: ByteSlice, modifiedMs: Int64)] = [:]
+    /// Requests that have not taken effect yet, in the order of their due times.
+    private var underWay: [(due: Instant, run: () -> Void)] = []
+    private var random: SimulationRandom
+
+    package init(seed: UInt64, clock: any Clock) {
+        random = SimulationRandom(seed: seed)
+        self.clock = clock
+    }
+
+    /// Returns the connection of a new process.
+    package func connect(sender: Int = 0) -> SimulatedObjectStore { SimulatedObjectStore(self, sender: sender) }
+
+    /// Copies the objects to a new bucket without faults.
+    package func duplicate(seed: UInt64) -> SimulatedBucket {
+        let copy = SimulatedBucket(seed: seed, clock: clock)
+        (copy.names, copy.objects, copy.pageSize) = (names, objects, pageSize)
+        return copy
+    }
+
+    /// Whether all requests so far have taken effect or failed.
+    package var isIdle: Bool { underWay.isEmpty }
+
+    /// Carries out the requests that are due. Their senders may have ended long ago.
+    package func runDue() {
+        while let next = underWay.first, next.due <= clock.now {
+            underWay.removeFirst()
+            next.run()
+        }
+    }
+
+    // MARK: Direct access, as by another program
+
+    package func contents(_ name: String) -> ByteSlice? { objects[name]?.bytes }
+    package var usedBytes: Int { objects.values.reduce(0) { $0 + $1.bytes.count } }
+
+    package func write(_ name: String, _ bytes: ByteSlice) {
+        let old = objects.updateValue((bytes, clock.wallMilliseconds), forKey: name)
+        if old == nil { names.insert(name, at: position(of: name)) }
+    }
+
+    package func remove(_ name: String) {
+        if objects.removeValue(forKey: name) != nil { names.remove(at: position(of: name)) }
+    }
+
+    private func position(of name: String) -> Int { names.lowerBound { $0.utf8.lexicographicallyPrecedes(name.utf8) } }
+
+    // MARK: Requests
+
+    func page(prefix: String, after: String?) -> ObjectPage {
+        let start = max(position(of: prefix), after.map { position(of: $0 + "\0") } ?? 0)
+        let found = names[start...].prefix(pageSize + 1).prefix { $0.utf8.starts(with: prefix.utf8) }
+        let listed = found.prefix(pageSize).compactMap { name in
+            objects[name].map { StoredObject(name: name, size: UInt64($0.bytes.count), modifiedMs: $0.modifiedMs) }
+        }
+        return ObjectPage(objects: listed, isTruncated: found.count > pageSize)
+    }
+
+    /// Decides the fate of a request. `answer` gets the result, and the time at which it reaches the sender.
+    func send<Value>(
+        _ request: Request, effect: @escaping (SimulatedBucket) -> Result<Value, ObjectStoreError>,
+        answer: @escaping (Instant, Result<Value, ObjectStoreError>) -> Void
+    ) {
+        let mishap = aim?(request) ?? drawMishap()
+        onRequest?(request, mishap)
+        let arrival = clock.now + .milliseconds(random.between(faults.latency))
+        let reply = arrival + .milliseconds(random.between(faults.latency))
+        let timeout = clock.now + .milliseconds(faults.timeout)
+        func fail(at time: Instant, _ kind: ObjectStoreError.Kind, _ reason: String) {
+            answer(time, .failure(ObjectStoreError(kind, "\(request.operation) \(request.name): \(reason)")))
+        }
+        if mishap == .outage, faults.isSilent { return fail(at: timeout, .unreachable, "no answer") }
+        if mishap == .outage { return fail(at: reply, faults.outage ?? .unreachable, "the bucket is out of service") }
+        if mishap == .failed { return fail(at: reply, .unreachable, "internal error") }
+        let isAnswered = mishap == nil && reply <= timeout
+        if !isAnswered { fail(at: timeout, .unreachable, "no answer") }
+        let due = mishap == .late ? timeout + .milliseconds(random.between(faults.lateness)) : arrival
+        let run = { [unowned self] in
+            onEffect?(request)
+            let result = effect(self)
+            if isAnswered { answer(reply, result) }
+        }
+        underWay.insert((due, run), at: underWay.lowerBound { $0.due <= due })
+    }
+
+    private func drawMishap() -> Mishap? {
+        if faults.outage != nil || faults.isSilent { return .outage }
+        if random.chance(perMille: faults.failedPerMille) { return .failed }
+        if random.chance(perMille: faults.unansweredPerMille) { return .unanswered }
+        return random.chance(perMille: faults.latePerMille) ? .late : nil
+    }
+}
