@@ -135,6 +135,7 @@ extension BrokerState {
         if case .delete(let topic) = command, let slot = directory.slot(topic) {
             partitions = directory.topics[slot].partitions.count
             name = directory.topics[slot].name
+            noteRemoval(ofTopic: topic, isDeletion: true)
         }
         let result = directory.apply(command, by: author, index: appliedIndex, defaults: configs.topicDefaults)
         if case .delete(let topic) = command, directory.slot(topic) == nil {

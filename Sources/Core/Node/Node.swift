@@ -215,10 +215,12 @@ package struct NodeEnvironment {
     package let clock: any Clock
     package let entropy: any Entropy
     package let queueFactory: any QueueServiceFactory
+    /// The bucket of the continuous backup; nil for none.
+    package let objectStore: (any ObjectStore)?
 
     package init(
         settings: NodeSettings, disk: any Disk, queue: any DiskQueue, transport: any Transport, clock: any Clock,
-        entropy: any Entropy, queueFactory: any QueueServiceFactory
+        entropy: any Entropy, queueFactory: any QueueServiceFactory, objectStore: (any ObjectStore)? = nil
     ) {
         self.settings = settings
         self.disk = disk
@@ -227,5 +229,6 @@ package struct NodeEnvironment {
         self.clock = clock
         self.entropy = entropy
         self.queueFactory = queueFactory
+        self.objectStore = objectStore
     }
 }

@@ -11,6 +11,7 @@ package struct NodeSettings: Sendable {
     package var raft = RaftSettings()
     package var log = LogStoreSettings()
     package var tasks = LeaderTaskSettings()
+    package var backup = BackupSettings()
     package var tickMilliseconds = 10
     /// Target size of a log entry. Records begin a new entry if the current one would become larger.
     package var maximumEntryBytes = 1 << 20

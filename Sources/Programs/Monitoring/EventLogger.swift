@@ -144,6 +144,25 @@ package struct EventLogger {
             logger.error(
                 "the cluster knows this node's id with another data directory; remove that member first: "
                     + "'holdfast cluster remove --node \(configuration.node)'")
+        case .backup(let event): log(event)
+        }
+    }
+
+    private func log(_ event: BackupEvent) {
+        switch event {
+        case .historyBegun(let history, nil): logger.info("the continuous backup begins history \(history.text)")
+        case .historyBegun(let history, let reason?):
+            logger.error("the continuous backup begins the new history \(history.text): \(reason.text)")
+        case .baseStored(let base): logger.info("the continuous backup has stored a base at entry \(base.last)")
+        case .gap(let entries):
+            logger.error(
+                "the continuous backup has a gap: entries \(entries.lowerBound) to \(entries.upperBound) were deleted "
+                    + "before they were uploaded")
+        case .missing(let object): logger.error("the bucket lacks \(object); check its lifecycle rules")
+        case .swept(let deleted, let merged):
+            logger.info("the continuous backup has deleted \(deleted) old objects, and stored \(merged) merged parts")
+        case .failing(let error): logger.warning("the continuous backup fails, and tries again: \(error)")
+        case .working: logger.info("the continuous backup reaches its bucket again")
         }
     }
 

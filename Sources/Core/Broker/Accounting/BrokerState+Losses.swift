@@ -36,7 +36,10 @@ extension BrokerState {
             if move.cause != .other { new.dead = new.dead.saturatingAdding(move.offsets.count) }
             if move.cause == .failure { failed = failed.saturatingAdding(move.offsets.count) }
         }
-        if !new.isEmpty { add(new, failed: failed, toQueue: step.queue) }
+        if !new.isEmpty {
+            add(new, failed: failed, toQueue: step.queue)
+            if new.dropped[.purged] != nil { noteRemoval(ofTopic: step.queue, isDeletion: false) }
+        }
         losses.recent.add(finished: finished, of: .queue(step.queue), now: clock)
     }
 

@@ -9,12 +9,13 @@ package enum BackupCommand: Equatable, Sendable {
     case endRestore(topic: UInt32)
     /// Ends the `ExpiryHold`.
     case resumeExpiry
+    case history(HistoryCommand)
 }
 
 extension BackupCommand {
     enum Kind: UInt8 {
         case recordBackup = 130
-        case saveRestore, endRestore, resumeExpiry
+        case saveRestore, endRestore, resumeExpiry, history
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -23,6 +24,7 @@ extension BackupCommand {
         case .saveRestore(let progress): writer.command(Kind.saveRestore, progress)
         case .endRestore(let topic): writer.command(Kind.endRestore, topic)
         case .resumeExpiry: writer.command(Kind.resumeExpiry)
+        case .history(let command): writer.command(Kind.history, command)
         }
     }
 
@@ -32,6 +34,7 @@ extension BackupCommand {
         case .saveRestore: self = .saveRestore(try reader.read())
         case .endRestore: self = .endRestore(topic: try reader.read())
         case .resumeExpiry: self = .resumeExpiry
+        case .history: self = .history(try reader.read())
         }
     }
 }

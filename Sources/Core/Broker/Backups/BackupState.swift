@@ -13,14 +13,18 @@ package struct BackupState: Sendable {
     package internal(set) var restoredAt: Int64 = 0
     /// Time of the old cluster's last entry, minus its own `downtime`. It is 0 in a cluster that was never restored.
     private var stoppedAt: Int64 = 0
+    /// State of the continuous backup; nil until a leader with a bucket has begun one.
+    package internal(set) var history: BackupHistory?
 
     init() {}
 
     /// Total time between backups and their restores, in milliseconds.
     private var downtime: Int64 { max(restoredAt - stoppedAt, 0) }
 
-    /// Marks the state as restored. `clock` is the time of its last entry.
+    /// Marks the state as restored. `clock` is the time of its last entry. The new cluster begins a history of its
+    /// own, so it never changes the old cluster's objects.
     mutating func restart(after clock: Int64) {
+        history = nil
         if restoredAt != .max { stoppedAt = max(clock - downtime, 0) }
         restoredAt = .max
     }
@@ -30,7 +34,7 @@ package struct BackupState: Sendable {
         cutoff > restoredAt || cutoff <= 0 ? cutoff : max(cutoff - downtime, 0)
     }
 
-    mutating func apply(_ command: BackupCommand, _ directory: TopicDirectory) -> ApplyResult {
+    mutating func apply(_ command: BackupCommand, _ directory: TopicDirectory, index: UInt64, clock: Int64) -> ApplyResult {
         switch command {
         case .recordBackup(let backup): last = backup
         case .saveRestore(let progress):
@@ -38,6 +42,7 @@ package struct BackupState: Sendable {
             restores.insert(progress, at: restores.lowerBound { $0.topic < progress.topic })
         case .endRestore(let topic): restores.removeAll { $0.topic == topic || directory.slot($0.topic) == nil }
         case .resumeExpiry: expiryHold = nil
+        case .history(let command): BackupHistory.apply(command, to: &history, index: index, clock: clock)
         }
         return .done
     }
@@ -85,7 +90,7 @@ package struct ExpiryHold: Equatable, Sendable {
 
 extension BackupState: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(last, restores, expiryHold, restoredAt, stoppedAt)
+        writer.write(last, restores, expiryHold, restoredAt, stoppedAt, history)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -94,6 +99,7 @@ extension BackupState: BinaryCodable {
         expiryHold = try reader.read()
         restoredAt = try reader.nonNegative()
         stoppedAt = try reader.nonNegative()
+        history = try reader.read()
         if !restores.isAscending({ $0.topic < $1.topic }) { throw .badValue("order of restores", 0) }
     }
 }

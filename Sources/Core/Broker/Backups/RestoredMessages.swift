@@ -34,6 +34,6 @@ extension BrokerState {
             restored.isCopy = progress.isCopy
             directory.setRestored(restored, ofQueue: progress.topic)
         }
-        return backups.apply(command, directory)
+        return backups.apply(command, directory, index: appliedIndex, clock: clock)
     }
 }

@@ -7,10 +7,13 @@ extension BrokerState {
             return .produced(rejected: rejected)
         case .delete(let key, let offset):
             changes.insert(key)
+            let start = partition(key)?.logStartOffset
+            defer { if partition(key)?.logStartOffset != start { noteRemoval(ofTopic: key.topic, isDeletion: false) } }
             return deleteRecords(key, before: offset)
         case .expire(let key, let offset):
             // A group may have appeared or gone back since the proposal, or the topic may have got the setting.
-            return apply(.delete(key, before: deletableEnd(of: key, before: offset)), &changes)
+            changes.insert(key)
+            return deleteRecords(key, before: deletableEnd(of: key, before: offset))
         case .replace(let replacement): return .replaced(refused: directory.replace(replacement, index: appliedIndex))
         case .expireIDs(let stamp):
             dedup.expire(stamp)

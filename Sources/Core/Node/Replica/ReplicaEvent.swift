@@ -63,6 +63,7 @@ package enum ReplicaEvent {
     case awaitingMembership
     /// A member with this node's id has another data directory. That member must be removed before this node can join.
     case nodeIDInUse
+    case backup(BackupEvent)
 }
 
 /// Counters since the process started.

@@ -1,0 +1,313 @@
+import HoldfastBytes
+
+/// Identity of a history: the objects that one cluster has written to a bucket. It is random.
+package struct HistoryID: Hashable, Comparable, Sendable {
+    package let rawValue: UInt64
+
+    package init(_ rawValue: UInt64) { self.rawValue = rawValue }
+
+    package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
+}
+
+/// Identity of one leader's uploads. It is in the name of each object, so two leaders never write the same name.
+package struct WriterID: Hashable, Comparable, Sendable {
+    /// Index of the entry that has logged the writer. Earlier writers have uploaded only entries before it.
+    package let index: UInt64
+    /// Random number. Two clones of a cluster may log a writer at the same index.
+    package let token: UInt64
+
+    package init(index: UInt64, token: UInt64) {
+        self.index = index
+        self.token = token
+    }
+
+    package static func < (left: Self, right: Self) -> Bool { (left.index, left.token) < (right.index, right.token) }
+}
+
+/// A *base*: the broker's state after entry `last`, stored as objects. A restore from it needs the entries from `first`
+/// on, which have the records.
+package struct BackupBase: Hashable, Sendable {
+    package let first: UInt64
+    package let last: UInt64
+    /// `Broker.clock` of the state, in milliseconds since 1970.
+    package let timeMs: Int64
+    /// Size of the encoded state, in bytes.
+    package let stateLength: UInt64
+    package let writer: WriterID
+    package let counter: UInt64
+
+    package init(first: UInt64, last: UInt64, timeMs: Int64, stateLength: UInt64, writer: WriterID, counter: UInt64) {
+        self.first = first
+        self.last = last
+        self.timeMs = timeMs
+        self.stateLength = stateLength
+        self.writer = writer
+        self.counter = counter
+    }
+}
+
+/// A base that has not expired.
+package struct KeptBase: Equatable, Sendable {
+    package let base: BackupBase
+    /// Latest time at which the base can have been made, in milliseconds since 1970. It expires by this time.
+    package let madeAtMs: Int64
+    /// `Broker.digestFormat` of the state. An upgrade changes it, and the leader then makes a new base.
+    package let format: UInt32
+    /// Last entry before the gap that follows the base; nil if no gap follows.
+    package var end: UInt64?
+
+    package init(_ base: BackupBase, madeAtMs: Int64 = 0, format: UInt32 = 0, end: UInt64? = nil) {
+        self.base = base
+        self.madeAtMs = madeAtMs
+        self.format = format
+        self.end = end
+    }
+}
+
+/// A deletion or a purge, noted so that an operator can find the entry before it.
+package struct Removal: Hashable, Sendable {
+    package enum Kind: UInt8, Sendable, BinaryCodable {
+        case topicDeleted, queueDeleted, queuePurged, recordsDeleted
+    }
+
+    package let entry: UInt64
+    package let timeMs: Int64
+    package let kind: Kind
+    /// Name of the topic. A queue has its `QueueName.topicName`.
+    package let name: ByteString
+
+    package init(entry: UInt64, timeMs: Int64, kind: Kind, name: ByteString) {
+        self.entry = entry
+        self.timeMs = timeMs
+        self.kind = kind
+        self.name = name
+    }
+}
+
+/// Replicated state of the continuous backup: what the bucket has, and what it must keep.
+package struct BackupHistory: Equatable, Sendable {
+    /// Reason why the continuous backup has had to begin again.
+    package enum Break: UInt8, Sendable, BinaryCodable {
+        /// Entries were deleted before they were uploaded.
+        case gap
+        /// Another cluster writes to the previous history.
+        case clone
+        /// The previous history lacks objects that its newest base needs.
+        case damage
+    }
+
+    package static let maximumWriters = 256
+    package static let maximumRemovals = 1_000
+
+    package let id: HistoryID
+    /// The newest writers, ascending. The last one is the current writer. Never empty.
+    package private(set) var writers: [WriterID]
+    /// First entry after the last gap, or of the history.
+    package private(set) var start: UInt64
+    /// The *mark*: the bucket has got all entries from `start` through this one. Nodes keep the entries after it.
+    package private(set) var mark: UInt64
+    /// Time of the entry at `mark`, in milliseconds since 1970.
+    package private(set) var markTimeMs: Int64
+    /// Ascending by `last`.
+    package private(set) var bases: [KeptBase] = []
+    /// Time of the oldest change that no base since `start` has; nil once there is such a base.
+    package private(set) var exposedSinceMs: Int64?
+    package private(set) var lastBreak: Break?
+    package private(set) var lastBreakMs: Int64 = 0
+    /// The first `maximumRemovals` removals after the mark.
+    package private(set) var removals: [Removal] = []
+    /// Last entry before the first change after the mark. The backup's own commands are no changes.
+    package private(set) var savedThrough: UInt64
+    /// The last run of consecutive entries with the backup's own commands.
+    private var ownFirst: UInt64
+    private var ownLast: UInt64
+
+    package var writer: WriterID { writers[writers.count - 1] }
+
+    /// Lowest `first` that a new base may have. Nodes differ on their first live entry, and the bucket may have lost
+    /// the entries before the highest one so far.
+    package var floor: UInt64 { max(start, bases.last?.base.first ?? 0) }
+
+    /// Last entry through `applied` that is not one of the backup's own commands.
+    package func lastChange(through applied: UInt64) -> UInt64 { applied == ownLast ? ownFirst &- 1 : applied }
+
+    mutating func note(_ removal: Removal) {
+        if removals.count < Self.maximumRemovals, removals.last != removal { removals.append(removal) }
+    }
+
+    /// Applies the command of the entry at `index`. A command that does not fit the state changes nothing.
+    static func apply(_ command: HistoryCommand, to history: inout BackupHistory?, index: UInt64, clock: Int64) {
+        guard case .begin(let id, let token, let first, let reason) = command else {
+            history?.apply(command, index: index, clock: clock)
+            return
+        }
+        guard first >= 1, first <= index else { return }
+        history = BackupHistory(
+            id: id, writers: [WriterID(index: index, token: token)], start: first, mark: first - 1, markTimeMs: clock,
+            exposedSinceMs: history?.exposedSinceMs ?? clock, lastBreak: reason, lastBreakMs: clock,
+            savedThrough: first - 1, ownFirst: index, ownLast: index)
+    }
+
+    private mutating func apply(_ command: HistoryCommand, index: UInt64, clock: Int64) {
+        switch command {
+        case .begin: break
+        case .addWriter(let token):
+            writers = writers.suffix(Self.maximumWriters - 1) + [WriterID(index: index, token: token)]
+        case .mark(let entry, let timeMs):
+            guard entry > mark, entry < index else { break }
+            mark = entry
+            markTimeMs = timeMs
+        case .skip(let first):
+            guard first > mark + 1, first <= index else { break }
+            for slot in bases.indices where bases[slot].end == nil { bases[slot].end = mark }
+            if !bases.isEmpty { (lastBreak, lastBreakMs) = (.gap, clock) }
+            exposedSinceMs = exposedSinceMs ?? markTimeMs
+            start = first
+            mark = first - 1
+        case .addBase(let kept):
+            let base = kept.base
+            guard base.first >= floor, base.last <= mark, base.last >= bases.last?.base.last ?? 0, kept.end == nil
+            else { break }
+            bases.append(kept)
+            exposedSinceMs = nil
+        case .expire(let entry): bases.removeFirst(bases.dropLast().count { $0.base.last < entry })
+        }
+        if index != ownLast &+ 1 { ownFirst = index }
+        ownLast = index
+        savedThrough = max(savedThrough, mark)
+        if savedThrough &+ 1 >= ownFirst { savedThrough = index }
+        removals.removeAll { [mark] in $0.entry <= mark }
+    }
+}
+
+/// Commands of the continuous backup. Only the leader's own task proposes them.
+package enum HistoryCommand: Equatable, Sendable {
+    /// Begins a history whose first entry is `first`, with its first writer. `reason` is nil for a cluster's first one.
+    case begin(HistoryID, token: UInt64, first: UInt64, reason: BackupHistory.Break?)
+    case addWriter(token: UInt64)
+    case mark(UInt64, timeMs: Int64)
+    /// Gives up the entries from the mark to `first`, where the upload continues.
+    case skip(first: UInt64)
+    case addBase(KeptBase)
+    /// Releases the bases whose `last` is before this entry. The newest base stays.
+    case expire(before: UInt64)
+}
+
+// MARK: Coding
+
+extension ByteReader {
+    /// Reads a log index or a size. Adding two of them cannot overflow.
+    fileprivate mutating func index() throws(DecodeError) -> UInt64 {
+        let value = try uint64()
+        guard value < 1 << 62 else { throw .badValue("entry index", Int64(clamping: value)) }
+        return value
+    }
+}
+
+extension HistoryCommand: BinaryCodable {
+    private enum Tag: UInt8, BinaryCodable {
+        case begin, addWriter, mark, skip, addBase, expire
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .begin(let id, let token, let first, let reason):
+            writer.write(Tag.begin, id.rawValue, token, first, reason)
+        case .addWriter(let token): writer.write(Tag.addWriter, token)
+        case .mark(let entry, let timeMs): writer.write(Tag.mark, entry, timeMs)
+        case .skip(let first): writer.write(Tag.skip, first)
+        case .addBase(let base): writer.write(Tag.addBase, base)
+        case .expire(let entry): writer.write(Tag.expire, entry)
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        switch try reader.read() as Tag {
+        case .begin:
+            self = .begin(
+                HistoryID(try reader.read()), token: try reader.read(), first: try reader.index(),
+                reason: try reader.read())
+        case .addWriter: self = .addWriter(token: try reader.read())
+        case .mark: self = .mark(try reader.index(), timeMs: try reader.read())
+        case .skip: self = .skip(first: try reader.index())
+        case .addBase: self = .addBase(try reader.read())
+        case .expire: self = .expire(before: try reader.index())
+        }
+    }
+}
+
+extension BackupHistory: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(id.rawValue, writers, start, mark, markTimeMs, bases, exposedSinceMs, lastBreak, lastBreakMs)
+        writer.write(removals, savedThrough, ownFirst, ownLast)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        id = HistoryID(try reader.read())
+        writers = try reader.read()
+        start = try reader.index()
+        mark = try reader.index()
+        markTimeMs = try reader.read()
+        bases = try reader.read()
+        exposedSinceMs = try reader.read()
+        lastBreak = try reader.read()
+        lastBreakMs = try reader.read()
+        removals = try reader.read()
+        savedThrough = try reader.read()
+        ownFirst = try reader.read()
+        ownLast = try reader.read()
+        if writers.isEmpty { throw .badValue("number of backup writers", 0) }
+    }
+}
+
+extension WriterID: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(index, token) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        index = try reader.read()
+        token = try reader.read()
+    }
+}
+
+extension KeptBase: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(base.first, base.last, base.timeMs, base.stateLength, base.writer, base.counter)
+        writer.write(madeAtMs, format, end)
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        base = BackupBase(
+            first: try reader.index(), last: try reader.index(), timeMs: try reader.read(),
+            stateLength: try reader.index(), writer: try reader.read(), counter: try reader.read())
+        madeAtMs = try reader.read()
+        format = try reader.read()
+        end = try reader.read()
+        if let end, end >= 1 << 62 { throw .badValue("entry index", Int64(clamping: end)) }
+    }
+}
+
+extension Removal: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.write(entry, timeMs, kind, name) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        entry = try reader.read()
+        timeMs = try reader.read()
+        kind = try reader.read()
+        name = try reader.read()
+    }
+}
+
+extension BrokerState {
+    /// Notes that the entry that is being applied deletes a topic or a queue, or some of its records. Temporary and
+    /// internal queues are left out.
+    mutating func noteRemoval(ofTopic number: UInt32, isDeletion: Bool) {
+        guard backups.history != nil, let slot = directory.slot(number) else { return }
+        var kind: Removal.Kind = isDeletion ? .topicDeleted : .recordsDeleted
+        if let queue = directory.topics[slot].queue {
+            if queue.declaration.isAutoDelete || queue.session != nil || queue.marks.contains(.isInternal) { return }
+            kind = isDeletion ? .queueDeleted : .queuePurged
+        }
+        let removal = Removal(entry: appliedIndex, timeMs: clock, kind: kind, name: directory.topics[slot].name)
+        backups.history?.note(removal)
+    }
+}

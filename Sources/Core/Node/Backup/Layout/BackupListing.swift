@@ -1,0 +1,93 @@
+import HoldfastBroker
+import HoldfastPorts
+
+/// The objects of one history, as a list of the store has shown them. Names of other kinds are ignored.
+package struct BackupListing: Sendable {
+    package struct Part: Equatable, Sendable {
+        package let name: PartName
+        /// Size in bytes.
+        package let size: UInt64
+    }
+
+    package struct Base: Equatable, Sendable {
+        package let name: BackupBase
+        /// Size of the manifest in bytes; nil while the base is being stored or deleted.
+        package fileprivate(set) var manifestSize: UInt64?
+        /// The bytes of the state that each `BackupObject.state` has, in the order of the list.
+        package fileprivate(set) var pieces: [Range<UInt64>] = []
+
+        init(name: BackupBase) { self.name = name }
+
+        /// The first object that the base lacks, or whose size is wrong; nil if the base is complete.
+        package var missing: BackupObject? {
+            if manifestSize == nil { return .manifest(name) }
+            var next: UInt64 = 0
+            for piece in pieces where piece.lowerBound == next { next = piece.upperBound }
+            return next == name.stateLength ? nil : .state(name, offset: next)
+        }
+    }
+
+    package let history: HistoryID
+    package private(set) var bases: [Base] = []
+    package private(set) var parts: [Part] = []
+    /// Objects with a `RemovalList`. Two of them may have the same removal.
+    package private(set) var removals: [Part] = []
+    package private(set) var writers: [(id: WriterID, after: UInt64)] = []
+    private(set) var probes: [UInt64] = []
+    /// Number and total size in bytes of all objects, also of the ignored ones.
+    package private(set) var count = 0
+    package private(set) var bytes: UInt64 = 0
+    /// Time of the last put by the store's clock, in milliseconds since 1970; 0 without objects.
+    package private(set) var modifiedMs: Int64 = 0
+    private var slots: [BackupBase: Int] = [:]
+
+    package init(_ history: HistoryID, _ objects: [StoredObject] = []) {
+        self.history = history
+        add(objects)
+    }
+
+    /// Adds the next page of the list.
+    package mutating func add(_ objects: [StoredObject]) {
+        for object in objects {
+            let size = min(object.size, 1 << 40)
+            count += 1
+            bytes &+= size
+            modifiedMs = max(modifiedMs, object.modifiedMs)
+            switch BackupObject(name: object.name, in: history) {
+            case .manifest(let base): bases[slot(of: base)].manifestSize = size
+            case .state(let base, let offset):
+                if offset < 1 << 62 { bases[slot(of: base)].pieces.append(offset..<offset + size) }
+            case .part(let name): parts.append(Part(name: name, size: size))
+            case .removals(let name): removals.append(Part(name: name, size: size))
+            case .writer(let id, let after): writers.append((id, after))
+            case .probe(let token): probes.append(token)
+            case nil: break
+            }
+        }
+    }
+
+    package func base(_ name: BackupBase) -> Base? { slots[name].map { bases[$0] } }
+
+    private mutating func slot(of base: BackupBase) -> Int {
+        if let slot = slots[base] { return slot }
+        slots[base] = bases.count
+        bases.append(Base(name: base))
+        return bases.count - 1
+    }
+
+    /// Whether an object comes from another cluster with this history: from a clone of the volumes.
+    ///
+    /// The other cluster has a writer that `state` does not know, or its leader still uploads as a writer that `state`
+    /// has replaced. A deposed leader also finds an unknown writer, but it cannot log its conclusion.
+    package func hasForeignObjects(for state: BackupHistory) -> Bool {
+        let known = state.writers
+        func isForeign(_ writer: WriterID, last: UInt64) -> Bool {
+            if known.count == BackupHistory.maximumWriters, writer.index < known[0].index { return false }
+            guard let slot = known.lastIndex(of: writer) else { return true }
+            return slot + 1 < known.count && last >= known[slot + 1].index
+        }
+        return writers.contains { isForeign($0.id, last: 0) }
+            || bases.contains { isForeign($0.name.writer, last: $0.name.last) }
+            || parts.contains { isForeign($0.name.writer, last: $0.name.last) }
+    }
+}

@@ -1,0 +1,103 @@
+import HoldfastBroker
+
+/// The plan of a *sweep*: which objects of a history are garbage, which are missing, and which parts to merge.
+package struct BackupSweep: Sendable {
+    /// Manifests of the bases that are not kept. All must be deleted before any of `garbage`, so that no reader takes
+    /// an expired base for a damaged one.
+    package private(set) var manifests: [BackupObject] = []
+    package private(set) var garbage: [BackupObject] = []
+    /// Describes the first thing that a kept base lacks; nil if nothing is missing.
+    package private(set) var damage: String?
+    /// Whether the newest base cannot be restored through the mark.
+    package private(set) var isNewestDamaged = false
+    /// The parts that stay and end at the mark or before, ascending.
+    private var settled: [BackupListing.Part] = []
+
+    /// Plans the sweep of a cluster's history. `state` must be from before the list began, and its writer must not have
+    /// been storing a base since.
+    package init(_ listing: BackupListing, _ state: BackupHistory) {
+        self.init(listing, keeping: state.bases, from: state.floor, mark: state.mark, writer: state.writer)
+    }
+
+    /// Keeps `bases` with their entries, all entries from `floor` on, and the object of `writer`. The entries of a base
+    /// without an `end` must be there through `mark`.
+    package init(_ listing: BackupListing, keeping bases: [KeptBase], from floor: UInt64, mark: UInt64, writer: WriterID)
+    {
+        var needed = OffsetRanges()
+        needed.insert(Self.entries(floor, through: 1 << 62))
+        for kept in bases { needed.insert(Self.entries(kept.base.first, through: kept.end ?? 1 << 62)) }
+        func isNeeded(_ part: PartName) -> Bool {
+            let entries = Self.entries(part.first, through: part.last)
+            return needed.ranges.contains { $0.overlaps(entries) }
+        }
+        let names = Set(bases.map(\.base))
+        for base in listing.bases where !names.contains(base.name) {
+            if base.manifestSize != nil { manifests.append(.manifest(base.name)) }
+            garbage += base.pieces.map { .state(base.name, offset: $0.lowerBound) }
+        }
+        garbage += (listing.parts.map(\.name).filter { !isNeeded($0) }).map { .part($0) }
+        garbage += (listing.removals.map(\.name).filter { !isNeeded($0) }).map { .removals($0) }
+        garbage += listing.probes.map { .probe($0) }
+        dropCovered(listing.parts.filter { isNeeded($0.name) && $0.name.last <= mark })
+        let active = Set(listing.parts.map(\.name.writer) + listing.bases.map(\.name.writer))
+        for old in listing.writers where old.id < writer && !active.contains(old.id) {
+            garbage.append(.writer(old.id, after: old.after))
+        }
+        findDamage(listing, bases, mark: mark)
+    }
+
+    /// Ranges of at least four consecutive small parts, each of which fits one part of `partBytes`. None begins before
+    /// the entry `first`.
+    func merges(from first: UInt64, partBytes: Int) -> [ClosedRange<UInt64>] {
+        var groups: [(entries: ClosedRange<UInt64>, bytes: UInt64, count: Int)] = []
+        for part in settled where part.name.first >= first && part.size < partBytes / 16 {
+            if let group = groups.last, group.entries.upperBound + 1 >= part.name.first,
+                group.bytes + part.size <= partBytes
+            {
+                let entries = group.entries.lowerBound...max(group.entries.upperBound, part.name.last)
+                groups[groups.count - 1] = (entries, group.bytes + part.size, group.count + 1)
+            } else {
+                groups.append((part.name.first...part.name.last, part.size, 1))
+            }
+        }
+        return groups.filter { $0.count >= 4 }.map(\.entries)
+    }
+
+    private static func entries(_ first: UInt64, through last: UInt64) -> Range<Int64> {
+        Int64(first)..<Int64(max(first, last + 1))
+    }
+
+    /// Drops each part whose entries are all in another part of the same or a later writer. The order is total, so two
+    /// sweeps never drop each other's choice.
+    private mutating func dropCovered(_ parts: [BackupListing.Part]) {
+        let sorted = parts.sorted {
+            ($0.name.first, $1.name.last, $1.name.writer, $1.name.counter)
+                < ($1.name.first, $0.name.last, $0.name.writer, $0.name.counter)
+        }
+        var farthest: PartName?
+        for part in sorted {
+            if let farthest, farthest.last >= part.name.last, farthest.writer >= part.name.writer {
+                garbage.append(.part(part.name))
+                continue
+            }
+            settled.append(part)
+            if part.name.last >= farthest?.last ?? 0 { farthest = part.name }
+        }
+    }
+
+    private mutating func findDamage(_ listing: BackupListing, _ bases: [KeptBase], mark: UInt64) {
+        var stored = OffsetRanges()
+        for part in listing.parts { stored.insert(Self.entries(part.name.first, through: part.name.last)) }
+        for kept in bases {
+            var absent = OffsetRanges()
+            absent.insert(Self.entries(kept.base.first, through: kept.end ?? mark))
+            for range in stored.ranges { absent.remove(range) }
+            let object = (listing.base(kept.base) ?? BackupListing.Base(name: kept.base)).missing
+            let problem =
+                object.map { "the object \($0.name(in: listing.history))" }
+                ?? Array(absent.ranges).first.map { "the part with entries \($0.lowerBound) to \($0.upperBound - 1)" }
+            damage = damage ?? problem
+            isNewestDamaged = problem != nil && kept.end == nil
+        }
+    }
+}
