@@ -23,6 +23,8 @@ package final class Machine {
     /// Running node with its gateways; nil while the process is down.
     package private(set) var runtime: NodeRuntime?
     private(set) var transport: SimulatedTransport?
+    /// Connection of the running process to the bucket; nil without continuous backup.
+    package private(set) var store: SimulatedObjectStore?
     /// Gateway for Kafka clients; nil if clients are not served.
     package private(set) var kafka: KafkaGateway?
     package private(set) var amqp: AMQPGateway?
@@ -86,7 +88,7 @@ package final class Machine {
     /// - Parameter onWork: Called when disk work is added for a thread of the node.
     @discardableResult func start(
         _ settings: NodeSettings, over network: any FrameCarrier, advertisement: Advertisement? = nil,
-        onWork: ((DiskThread) -> Void)? = nil
+        store: SimulatedObjectStore? = nil, onWork: ((DiskThread) -> Void)? = nil
     ) throws(NodeError) -> (node: Node, findings: [RecoveryFinding]) {
         guard !isUp else { fatalError("node \(id) is running") }
         queue = SimulatedDiskQueue(disk)
@@ -99,12 +101,14 @@ package final class Machine {
         let transport = SimulatedTransport(node: id, network: network)
         let environment = NodeEnvironment(
             settings: settings, disk: disk, queue: queue, transport: transport, clock: clock, entropy: entropy,
-            queueFactory: QueueEnvironment(clock: clock, entropy: entropy, format: AMQPProperties.self))
+            queueFactory: QueueEnvironment(clock: clock, entropy: entropy, format: AMQPProperties.self),
+            objectStore: store)
         let (node, findings) = try Node.open(environment, identity: identity)
         node.replica.callbacks.onFault = { [unowned self] in fault = $0 }
         node.replica.callbacks.onRemoved = { [unowned self] _ in isRemoved = true }
         runtime = NodeRuntime(node)
         self.transport = transport
+        self.store = store
         return (node, bad + findings)
     }
 
@@ -135,6 +139,7 @@ package final class Machine {
     @discardableResult func crash(losesPower: Bool) -> PowerLoss {
         queue.dropAll()
         queue.onWork = nil
+        store.take()?.dropAll()
         gateways?.abandon()
         runtime = nil
         kafka = nil

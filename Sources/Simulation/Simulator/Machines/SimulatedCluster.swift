@@ -9,19 +9,27 @@ import HoldfastSimulatedIO
 package final class SimulatedCluster {
     package typealias Member = Machine
 
-    package let clock = VirtualClock()
+    package let clock: VirtualClock
     package let network = SimulatedNetwork()
     /// Settings of the nodes that start from now on.
     package var settings: NodeSettings
+    /// Bucket of the nodes that start from now on; nil for no continuous backup.
+    package var bucket: SimulatedBucket?
+    /// Called when a node has started.
+    var onStart: ((Member) -> Void)?
     package private(set) var members: [Member] = []
     /// Largest number of steps (units of queue work) that any node has done in one turn so far.
     package var maximumTurnSteps = 0
+    /// Number that the bucket's requests have as their sender, less the `number` of the member.
+    var firstSender = 0
     private let entropy: SeededEntropy
     private let cluster = ClusterID(high: 1, low: 2)
 
-    /// Formats and starts `count` nodes.
-    package init(count: Int, seed: UInt64, settings: NodeSettings) throws(NodeError) {
+    /// Formats and starts `count` nodes. With `hasBucket`, they back up to a new `bucket`.
+    package init(count: Int, seed: UInt64, settings: NodeSettings, hasBucket: Bool = false) throws(NodeError) {
         self.settings = settings
+        clock = VirtualClock()
+        bucket = hasBucket ? SimulatedBucket(seed: seed, clock: clock) : nil
         entropy = SeededEntropy(seed: seed)
         for number in 1...UInt64(count) { add(SimulatedDisk(seed: seed &+ number)) }
         let founders = Membership(voters: members.map(\.id.rawValue))
@@ -32,14 +40,16 @@ package final class SimulatedCluster {
     }
 
     /// Creates `count` machines with empty disks. Starts no node.
-    init(empty count: UInt64, seed: UInt64, settings: NodeSettings) {
+    init(empty count: UInt64, seed: UInt64, settings: NodeSettings, clock: VirtualClock = VirtualClock()) {
+        self.clock = clock
         self.settings = settings
         entropy = SeededEntropy(seed: seed)
         for number in 1...count { add(SimulatedDisk(seed: seed &+ number)) }
     }
 
     /// Copies the disks of another cluster, so that several runs can begin with the same state. Starts no node.
-    package init(copying other: SimulatedCluster, seed: UInt64) {
+    package init(copying other: SimulatedCluster, seed: UInt64, clock: VirtualClock = VirtualClock()) {
+        self.clock = clock
         settings = other.settings
         entropy = SeededEntropy(seed: seed)
         for member in other.members { add(member.disk.duplicate(seed: seed &+ UInt64(member.id.rawValue))) }
@@ -71,7 +81,9 @@ package final class SimulatedCluster {
 
     /// Starts a node. `advertisement` has its addresses for clients; nil for `Advertisement.simulated`.
     package func start(_ member: Member, advertisement: Advertisement? = nil) throws(NodeError) {
-        try member.start(settings, over: network, advertisement: advertisement)
+        let store = bucket?.connect(sender: firstSender + member.number)
+        try member.start(settings, over: network, advertisement: advertisement, store: store)
+        onStart?(member)
         network.attach(member)
     }
 
@@ -93,6 +105,12 @@ package final class SimulatedCluster {
     /// Advances the time by one tick. Runs no disk work, and delivers no messages.
     package func tick() {
         clock.advance(milliseconds: UInt64(settings.tickMilliseconds))
+        tickNodes()
+    }
+
+    /// Lets the nodes notice a tick of the clock. Clusters that share a clock advance it only once.
+    package func tickNodes() {
+        bucket?.runDue()
         for member in members { member.transport?.tick() }
         for member in members { member.runtime?.tick() }
     }
@@ -102,7 +120,8 @@ package final class SimulatedCluster {
         while step() {}
     }
 
-    /// Runs one disk operation on each node, then delivers one message. Returns false if there was nothing to do.
+    /// Runs one disk operation and delivers one answer of the bucket on each node, then delivers one message. Returns
+    /// false if there was nothing to do.
     @discardableResult package func step() -> Bool {
         var isBusy = false
         for member in members where member.node != nil {
@@ -110,6 +129,7 @@ package final class SimulatedCluster {
             maximumTurnSteps = max(maximumTurnSteps, work.steps)
             if work.isCutShort { isBusy = true }
             if runSomeDiskWork(of: member) { isBusy = true }
+            if member.store?.deliverNext() == true { isBusy = true }
         }
         return network.deliverNext() || isBusy
     }
