@@ -36,20 +36,37 @@ package final class BackupServer {
         _ id: UInt64, of cluster: ClusterID, including index: UInt64,
         _ respond: @escaping (Result<BackupManifest, BackupError>) -> Void
     ) {
-        guard !consensus.raft.lacksState, !consensus.raft.isReceivingSnapshot, storage.pendingRestart == nil,
-            machine.appliedIndex >= max(index, 1), let term = storage.log.term(at: machine.appliedIndex),
-            let chain = storage.log.chain(at: machine.appliedIndex)
-        else { return respond(.failure(BackupError("node \(context.node) has not caught up with entry \(index) yet"))) }
+        let behind = BackupError("node \(context.node) has not caught up with entry \(index) yet")
+        guard machine.appliedIndex >= max(index, 1) else { return respond(.failure(behind)) }
         guard !sessions.isBeginning else {
             return respond(.failure(BackupError("node \(context.node) begins another backup")))
         }
-        let last = LogPoint(index: machine.appliedIndex, term: term, chain: chain)
-        let first = storage.log.firstLiveIndex(of: machine.broker, through: last.index)
-        let configuration = consensus.members.configurations.entry(at: last.index).configuration
+        let first = encodeBase(of: cluster) { [unowned self] result in
+            sessions.isBeginning = false
+            sessions[id]?.state = result.value?.state ?? .empty
+            respond(result.map(\.manifest).mapError { BackupError($0.description) })
+        }
+        guard let first else { return respond(.failure(behind)) }
         sessions.isBeginning = true
         sessions[id] = .init(
-            id: id, next: first, last: last.index, expiry: context.tick(in: BackupSessions.leaseTime))
-        storage.run({ [state = machine.broker] (_: any Disk) throws(DiskError) -> (BackupManifest, ByteSlice) in
+            id: id, next: first, last: machine.appliedIndex, expiry: context.tick(in: BackupSessions.leaseTime))
+    }
+
+    typealias Base = (manifest: BackupManifest, state: ByteSlice)
+
+    /// Encodes the current state in the background. Returns the manifest's `first`, which is at least `floor`. Returns
+    /// nil, and never calls `completed`, if this node's state and log do not fit together now.
+    func encodeBase(
+        of cluster: ClusterID, floor: UInt64 = 0, then completed: @escaping (Result<Base, DiskError>) -> Void
+    ) -> UInt64? {
+        guard !consensus.raft.lacksState, !consensus.raft.isReceivingSnapshot, storage.pendingRestart == nil,
+            let term = storage.log.term(at: machine.appliedIndex),
+            let chain = storage.log.chain(at: machine.appliedIndex)
+        else { return nil }
+        let last = LogPoint(index: machine.appliedIndex, term: term, chain: chain)
+        let first = max(storage.log.firstLiveIndex(of: machine.broker, through: last.index), floor)
+        let configuration = consensus.members.configurations.entry(at: last.index).configuration
+        let job = { @Sendable [state = machine.broker] (_: any Disk) throws(DiskError) -> Base in
             let pieces = state.encodeSnapshot()
             var writer = ByteWriter(capacity: pieces.reduce(0) { $0 + $1.count })
             for piece in pieces { writer.bytes(piece) }
@@ -57,11 +74,9 @@ package final class BackupServer {
                 cluster: cluster, first: first, last: last, stateLength: UInt64(writer.count),
                 stateChecksum: CRC32C.checksum(pieces), configuration: configuration)
             return (manifest, writer.finish())
-        }) { [unowned self] result in
-            sessions.isBeginning = false
-            sessions[id]?.state = result.value?.1 ?? .empty
-            respond(result.map(\.0).mapError { BackupError($0.description) })
         }
+        storage.run(job, then: completed)
+        return first
     }
 
     package func end(_ id: UInt64) { sessions[id] = nil }
@@ -108,7 +123,8 @@ package final class BackupServer {
         return sessions[id]
     }
 
-    private func readApplied(
+    /// Reads one or more entries from the start of `range`; nil if the first one is deleted or damaged.
+    func readApplied(
         _ range: ClosedRange<UInt64>, maximumBytes: Int, then completed: @escaping ([LogEntry]?) -> Void
     ) {
         var cached: [LogEntry] = []

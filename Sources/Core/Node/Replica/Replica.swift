@@ -21,6 +21,8 @@ package final class Replica {
     package let diskShares: DiskShares
     package let clusterClock: ClusterClock
     package let backups: BackupServer
+    /// Nil on a node without a bucket.
+    package let continuousBackup: ContinuousBackup?
     package let comparison: StateComparison
     package let ledger: Ledger
     package let queueFactory: any QueueServiceFactory
@@ -81,6 +83,7 @@ package final class Replica {
         diskShares = DiskShares(context: context, machine: machine, ledger: ledger, diskSpace: diskSpace)
         backups = BackupServer(
             context: context, storage: storage, consensus: consensus, machine: machine, reader: entries)
+        continuousBackup = ContinuousBackup(environment, identity, context, storage, machine, entries, clusterClock)
         snapshots = Snapshotter(
             context: context, storage: storage, consensus: consensus, machine: machine, diskSpace: diskSpace,
             backups: backups, newest: restored.snapshot)
@@ -122,6 +125,7 @@ package final class Replica {
         }
         reader.entries.onSuspect = { [unowned self] in repair.suspect($0) }
         diskSpace.onLow = { [unowned self] in snapshots.freeSpace() }
+        if continuousBackup != nil { snapshots.holds.bucketShares = diskShares }
         diskShares.onBlocked = { [unowned self] in snapshots.freeSpace() }
         maintenance.onJobEnded = { [unowned self] in snapshotTransfers.restartLogIfPossible() }
         snapshotTransfers.onStateReplaced = { [unowned self] in reader.onStateLoaded() }
@@ -175,6 +179,7 @@ package final class Replica {
         diskSpace.tick(writtenBytes: appender.writtenBytes)
         diskShares.tick()
         slowDisk.tick()
+        continuousBackup?.tick()
         leader?.runTasks()
         consensus.drain()
     }

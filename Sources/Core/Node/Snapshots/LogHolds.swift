@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
@@ -7,11 +8,14 @@ import HoldfastRaft
 ///
 /// A hold ends when these segments exceed `maximumHeldBytes` plus the size of a snapshot. The follower or backup then
 /// continues from a newer state, and has less to copy. The allowance for the snapshot lets a follower fetch one while
-/// clients write.
+/// clients write. The continuous backup has a hold without this limit, as long as the disk has room.
 final class LogHolds {
     /// Last entry of the segments that this node, as a leader, has chosen to empty. A silent follower cannot hold them.
     var emptiedThrough: UInt64 = 0
+    /// The shares of the disk, which the continuous backup's hold must not use up; nil on a node without a bucket.
+    var bucketShares: DiskShares?
 
+    private let machine: StateMachine
     private let context: ReplicaContext
     private let storage: Storage
     private let consensus: Consensus
@@ -19,9 +23,10 @@ final class LogHolds {
     private let backups: BackupServer
 
     init(
-        context: ReplicaContext, storage: Storage, consensus: Consensus, diskSpace: DiskSpaceMonitor,
-        backups: BackupServer
+        context: ReplicaContext, storage: Storage, consensus: Consensus, machine: StateMachine,
+        diskSpace: DiskSpaceMonitor, backups: BackupServer
     ) {
+        self.machine = machine
         self.context = context
         self.storage = storage
         self.consensus = consensus
@@ -43,7 +48,9 @@ final class LogHolds {
             }
         }
         let limit = context.settings.maximumHeldBytes + (storage.log.newestSnapshot?.fileSize ?? 0)
-        return starts.map { start in
+        var holds = starts.map { (start: $0, limit: limit) }
+        if !isShort, let hold = holdForBucket(damaged: damaged) { holds.append(hold) }
+        return holds.map { start, limit in
             var bytes: UInt64 = 0
             for segment in segments where segment.last >= start {
                 bytes += segment.bytes
@@ -51,6 +58,18 @@ final class LogHolds {
             }
             return start..<UInt64.max
         }
+    }
+
+    /// The hold of the entries after the mark; nil without a bucket. Each node has it, because each may lead next.
+    ///
+    /// The hold shrinks well before it could stop a producer. Two segments remain, so that a working upload does not
+    /// get gaps on a small disk.
+    private func holdForBucket(damaged: UInt64) -> (start: UInt64, limit: UInt64)? {
+        guard let shares = bucketShares, let mark = machine.broker.backups.history?.mark else { return nil }
+        let segment = context.settings.log.segmentBytes
+        let free = diskSpace.lastReading?.space.free ?? .max
+        let isTight = free < max(2 * diskSpace.watermark, 4 * segment) || shares.isShareUsedUp
+        return (max(mark + 1, storage.log.firstIndex, damaged + 1), isTight ? 2 * segment : .max)
     }
 
     /// First entry that a follower holds; nil if it holds none. While space is short, a follower that is behind holds

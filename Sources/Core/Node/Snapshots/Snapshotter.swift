@@ -28,7 +28,8 @@ final class Snapshotter {
         self.consensus = consensus
         self.machine = machine
         holds = LogHolds(
-            context: context, storage: storage, consensus: consensus, diskSpace: diskSpace, backups: backups)
+            context: context, storage: storage, consensus: consensus, machine: machine, diskSpace: diskSpace,
+            backups: backups)
         schedule = SnapshotSchedule(context.settings, newest: newest)
     }
 

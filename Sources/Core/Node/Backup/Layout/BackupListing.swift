@@ -66,6 +66,22 @@ package struct BackupListing: Sendable {
         }
     }
 
+    /// Adds the next pages of the list, which were parsed on their own.
+    mutating func add(_ later: BackupListing) {
+        for base in later.bases {
+            let slot = slot(of: base.name)
+            bases[slot].manifestSize = bases[slot].manifestSize ?? base.manifestSize
+            bases[slot].pieces += base.pieces
+        }
+        parts += later.parts
+        removals += later.removals
+        writers += later.writers
+        probes += later.probes
+        count += later.count
+        bytes &+= later.bytes
+        modifiedMs = max(modifiedMs, later.modifiedMs)
+    }
+
     package func base(_ name: BackupBase) -> Base? { slots[name].map { bases[$0] } }
 
     private mutating func slot(of base: BackupBase) -> Int {

@@ -41,6 +41,7 @@ final class LeaderTasks: CommitWaiter {
     private unowned let replica: Replica
     private let schedule: TaskSchedule
     private let rewriter: Rewriter
+    private let backup: BackupTask?
     private var clockCheck = ClockCheck()
     private var retention = RetentionScanner()
     private var expiry = Expiry()
@@ -58,12 +59,17 @@ final class LeaderTasks: CommitWaiter {
         self.replica = replica
         self.schedule = schedule
         rewriter = Rewriter(leader: leader, replica: replica, schedule: schedule)
+        backup = replica.continuousBackup.map { BackupTask($0, leader: leader, replica: replica) }
     }
 
-    func stop() { rewriter.stop() }
+    func stop() {
+        rewriter.stop()
+        backup?.stop()
+    }
 
     func tick() {
         rewriter.tick()
+        backup?.tick()
         replica.consensus.drain()
         guard leader.isActive, replica.context.ticks % Self.ticksPerCheck == 0 else { return }
         let now = replica.context.clock.now

@@ -1,0 +1,174 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+
+/// Makes bases, lets them expire, and sweeps the history. It does one thing at a time, so a sweep never meets a base
+/// that is being stored.
+final class BaseKeeper {
+    /// Maximum number of objects that a sweep takes into memory.
+    private static let maximumObjects = 2_000_000
+
+    private var isBusy = false
+    /// A base whose state is stored, and whose manifest waits for the mark.
+    private var waiting: (kept: KeptBase, manifest: BackupManifest)?
+
+    private unowned let task: BackupTask
+    private unowned let replica: Replica
+    private let parts: PartUploader
+    private let backup: ContinuousBackup
+    private let requests: BackupRequests
+    private let context: ReplicaContext
+
+    init(task: BackupTask, parts: PartUploader, backup: ContinuousBackup, replica: Replica) {
+        self.task = task
+        self.parts = parts
+        self.backup = backup
+        self.replica = replica
+        requests = backup.requests
+        context = replica.context
+    }
+
+    /// Entry that the mark must reach before a base is complete; 0 if no base waits.
+    var wantedMark: UInt64 { waiting?.kept.base.last ?? 0 }
+
+    private var settings: BackupSettings { context.settings.backup }
+    /// Latest plausible time. With the earliest one, a base could expire too early.
+    private var nowMs: Int64 { replica.clusterClock.plausibleMilliseconds.upperBound }
+
+    func tick() {
+        let history = task.history
+        if wantedMark <= history.mark, let (kept, manifest) = waiting.take() { finish(kept, manifest) }
+        if isBusy { return }
+        guard let newest = history.bases.last, newest.end == nil, newest.format == replica.broker.digestFormat else {
+            return makeBase()
+        }
+        if context.ticks >= backup.sweepTick { return expire() }
+        let isOld = nowMs.distance(to: max(newest.madeAtMs, 0)).magnitude >= settings.baseInterval.wholeMilliseconds
+        if isOld, history.lastChange(through: replica.appliedIndex) > newest.base.last { makeBase() }
+    }
+
+    // MARK: Bases
+
+    private func makeBase() {
+        let history = task.history
+        let (timeMs, madeAtMs, format) = (replica.broker.clock, nowMs, replica.broker.digestFormat)
+        let onEncoded = requests.unlessCancelled { [unowned self] (result: Result<BackupServer.Base, DiskError>) in
+            guard let (manifest, state) = result.value else { return isBusy = false }
+            let base = BackupBase(
+                first: manifest.first, last: manifest.last.index, timeMs: max(timeMs, 0),
+                stateLength: manifest.stateLength, writer: history.writer, counter: backup.nextCounter())
+            store(state, from: 0, of: KeptBase(base, madeAtMs: madeAtMs, format: format), manifest)
+        }
+        isBusy = replica.backups.encodeBase(of: backup.cluster, floor: history.floor, then: onEncoded) != nil
+    }
+
+    private func store(_ state: ByteSlice, from offset: Int, of kept: KeptBase, _ manifest: BackupManifest) {
+        guard offset < state.count else { return waiting = (kept, manifest) }
+        let count = min(state.count - offset, settings.partBytes)
+        let name = BackupObject.state(kept.base, offset: UInt64(offset)).name(in: task.history.id)
+        requests.put(name, [state.slice(offset, count)]) { [unowned self] in
+            store(state, from: offset + count, of: kept, manifest)
+        }
+    }
+
+    private func finish(_ kept: KeptBase, _ manifest: BackupManifest) {
+        let name = BackupObject.manifest(kept.base).name(in: task.history.id)
+        requests.put(name, [manifest.encoded()]) { [unowned self] in
+            task.log(.addBase(kept)) { [unowned self] in
+                context.report(.backup(.baseStored(kept.base)))
+                isBusy = false
+            }
+        }
+    }
+
+    // MARK: Sweeps
+
+    /// Releases the bases before the last one that is older than `keepTime`, and then sweeps.
+    private func expire() {
+        isBusy = true
+        let cutoff = replica.clusterClock.agreedMilliseconds - settings.keepTime.wholeMilliseconds
+        let old = task.history.bases.prefix { $0.madeAtMs <= cutoff }
+        guard old.count > 1, let kept = old.last else { return list(task.history, after: nil, pages: [], count: 0) }
+        task.log(.expire(before: kept.base.last)) { [unowned self] in
+            list(task.history, after: nil, pages: [], count: 0)
+        }
+    }
+
+    /// Lists the history. `state` is from before the first page, so the list has all objects that `state` needs.
+    private func list(_ state: BackupHistory, after: String?, pages: [BackupListing], count: Int) {
+        guard count <= Self.maximumObjects else {
+            let text = "the history has more than \(Self.maximumObjects) objects; use a new prefix, and keep fewer hours"
+            return endSweep(ObjectStoreError(.refused, text))
+        }
+        requests.list(state.id.prefix, after: after, giveUp: giveUp) { [unowned self] page in
+            inBackground({ BackupListing(state.id, page.objects) }) { [unowned self] listed in
+                guard page.isTruncated, let last = page.objects.last else { return plan(state, pages + [listed]) }
+                list(state, after: last.name, pages: pages + [listed], count: count + page.objects.count)
+            }
+        }
+    }
+
+    private func plan(_ state: BackupHistory, _ pages: [BackupListing]) {
+        let (first, partBytes) = (replica.storage.log.firstIndex, settings.partBytes)
+        inBackground({ () -> (sweep: BackupSweep, merges: [ClosedRange<UInt64>])? in
+            var listing = BackupListing(state.id)
+            for page in pages { listing.add(page) }
+            if listing.hasForeignObjects(for: state) { return nil }
+            let sweep = BackupSweep(listing, state)
+            return (sweep, sweep.merges(from: first, partBytes: partBytes))
+        }) { [unowned self] plan in
+            guard let (sweep, merges) = plan else { return task.beginHistory(reason: .clone) }
+            if let damage = sweep.damage { context.report(.backup(.missing(damage))) }
+            backup.missing = sweep.isNewestDamaged ? nil : sweep.damage
+            if sweep.isNewestDamaged { return task.beginHistory(reason: .damage) }
+            let deleted = sweep.manifests.count + sweep.garbage.count
+            delete(sweep.manifests[...]) { [unowned self] in
+                delete(sweep.garbage[...]) { [unowned self] in merge(merges[...], deleted: deleted, merged: 0) }
+            }
+        }
+    }
+
+    private func delete(_ objects: ArraySlice<BackupObject>, then: @escaping () -> Void) {
+        guard let object = objects.first else { return then() }
+        requests.delete(object.name(in: task.history.id), giveUp: giveUp) { [unowned self] in
+            delete(objects.dropFirst(), then: then)
+        }
+    }
+
+    /// Uploads small parts again as large ones. The next sweep deletes the small ones.
+    private func merge(_ ranges: ArraySlice<ClosedRange<UInt64>>, deleted: Int, merged: Int) {
+        let ranges = ranges.drop { $0.lowerBound < replica.storage.log.firstIndex }
+        func finish() {
+            if deleted + merged > 0 { context.report(.backup(.swept(deleted: deleted, merged: merged))) }
+            endSweep(nil)
+        }
+        guard let entries = ranges.first else { return finish() }
+        parts.read(entries) { [unowned self] part in
+            guard let (name, pieces) = part else { return finish() }
+            requests.put(BackupObject.part(name).name(in: task.history.id), pieces, giveUp: giveUp) { [unowned self] in
+                merge(ranges.dropFirst(), deleted: deleted, merged: merged + 1)
+            }
+        }
+    }
+
+    /// A sweep gives up, so that a bucket that refuses deletions still gets bases.
+    private var giveUp: BackupRequests.GiveUp { { [unowned self] in endSweep($0) } }
+
+    private func endSweep(_ failure: ObjectStoreError?) {
+        if let failure, backup.sweepFailure == nil { context.report(.backup(.failing(failure))) }
+        backup.sweepFailure = failure
+        let pause = failure == nil ? settings.baseInterval : settings.baseInterval / 8
+        // A base gets its turn before the next sweep.
+        backup.sweepTick = max(context.tick(in: pause), context.ticks + 2)
+        isBusy = false
+    }
+
+    private func inBackground<Value: Sendable>(_ job: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void) {
+        let completed = requests.unlessCancelled { (result: Result<Value, DiskError>) in
+            guard case .success(let value) = result else { fatalError("a job without the disk has failed") }
+            then(value)
+        }
+        replica.storage.run({ (_: any Disk) throws(DiskError) -> Value in job() }, then: completed)
+    }
+}

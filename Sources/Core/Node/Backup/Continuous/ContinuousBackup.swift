@@ -1,0 +1,105 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+
+/// The continuous backup, as each node with a bucket has it. The node knows how far the backup is behind, and tests its
+/// access while it follows. A leader's `BackupTask` does the uploads.
+package final class ContinuousBackup {
+    /// Error that has ended this leader's last sweep early; nil if the sweep was complete.
+    package internal(set) var sweepFailure: ObjectStoreError?
+    /// The first object that this leader's last sweep has missed; nil if it has missed none.
+    package internal(set) var missing: String?
+
+    let cluster: ClusterID
+    let requests: BackupRequests
+    /// Tick of the next sweep. It is kept across terms, so that repeated elections do not cause repeated sweeps.
+    var sweepTick = 0
+    private var counter: UInt64 = 0
+    private var isLeading = false
+    /// Tick of the next test of access; nil while one runs.
+    private var probeTick: Int? = 0
+    /// The last entry whose time was read from the disk, because it was the oldest one that the bucket lacks.
+    private var oldest: (index: UInt64, timeMs: Int64?) = (0, nil)
+    private var isReadingTime = false
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let machine: StateMachine
+    private let reader: LogReader
+    private let clock: ClusterClock
+
+    /// Returns nil if the node has no bucket.
+    init?(
+        _ environment: NodeEnvironment, _ identity: NodeIdentity, _ context: ReplicaContext, _ storage: Storage,
+        _ machine: StateMachine, _ reader: LogReader, _ clock: ClusterClock
+    ) {
+        guard let store = environment.objectStore else { return nil }
+        cluster = identity.cluster
+        requests = BackupRequests(store, context)
+        self.context = context
+        self.storage = storage
+        self.machine = machine
+        self.reader = reader
+        self.clock = clock
+    }
+
+    /// Last error of this node's uploads or of its test of access; nil while they succeed.
+    package var failure: ObjectStoreError? { requests.failure }
+
+    /// Age of the oldest change that cannot be restored; zero if all can. Nil until a leader has begun a history.
+    package var age: Duration? {
+        guard let history = machine.broker.backups.history else { return nil }
+        if history.exposedSinceMs == nil, history.savedThrough >= machine.appliedIndex { return .zero }
+        let since =
+            history.exposedSinceMs ?? storage.cache.entry(history.savedThrough + 1)?.timestamp
+            ?? max(oldest.timeMs ?? 0, history.markTimeMs)
+        return .milliseconds(max(clock.agreedMilliseconds - max(since, 0), 0))
+    }
+
+    /// A number that no other object of this process has in its name.
+    func nextCounter() -> UInt64 {
+        counter += 1
+        return counter
+    }
+
+    /// Ends all requests of the old role.
+    func setLeading(_ isLeading: Bool) {
+        self.isLeading = isLeading
+        requests.cancelAll()
+        probeTick = 0
+        sweepFailure = nil
+        missing = nil
+    }
+
+    func tick() {
+        requests.sendDue()
+        guard let history = machine.broker.backups.history else { return }
+        readTime(of: history.savedThrough + 1)
+        if !isLeading, let tick = probeTick, tick <= context.ticks { probe(history.id) }
+    }
+
+    private func readTime(of index: UInt64) {
+        guard index != oldest.index, !isReadingTime, index <= machine.appliedIndex, !reader.isInMemory(index),
+            index >= storage.log.firstIndex
+        else { return }
+        isReadingTime = true
+        reader.readTime(ofEntry: index) { [unowned self] time in
+            isReadingTime = false
+            oldest = (index, time)
+        }
+    }
+
+    /// Stores, lists and deletes an object. A wrong key on a follower would otherwise show only when it leads.
+    private func probe(_ history: HistoryID) {
+        probeTick = nil
+        let name = BackupObject.probe(context.entropy.next()).name(in: history)
+        requests.put(name, [BackupObject.placeholder]) { [unowned self] in
+            requests.list(name) { [unowned self] _ in
+                requests.delete(name) { [unowned self] in
+                    probeTick = context.tick(in: context.settings.backup.baseInterval)
+                }
+            }
+        }
+    }
+}
