@@ -49,7 +49,9 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "AdminCore", dependencies: ["GatewayCore", "SystemIO"]),
         .target(
             name: "Configuration",
-            dependencies: ["KafkaGateway", "AMQPGateway", "RocketMQGateway", "ClientSockets", "AdminCore"]),
+            dependencies: [
+                "KafkaGateway", "AMQPGateway", "RocketMQGateway", "ClientSockets", "AdminCore", "ObjectStorage",
+            ]),
         .target(name: "Listeners", dependencies: ["Configuration"]),
         .target(name: "Monitoring", dependencies: ["Founding", "Listeners"]),
         .target(name: "Definitions", dependencies: ["Monitoring"]),
@@ -61,12 +63,14 @@ let modules: KeyValuePairs<String, [Target]> = [
     ],
     "System": [
         .target(name: "SystemIO", dependencies: ["Ports", "Digests", "CSystem"]),
+        .target(name: "ObjectStorage", dependencies: ["SystemIO", "CCurl"]),
         .target(name: "CSystem"),
         .target(name: "CPosix"),
         .target(name: "CChecksum"),
         .target(name: "CPageAccess", dependencies: ["WebPage"]),
         .systemLibrary(
             name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
+        .systemLibrary(name: "CCurl", providers: [.apt(["libcurl4-openssl-dev"])]),
         .systemLibrary(name: "CNghttp2", providers: [.apt(["libnghttp2-dev"])]),
         .systemLibrary(name: "CPcre2", providers: [.apt(["libpcre2-dev"])]),
         .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"]), .brew(["zlib"])]),

@@ -64,10 +64,13 @@ enum Layers {
             "RocketMQWire", "Bytes", "Ports", "Records", "Digests", "Compression", "Broker", "Node", "Queues", "Access",
         ]),
         "SystemIO": ["CSystem", "COpenSSL", "Digests", "Bytes", "Ports"],
+        "ObjectStorage": ["CCurl", "COpenSSL", "SystemIO", "Digests", "Bytes", "Ports"],
         "HTTP2": ["CNghttp2", "RocketMQWire", "Bytes"],
         "ClientSockets": ["HTTP2", "SystemIO", "GatewayCore", "Access", "Node", "Ports", "Bytes"],
         "AdminCore": belowProgram,
-        "Configuration": belowProgram.union(gateways).union(["AdminCore", "NamePatterns", "ClientSockets"]),
+        "Configuration": belowProgram.union(gateways).union([
+            "AdminCore", "NamePatterns", "ClientSockets", "ObjectStorage",
+        ]),
         "Listeners": belowProgram.union(program(below: "Listeners")).union(["NamePatterns", "ClientSockets"]),
         "Monitoring": belowProgram.union(program(below: "Monitoring")).union(["ClientSockets"]),
         "Definitions": belowProgram.union(program(below: "Definitions")),
@@ -77,7 +80,7 @@ enum Layers {
         "ManagementAPI": belowProgram.union(program(below: "ManagementAPI")).union([
             "AMQPGateway", "AMQPWire", "NamePatterns",
         ]),
-        "Server": belowProgram.union(program(below: "Server")),
+        "Server": belowProgram.union(program(below: "Server")).union(["ObjectStorage"]),
         "CPosix": [],
         "HoldfastClient": codecs.union(["CPosix", "COpenSSL", "Digests", "Compression", "Bytes", "Records"]),
         "Spool": cores.union(codecs).union(gateways).union(services).union([
@@ -91,6 +94,7 @@ enum Layers {
         "CLICore": codecs.union(["Digests", "HoldfastClient", "SystemIO", "Records", "Bytes"]),
         "CLI": cores.union(codecs).union([
             "CLICore", "Compression", "Configuration", "AdminAPI", "Server", "Spool", "SystemIO", "HoldfastClient",
+            "ObjectStorage",
         ]),
         "holdfast": ["CLI", "CLICore"],
         "holdfast-devtools": ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO", "HoldfastClient"],
@@ -98,7 +102,7 @@ enum Layers {
 
     /// Modules that may call the operating system.
     static let withSystem: Set<String> = [
-        "SystemIO", "AdminCore", "Configuration", "ManagementAPI", "Server", "CLICore", "CLI",
+        "SystemIO", "ObjectStorage", "AdminCore", "Configuration", "ManagementAPI", "Server", "CLICore", "CLI",
     ]
 
     /// Names of the modules that the files in the folder `module` may import. Our own have the prefix `Holdfast`.

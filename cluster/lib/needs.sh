@@ -164,7 +164,8 @@ require_prometheus() {
 }
 
 # Debian packages that every build needs besides the Swift toolchain. Package.swift names the same libraries.
-library_packages=(g++ libc6-dev libssl-dev libpcre2-dev zlib1g-dev liblz4-dev libzstd-dev libsnappy-dev libnghttp2-dev)
+library_packages=(g++ libc6-dev libssl-dev libpcre2-dev zlib1g-dev liblz4-dev libzstd-dev libsnappy-dev libnghttp2-dev
+    libcurl4-openssl-dev)
 
 # require_build_packages [NAME...]: installs the libraries of a build and the packages NAME, with one call of apt-get.
 require_build_packages() {
@@ -190,7 +191,7 @@ require_swift() {
     fi
     # The programs of an unpacked toolchain need some shared libraries that are not part of it.
     if [[ "$(ldd "$(dirname "$(command -v swift)")"/swift{,-build} 2>/dev/null)" == *'not found'* ]]; then
-        require_packages libncurses-dev libcurl4-openssl-dev libxml2-dev
+        require_packages libncurses-dev libxml2-dev
     fi
     local version
     version="$(swift --version 2>&1)" || fail "swift --version failed: $version"
@@ -313,6 +314,7 @@ require_test_tools() {
     install_from_conda helm kubernetes-helm==4.2.0
     if [ "${1:-}" = all ]; then
         install_from_conda kubernetes kubernetes-server==1.34.3 kubernetes-client==1.34.3 etcd==3.4.16
+        install_from_conda seaweedfs seaweedfs==4.18
     fi
     wait "$installing"
     [ "${1:-}" != all ] || require_containers

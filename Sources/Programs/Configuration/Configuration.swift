@@ -2,6 +2,7 @@ import Glibc
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastObjectStorage
 import HoldfastPorts
 import HoldfastSystemIO
 
@@ -22,6 +23,8 @@ package struct Configuration: Sendable {
     package var peers: [NodeID: Address]
     package var adminListen: Address
     package var trust: TrustConfiguration
+    /// Setting `object-store`, with the settings of its client; nil if it is not set.
+    package var bucket: BucketSettings?
     package var queuesInMetrics: Int
     package var topicsInMetrics: Int
     package var groupsInMetrics: Int
@@ -76,6 +79,7 @@ package struct Configuration: Sendable {
         adminListen = try values.address("admin-listen")
         peers = try values.addresses("peers")
         trust = try TrustConfiguration(values)
+        bucket = try Self.bucket(values)
         queuesInMetrics = try values.integer("metrics-max-queues", in: 0...10_000)
         topicsInMetrics = try values.integer("metrics-max-topics", in: 0...10_000)
         groupsInMetrics = try values.integer("metrics-max-groups", in: 0...10_000)

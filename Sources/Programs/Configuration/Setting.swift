@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastObjectStorage
 import HoldfastOperations
 
 /// Setting of `holdfast serve`: a flag `--name`, a line `name = value` in the configuration file, and an environment
@@ -17,9 +18,13 @@ package struct Setting: Sendable {
 
     /// All settings, in the order of `--help`.
     package static let all: [Setting] = [
-        identity, Protocols.all.flatMap { $0.listenerSettings }, [NamedListener.setting], securityAndAdmin,
+        identity, Protocols.all.flatMap { $0.listenerSettings }, [NamedListener.setting], securityAndAdmin, bucket,
         Protocols.all.flatMap { $0.featureSettings }, tuning,
     ].flatMap { $0 }
+
+    package static let bucket =
+        [Setting("object-store", "s3://BUCKET/PREFIX", "bucket to which the leader uploads its log each second")]
+        + BucketSettings.options.map { Setting($0.name, $0.placeholder, $0.help) }
 
     private static let identity = [
         Setting("data", "DIR", "data directory, made by `holdfast format`"),

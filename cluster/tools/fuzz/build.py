@@ -50,7 +50,7 @@ def link(build, optimisation, title):
                "6", "-module-name", "Fuzz", "-package-name", re.sub(r"\W", "_", package.name.lower()),
                "-I", build.products / "Modules", "-Xcc", f"-I{package}/Sources/Programs/WebPage/include",
                *(word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
-               "-lssl", "-lcrypto", "-lpcre2-8", "-lz", "-llz4", "-lzstd", "-lsnappy", "-lnghttp2",
+               "-lssl", "-lcrypto", "-lpcre2-8", "-lz", "-llz4", "-lzstd", "-lsnappy", "-lnghttp2", "-lcurl",
                *sources, *compiled.values(), *objects, "-o", program]
     read = [*sources, *compiled, *objects, *sorted(build.products.glob("Modules/*.swiftmodule"))]
     inputs = hashlib.sha256(repr([command, [path.stat().st_mtime_ns for path in read]]).encode()).hexdigest()

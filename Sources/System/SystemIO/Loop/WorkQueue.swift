@@ -1,7 +1,7 @@
 import Synchronization
 
 /// Queue of work from any thread for one worker thread, which takes all queued items at once.
-final class WorkQueue<Work: Sendable>: Sendable {
+package final class WorkQueue<Work: Sendable>: Sendable {
     private struct State {
         var items: [Work] = []
         var isClosed = false
@@ -10,8 +10,10 @@ final class WorkQueue<Work: Sendable>: Sendable {
     private let state = Mutex(State())
     private let semaphore = BinarySemaphore()
 
+    package init() {}
+
     /// Adds work, from any thread. Work added after `close` is dropped.
-    func push(_ work: Work) {
+    package func push(_ work: Work) {
         add(work)
         wake()
     }
@@ -26,13 +28,13 @@ final class WorkQueue<Work: Sendable>: Sendable {
     func wake() { semaphore.signal() }
 
     /// Closes the queue, from any thread. The worker finishes the queued work and then gets nil.
-    func close() {
+    package func close() {
         state.withLock { $0.isClosed = true }
         semaphore.signal()
     }
 
     /// Waits for work and takes all of it, on the worker thread. Nil if the queue is closed and empty.
-    func takeAll() -> [Work]? {
+    package func takeAll() -> [Work]? {
         while true {
             let (items, isClosed) = state.withLock { state in
                 let taken = state.items

@@ -1,0 +1,186 @@
+import Glibc
+import HoldfastBytes
+import HoldfastCCurl
+import HoldfastPorts
+
+/// One running `HTTPCall`. It keeps the bytes of the request until libcurl has finished with them.
+final class HTTPTransfer {
+    /// Rate that a transfer must reach on average, in bytes per second. A server cannot hold it open by a trickle.
+    private static let lowestAverage = 16 << 10
+    /// Rate below which a transfer counts as stalled, in bytes per second.
+    private static let stalledRate = 256
+    /// Maximum memory that is reserved for an answer before its bytes arrive.
+    private static let maximumReserve = 64 << 20
+
+    let handle: UnsafeMutableRawPointer
+    private let call: HTTPCall
+    private var headerList: UnsafeMutablePointer<curl_slist>?
+    /// The pieces of the request's body that are not sent yet.
+    private var unsent: ArraySlice<ByteSlice>
+    private var headers: [ByteString: ByteString] = [:]
+    private var headerBytes = 0
+    private var body = ByteWriter(capacity: 0)
+    private var isTooLarge = false
+
+    init(_ call: HTTPCall, authorityFile: String?, stallTime: Duration) throws(ObjectStoreError) {
+        guard let handle = curl_easy_init() else { throw ObjectStoreError(.unreachable, "libcurl has no memory") }
+        self.handle = handle
+        self.call = call
+        unsent = call.body[...]
+        for header in call.headers {
+            guard let longer = curl_slist_append(headerList, header) else { fatalError("no memory for a header") }
+            headerList = longer
+        }
+        let results = setRequest(authorityFile: authorityFile) + setLimits(stallTime: stallTime) + setCallbacks()
+        if let failed = results.first(where: { $0 != CURLE_OK }) {
+            throw ObjectStoreError(
+                .refused, "libcurl refuses an option (\(failed.text)); install version 7.88 or later")
+        }
+    }
+
+    deinit {
+        curl_easy_cleanup(handle)
+        curl_slist_free_all(headerList)
+    }
+
+    private var status: Int { holdfast_curl_status(handle) }
+    private var uploadBytes: Int { call.body.reduce(0) { $0 + $1.count } }
+
+    private func set(_ option: CURLoption, _ value: Int) -> CURLcode { holdfast_curl_set_number(handle, option, value) }
+
+    private func set(_ option: CURLoption, _ value: String) -> CURLcode {
+        holdfast_curl_set_text(handle, option, value)
+    }
+
+    private func setRequest(authorityFile: String?) -> [CURLcode] {
+        var results = [
+            holdfast_curl_allow_only_http(handle), set(CURLOPT_URL, call.origin + call.target),
+            holdfast_curl_set_pointer(handle, CURLOPT_HTTPHEADER, headerList), set(CURLOPT_USERAGENT, "holdfast"),
+        ]
+        switch call.method {
+        case .get: break
+        case .put: results += [set(CURLOPT_UPLOAD, 1), set(CURLOPT_INFILESIZE, uploadBytes)]
+        case .post: results += [set(CURLOPT_POST, 1), set(CURLOPT_POSTFIELDSIZE, uploadBytes)]
+        case .delete: results.append(set(CURLOPT_CUSTOMREQUEST, "DELETE"))
+        }
+        if let (credentials, region) = call.signer {
+            results += [
+                set(CURLOPT_AWS_SIGV4, "aws:amz:\(region):s3"), set(CURLOPT_USERNAME, credentials.keyID),
+                set(CURLOPT_PASSWORD, credentials.secret),
+            ]
+        }
+        if let authorityFile {
+            results += [set(CURLOPT_CAINFO, authorityFile), holdfast_curl_set_pointer(handle, CURLOPT_CAPATH, nil)]
+        }
+        if call.avoidsProxy { results.append(set(CURLOPT_NOPROXY, "*")) }
+        return results
+    }
+
+    private func setLimits(stallTime: Duration) -> [CURLcode] {
+        let stall = Int(stallTime.wholeSeconds)
+        let bytes = uploadBytes + min(call.maximumBytes, Self.maximumReserve)
+        return [
+            set(CURLOPT_NOSIGNAL, 1), set(CURLOPT_CONNECTTIMEOUT, stall), set(CURLOPT_LOW_SPEED_TIME, stall),
+            set(CURLOPT_LOW_SPEED_LIMIT, Self.stalledRate),
+            set(CURLOPT_TIMEOUT, 3 * stall + bytes / Self.lowestAverage),
+            // Some proxies never answer "Expect: 100-continue".
+            set(CURLOPT_EXPECT_100_TIMEOUT_MS, 250),
+            set(CURLOPT_BUFFERSIZE, min(call.maximumBytes, 256 << 10)),
+            set(CURLOPT_UPLOAD_BUFFERSIZE, min(uploadBytes, 256 << 10)),
+        ]
+    }
+
+    private static func transfer(at context: UnsafeMutableRawPointer?) -> HTTPTransfer {
+        guard let context else { fatalError("a callback of libcurl has no context") }
+        return Unmanaged<HTTPTransfer>.fromOpaque(context).takeUnretainedValue()
+    }
+
+    private func setCallbacks() -> [CURLcode] {
+        let context = Unmanaged.passUnretained(self).toOpaque()
+        return [CURLOPT_READDATA, CURLOPT_SEEKDATA, CURLOPT_HEADERDATA, CURLOPT_WRITEDATA].map {
+            holdfast_curl_set_pointer(handle, $0, context)
+        } + [
+            holdfast_curl_set_callback(handle, CURLOPT_READFUNCTION) { bytes, size, count, context in
+                HTTPTransfer.transfer(at: context).fill(
+                    UnsafeMutableRawBufferPointer(start: bytes, count: size * count))
+            },
+            holdfast_curl_set_callback(handle, CURLOPT_HEADERFUNCTION) { bytes, size, count, context in
+                HTTPTransfer.transfer(at: context).onHeader(UnsafeRawBufferPointer(start: bytes, count: size * count))
+            },
+            holdfast_curl_set_callback(handle, CURLOPT_WRITEFUNCTION) { bytes, size, count, context in
+                HTTPTransfer.transfer(at: context).onBody(UnsafeRawBufferPointer(start: bytes, count: size * count))
+            },
+            // libcurl begins again if the server has closed an idle connection.
+            holdfast_curl_set_seek(handle) { context, offset, origin in
+                guard offset == 0, origin == SEEK_SET else { return CURL_SEEKFUNC_FAIL }
+                let transfer = HTTPTransfer.transfer(at: context)
+                transfer.unsent = transfer.call.body[...]
+                return CURL_SEEKFUNC_OK
+            },
+        ]
+    }
+
+    private func fill(_ buffer: UnsafeMutableRawBufferPointer) -> Int {
+        var filled = 0
+        while filled < buffer.count, let piece = unsent.first {
+            let length = min(piece.count, buffer.count - filled)
+            piece.slice(0, length).withUnsafeBytes {
+                UnsafeMutableRawBufferPointer(rebasing: buffer[filled...]).copyMemory(from: $0)
+            }
+            filled += length
+            if length == piece.count {
+                unsent.removeFirst()
+            } else {
+                unsent[unsent.startIndex] = piece.dropFirst(length)
+            }
+        }
+        return filled
+    }
+
+    /// Returns the number of bytes taken. Fewer than all end the transfer.
+    private func onHeader(_ line: UnsafeRawBufferPointer) -> Int {
+        headerBytes += line.count
+        isTooLarge = headerBytes > HTTPAnswer.smallBytes
+        if isTooLarge { return 0 }
+        let sides = ByteString(copying: line).split(separator: ":", maxSplits: 1)
+        if sides.count == 2 { headers[sides[0].lowercased()] = sides[1].trimmed }
+        return line.count
+    }
+
+    private func onBody(_ bytes: UnsafeRawBufferPointer) -> Int {
+        let limit = HTTPAnswer(status: status).isSuccess ? call.maximumBytes : HTTPAnswer.smallBytes
+        isTooLarge = bytes.count > limit - body.count
+        if isTooLarge { return 0 }
+        if body.count == 0, let announced = headers["content-length"].flatMap({ Int($0) }), announced > 0 {
+            body.reserve(min(announced, limit, Self.maximumReserve))
+        }
+        body.bytes(bytes)
+        return bytes.count
+    }
+
+    /// The outcome, once libcurl has ended the transfer with `code`.
+    func result(_ code: CURLcode) -> Result<HTTPAnswer, ObjectStoreError> {
+        // A server may refuse an upload, and close the connection before it has read all of it.
+        if code == CURLE_OK || status >= 300 {
+            return .success(HTTPAnswer(status: status, headers: headers, body: body.finish()))
+        }
+        if isTooLarge {
+            return .failure(ObjectStoreError(.unreachable, "the answer of \(call.origin) is larger than requested"))
+        }
+        let advice =
+            switch code {
+            case CURLE_PEER_FAILED_VERIFICATION:
+                "check its name and this machine's clock, or give its authority in object-store-ca-file"
+            case CURLE_SSL_CACERT_BADFILE: "set object-store-ca-file to a readable file with certificates in PEM"
+            default: "check the address, the network and the server"
+            }
+        let needsPerson = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE
+        return .failure(
+            ObjectStoreError(needsPerson ? .refused : .unreachable, "\(call.origin): \(code.text); \(advice)"))
+    }
+}
+
+extension CURLcode {
+    /// libcurl's fixed text. Its detailed text may contain the password of a proxy.
+    var text: String { String(cString: curl_easy_strerror(self)) }
+}

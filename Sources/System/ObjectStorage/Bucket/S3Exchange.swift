@@ -1,0 +1,172 @@
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSystemIO
+
+/// Translates one request into a call of the S3 API, and checks its answer. It does no I/O.
+struct S3Exchange {
+    enum Step {
+        case finished(ObjectAnswer)
+        /// The page of a list is empty, but more follow. A bucket with many deleted versions gives such pages.
+        case next(S3Exchange)
+    }
+
+    /// Maximum size of a list's page. A key has up to 1,024 bytes.
+    private static let maximumPageBytes = 8 << 20
+    private static let maximumEmptyPages = 1000
+    private static let encryptionHeader = "x-amz-server-side-encryption"
+
+    let settings: BucketSettings
+    let request: ObjectRequest
+    private var continuation: String?
+    private var emptyPages = 0
+
+    init(_ request: ObjectRequest, settings: BucketSettings) {
+        self.request = request
+        self.settings = settings
+    }
+
+    func call(signedBy credentials: Credentials) throws(ObjectStoreError) -> HTTPCall {
+        var call = HTTPCall(origin: settings.origin, target: target, signer: (credentials, settings.region))
+        // The signature covers Content-MD5, which covers the body. A second hash would only cost time.
+        call.headers = ["x-amz-content-sha256: UNSIGNED-PAYLOAD"]
+        if let token = credentials.token { call.headers.append("x-amz-security-token: " + token) }
+        switch request {
+        case .put(_, let pieces):
+            call.method = .put
+            call.body = pieces
+            call.headers.append("Content-MD5: " + (try contentMD5(of: pieces)))
+            if let kind = settings.encryption { call.headers.append("\(Self.encryptionHeader): \(kind)") }
+            if let key = settings.kmsKey { call.headers.append("\(Self.encryptionHeader)-aws-kms-key-id: \(key)") }
+        case .get(_, let offset, let count):
+            let last = Self.end(offset, count).map { "\($0 - 1)" } ?? ""
+            if offset > 0 || !last.isEmpty { call.headers.append("Range: bytes=\(offset)-\(last)") }
+            call.maximumBytes = min(count, ObjectRequest.maximumBytes)
+        case .list: call.maximumBytes = Self.maximumPageBytes
+        case .delete: call.method = .delete
+        }
+        return call
+    }
+
+    /// End of a range; nil if the range is as large as any object.
+    private static func end(_ offset: UInt64, _ count: Int) -> UInt64? {
+        count > ObjectRequest.maximumBytes || offset > UInt64.max / 2 ? nil : offset + UInt64(count)
+    }
+
+    private var target: String {
+        let bucket = settings.usesPathStyle ? "/" + settings.bucket : ""
+        guard case .list(let prefix, let after) = request else {
+            return "\(bucket)/\(ByteString(settings.prefix + request.name).percentEncoded(keeping: "-._~/"))"
+        }
+        let query: [(String, String?)] = [
+            ("continuation-token", continuation), ("list-type", "2"), ("max-keys", "\(ObjectPage.maximumCount)"),
+            ("prefix", settings.prefix + prefix), ("start-after", after.map { settings.prefix + $0 }),
+        ]
+        let pairs = query.compactMap { name, value in value.flatMap { $0.isEmpty ? nil : "\(name)=\($0.queryEncoded)" }
+        }
+        return (bucket.isEmpty ? "/" : bucket) + "?" + pairs.joined(separator: "&")
+    }
+
+    func step(after answer: HTTPAnswer) throws(ObjectStoreError) -> Step {
+        switch request {
+        case .get where answer.status == 416: return .finished(.bytes(.empty))
+        case .delete where answer.status == 404 && answer.errorCode == "NoSuchKey": return .finished(.done)
+        case _ where !answer.isSuccess: throw refusal(answer)
+        case .put:
+            // Any web server may answer 200. The log would then say that the object is stored.
+            guard answer.headers["etag"] != nil else { throw unexpected("has no ETag") }
+            if let kind = settings.encryption, answer.headers[ByteString(Self.encryptionHeader)] != ByteString(kind) {
+                throw ObjectStoreError(
+                    .refused, "the store has not encrypted the object; turn that on, or remove object-store-encryption")
+            }
+            return .finished(.done)
+        case .get(_, let offset, let count):
+            guard Self.hasRange(answer, offset: offset, count: count) else { throw unexpected("has other bytes") }
+            return .finished(.bytes(answer.body))
+        case .list(let prefix, let after): return try page(XMLText(answer.body), prefix: prefix, after: after)
+        case .delete: return .finished(.done)
+        }
+    }
+
+    /// Whether the body begins at `offset`, and has `count` bytes or reaches the end of the object.
+    private static func hasRange(_ answer: HTTPAnswer, offset: UInt64, count: Int) -> Bool {
+        guard answer.status == 206 else { return answer.status == 200 && offset == 0 }
+        let text = answer.headers["content-range"]?.dropFirst("bytes ".utf8.count) ?? ""
+        let numbers = text.replacing("/", with: "-").split(separator: "-").compactMap { Int($0) }
+        guard numbers.count == 3, numbers[0] == offset, numbers[1] >= numbers[0] else { return false }
+        return numbers[1] - numbers[0] == answer.body.count - 1
+            && (answer.body.count == count || numbers[1] == numbers[2] - 1)
+    }
+
+    private func page(_ xml: XMLText, prefix: String, after: String?) throws(ObjectStoreError) -> Step {
+        let entries = xml.elements("Contents", limit: ObjectPage.maximumCount + 1)
+        guard xml.hasEnd(of: "ListBucketResult"), entries.count <= ObjectPage.maximumCount,
+            let isTruncated = xml.text(of: "IsTruncated").flatMap({ Bool($0) })
+        else { throw unexpected("is not a list") }
+        var objects: [StoredObject] = []
+        for entry in entries {
+            guard let key = entry.text(of: "Key").map({ ByteString($0) }), key.count <= 1024,
+                key.hasPrefix(ByteString(settings.prefix + prefix)),
+                let size = entry.text(of: "Size").flatMap({ UInt64($0) }),
+                let time = entry.text(of: "LastModified")?.utcMilliseconds
+            else { throw unexpected("has an invalid entry") }
+            // Consoles and some servers show a folder as an object.
+            if key.hasSuffix("/") { continue }
+            let name = key.dropFirst(settings.prefix.utf8.count)
+            guard ByteString(after ?? "") < name else { throw unexpected("is not sorted") }
+            objects.append(StoredObject(name: name.description, size: size, modifiedMs: time))
+        }
+        objects.sort { ByteString($0.name) < ByteString($1.name) }
+        guard objects.isEmpty, isTruncated else {
+            return .finished(.page(ObjectPage(objects: objects, isTruncated: isTruncated)))
+        }
+        var next = self
+        next.continuation = xml.text(of: "NextContinuationToken")
+        next.emptyPages += 1
+        guard let token = next.continuation, token.utf8.count <= 4096, next.emptyPages <= Self.maximumEmptyPages else {
+            throw unexpected("has only empty pages")
+        }
+        return .next(next)
+    }
+
+    private func unexpected(_ fault: String) -> ObjectStoreError {
+        ObjectStoreError(.unreachable, "the answer of \(settings.origin) \(fault); check that this is an S3 server")
+    }
+
+    private func refusal(_ answer: HTTPAnswer) -> ObjectStoreError {
+        var kind = ObjectStoreError.Kind.refused
+        let advice: String
+        let region = answer.headers["x-amz-bucket-region"]?.description ?? XMLText(answer.body).text(of: "Region")
+        switch answer.errorCode ?? "" {
+        case "NoSuchKey":
+            guard case .get = request else { return unexpected("is \(answer.summary)") }
+            return ObjectStoreError(.notFound, "it does not exist")
+        case "NoSuchBucket", "InvalidBucketName":
+            advice =
+                "the bucket \(settings.bucket) does not exist at \(settings.origin); create it, or correct its name"
+        case "InvalidAccessKeyId": advice = "the store does not know the access key; check the credentials"
+        case "SignatureDoesNotMatch": advice = "the signature is wrong; check the secret key and object-store-region"
+        case "ExpiredToken", "InvalidToken", "TokenRefreshRequired":
+            advice = "the session token has expired or is invalid; renew the credentials"
+        case "RequestTimeTooSkewed", "RequestExpired":
+            advice = "the clocks of this machine and of the store differ too much; correct the clock, with NTP"
+        case "BadDigest", "InvalidDigest", "IncompleteBody", "RequestTimeout":
+            kind = .unreachable
+            advice = "the object was damaged on its way, and is not stored; check the network"
+        case _ where answer.isTemporary:
+            kind = .unreachable
+            advice = "\(settings.origin) is busy or has failed; check the store if this lasts"
+        case let code where code == "AuthorizationHeaderMalformed" || 300..<400 ~= answer.status:
+            let known = region.flatMap { $0.utf8.count <= 40 && $0.isPlain(or: "-") ? $0 : nil }
+            advice = "the bucket is not in \(settings.region); set object-store-region to \(known ?? "its region")"
+        case _ where answer.status == 403:
+            advice =
+                "access is denied; check the key and this machine's clock, and allow s3:PutObject, s3:GetObject, "
+                + "s3:DeleteObject and s3:ListBucket"
+        default:
+            advice =
+                "\(settings.origin) refuses the request; check object-store-endpoint, object-store-path-style and "
+                + "object-store-encryption"
+        }
+        return ObjectStoreError(kind, "\(advice) (\(answer.summary))")
+    }
+}
