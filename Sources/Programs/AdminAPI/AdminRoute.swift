@@ -171,6 +171,7 @@ struct AdminRoute: Sendable {
 
         "/restore/begin": .post(.leaderThenApply, needs: .administrator) { $0.restores.begin },
         "/restore/records": .post(.leader, needs: .administrator) { $0.restores.append },
+        "/restore/attach": .post(.leaderThenApply, needs: .administrator) { $0.restores.attach },
         "/restore/end": .post(.leaderThenApply, needs: .administrator) { $0.restores.end },
     ]
 

@@ -96,7 +96,7 @@ def admin_table(ids):
          "/vhost/delete /definitions/import /definitions/export /definitions/progress /users /user/keys /user/set-tags "
          "/user/set-key /user/delete-key /permission/set /permission/delete /cluster/add /cluster/promote "
          "/cluster/remove /cluster/transfer /cluster/upgrade /backup/index /backup/done "
-         "/restore/begin /restore/records /restore/end", REFUSED, REFUSED, NO_ID),
+         "/restore/begin /restore/records /restore/attach /restore/end", REFUSED, REFUSED, NO_ID),
         ("/messages", REFUSED, REFUSED,
          [({"id": ids.message}, 400), ({"id": ids.message, **own}, 200), ({"id": ids.message, "topic": "shop"}, 403),
           ({"topic": LOCKED}, 404)]),
@@ -294,7 +294,7 @@ def ask_admin(api, path, parameters):
     if "get" in api.description["paths"][path]:
         status, _, body = api.exchange("GET", f"/api/v1{path}?{urlencode(parameters)}")
     else:
-        kind = "octet-stream" if path in ("/restore/begin", "/restore/records") else "json"
+        kind = "octet-stream" if path in ("/restore/begin", "/restore/records", "/restore/attach") else "json"
         status, _, body = api.exchange("POST", "/api/v1" + path, json.dumps(parameters),
                                        **{"Content-Type": "application/" + kind})
     return status, body.decode()

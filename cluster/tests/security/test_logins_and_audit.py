@@ -122,7 +122,7 @@ def test_each_port_logs_refusals_and_changes_but_no_secrets(cluster):
 def test_every_route_refuses_a_user_without_rights(cluster):
     for node in (cluster.leader(), follower(cluster)):
         api = login(node, "nobody")
-        binary = {"/restore/begin", "/restore/records"}
+        binary = {"/restore/begin", "/restore/records", "/restore/attach"}
         for path in binary:
             assert api.exchange("POST", "/api/v1" + path, "x", **{"Content-Type": "application/octet-stream"})[0] == 403
         for path in set(api.description["paths"]) - OPEN_TO_USERS - binary:

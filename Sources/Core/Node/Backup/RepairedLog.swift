@@ -20,6 +20,8 @@ struct RepairedLog {
         let entry: UInt64
     }
 
+    private struct NotIntactError: Error {}
+
     /// Result of applying all entries.
     private struct Replay {
         var state: Broker
@@ -59,6 +61,7 @@ struct RepairedLog {
         snapshotIndex = index
         self.request = request
         self.observer = observer
+        if request.entries.isEmpty, try applyIfIntact(from: first) { return }
         let lost = try findDamage(from: first)
         if !lost.isEmpty { try fillGaps(of: lost, from: first) }
         while true {
@@ -100,6 +103,29 @@ struct RepairedLog {
                     after: 0, index: entry.index, term: entry.term, kind: payload.isEmpty ? .noop : .command,
                     timestamp: entry.timestamp, payload: payload))
         }
+    }
+
+    /// Checks and applies the entries in one reading. Returns false, and changes nothing, if an entry is damaged.
+    private mutating func applyIfIntact(from first: UInt64) throws -> Bool {
+        var replay = Replay(state: state)
+        do {
+            try source(first) { found in
+                let entry = found.entry
+                guard found.isIntact else { throw NotIntactError() }
+                guard entry.index > snapshotIndex else { return }
+                try Self.adoptLevel(of: entry, in: &replay.state)
+                if entry.kind.isCommand { _ = try observing(entry) { try apply(entry, in: &replay, isAfterLoss: false) } }
+            }
+        } catch is NotIntactError {
+            return false
+        }
+        state = replay.state
+        return true
+    }
+
+    static func adoptLevel(of entry: LogEntry, in state: inout Broker) throws {
+        guard entry.kind == .configuration else { return }
+        state.level = try GroupConfiguration(decoding: entry.payload).level ?? state.level
     }
 
     /// Records the damaged entries, and builds substitutes where possible. Returns the indexes of the lost entries.
@@ -247,9 +273,7 @@ struct RepairedLog {
                 prepare(&replay.state, forLost: entry.index)
                 loss = (Position(index: entry.index, term: entry.term), replay.state.nextTopicNumber)
             }
-            if entry.kind == .configuration {
-                replay.state.level = try GroupConfiguration(decoding: entry.payload).level ?? replay.state.level
-            }
+            try Self.adoptLevel(of: entry, in: &replay.state)
             if request.contains(entry.index) { return try observing(entry) { skip(entry, in: &replay) } }
             guard entry.kind.isCommand else { return }
             let (rows, result) = try observing(entry) { try apply(entry, in: &replay, isAfterLoss: loss != nil) }

@@ -84,3 +84,46 @@ package struct RestoreChunk: BinaryCodable {
         }
     }
 }
+
+/// Body of `/restore/attach`: one thing that refers to a restored topic or queue. It follows the records.
+package struct RestoreAttachment: BinaryCodable {
+    /// Maximum number of committed offsets in one request.
+    package static let maximumOffsets = 100
+
+    package enum Content {
+        /// A binding to the queue. Its exchange is created if it is missing.
+        case binding(Binding, ExchangeDeclaration)
+        /// Committed offsets of a group. Only the partition of each key counts.
+        case offsets(group: ByteString, [CommittedOffset])
+        /// The first unsettled offset of a subscription in each partition.
+        case subscription(group: ByteString, Subscription.Kind, [Int64])
+    }
+
+    let topic: UInt32
+    let content: Content
+
+    package init(topic: UInt32, _ content: Content) {
+        self.topic = topic
+        self.content = content
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        switch content {
+        case .binding(let binding, let exchange): writer.write(topic, UInt8(0), binding, exchange)
+        case .offsets(let group, let offsets): writer.write(topic, UInt8(1), group, offsets)
+        case .subscription(let group, let kind, let offsets): writer.write(topic, UInt8(2), group, kind, offsets)
+        }
+    }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        topic = try reader.read()
+        // Only the records need a large body.
+        guard reader.remaining < 1 << 20 else { throw .badValue("size", Int64(reader.remaining)) }
+        switch try reader.uint8() {
+        case 0: content = .binding(try reader.read(), try reader.read())
+        case 1: content = .offsets(group: try reader.read(), try reader.read())
+        case 2: content = .subscription(group: try reader.read(), try reader.read(), try reader.read())
+        case let kind: throw .badValue("kind of attachment", Int64(kind))
+        }
+    }
+}

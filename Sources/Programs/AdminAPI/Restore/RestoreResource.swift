@@ -17,9 +17,13 @@ import HoldfastSystemIO
 /// messages. They would also refuse records that were stored under earlier settings.
 package final class RestoreResource: AdminHandler {
     /// Paths whose bodies are not JSON.
-    package static let binaryPaths: [ByteString] = ["/restore/begin", "/restore/records"]
+    package static let binaryPaths: [ByteString] = ["/restore/begin", "/restore/records", "/restore/attach"]
     /// Maximum size of a request, in bytes. It has room for the largest batch.
     package static let maximumBytes = 33 << 20
+
+    private static var ended: AdminError {
+        AdminError(404, "not-found", "the restore has ended, or its topic or queue is deleted")
+    }
 
     package let context: AdminContext
 
@@ -146,6 +150,50 @@ package final class RestoreResource: AdminHandler {
         else { throw .outcomeUnknown }
     }
 
+    /// Adds a binding, or the position of a group. A position that the group has taken meanwhile stays.
+    package func attach(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let attachment: RestoreAttachment = try decode(parameters.body)
+        let topic = attachment.topic
+        try changeQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
+            guard progress(of: topic) != nil, broker.hasTopic(topic) else { throw Self.ended }
+            var commands: [Command] = []
+            switch attachment.content {
+            case .binding(let binding, let exchange):
+                return try bind(topic, to: exchange, as: binding, manager, respond)
+            case .offsets(let group, let offsets):
+                let present = broker.offsets(ofGroup: group)
+                let missing = offsets.map {
+                    let key = PartitionKey(topic: topic, partition: $0.key.partition)
+                    return CommittedOffset(key: key, offset: $0.offset, metadata: $0.metadata)
+                }.filter { present.offset(of: $0.key) == nil }
+                if !missing.isEmpty, broker.subscriptions.id(group: group, topic: topic) == nil {
+                    commands = [.offsets(.commit(group: group, offsets: missing))]
+                }
+            case .subscription(let group, let kind, let offsets):
+                commands = [.subscriptions(.start(group: group, topic: topic, kind, offsets: offsets, resets: false))]
+            }
+            propose(commands[...], try caller.nodeRights(in: hub), respond) { respond(Document([]).response) }
+        }
+    }
+
+    private func bind(
+        _ topic: UInt32, to exchange: ExchangeDeclaration, as binding: Binding, _ manager: QueueManager,
+        _ respond: @escaping Responder
+    ) throws(AdminError) {
+        guard let queue = broker.queue(ofTopic: topic)?.declaration.name, queue.host == exchange.name.host else {
+            throw .badRequest("only a queue in the virtual host of the exchange can be bound")
+        }
+        let request = BindingRequest(
+            source: exchange.name, target: .queue, destination: queue.name, key: binding.key,
+            arguments: binding.arguments)
+        let reply: QueueReply<Void> = completion(respond)
+        guard broker.routing[exchange.name] == nil else { return manager.bind(request, by: operatorClient, reply) }
+        manager.declare(exchange) { [operatorClient] in
+            guard case .success = $0 else { return reply($0) }
+            manager.bind(request, by: operatorClient, reply)
+        }
+    }
+
     package func end(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.required("name")
         try changeQueues(parameters, respond) { [self, caller = parameters.caller] _ throws(AdminError) in
@@ -184,9 +232,7 @@ package final class RestoreResource: AdminHandler {
 
     /// Returns the progress, and the number of restored records. Throws if the topic has other records, too.
     private func verifiedProgress(of topic: UInt32) throws(AdminError) -> (RestoreProgress, position: Int64) {
-        guard let progress = progress(of: topic), let name = broker.name(ofTopic: topic) else {
-            throw AdminError(404, "not-found", "the restore has ended, or its topic or queue is deleted")
-        }
+        guard let progress = progress(of: topic), let name = broker.name(ofTopic: topic) else { throw Self.ended }
         let position = recordCount(of: topic) { broker.partition($0)?.endOffset }
         guard position == progress.before || position == progress.after else {
             let message = "a client has written to '\(name)' during its restore; restore it again with --as NAME"
