@@ -3,57 +3,49 @@ import HoldfastBytes
 import HoldfastCompression
 import HoldfastLogStore
 import HoldfastNode
-import HoldfastPorts
 import HoldfastRecords
 
-/// Reads one topic or queue from a verified backup. It holds the offset index and one file in memory.
+/// Reads one topic or queue from a verified backup. It holds the offset index and one part in memory.
 struct BackupTopic {
-    let topic: Topic
-    private let disk: any Disk
-    private let manifest: BackupManifest
-    /// The files of the backup, in the order of their first entries.
-    private let files: [(name: String, first: UInt64)]
-    private var index: SegmentOffsetIndex
-    /// Indexes of the entries in each file.
-    private var contents: [Range<UInt64>] = []
+    /// A batch to restore, with the offsets that its records had.
+    typealias Batch = (bytes: ByteSlice, offsets: OffsetRanges)
 
-    init(_ topic: Topic, on disk: any Disk, _ manifest: BackupManifest) throws {
+    let topic: Topic
+    private let point: RestorePoint
+    private var index: SegmentOffsetIndex
+    /// Indexes of the entries with records of the topic, ascending.
+    private var entries: [UInt64] = []
+
+    init(_ topic: Topic, at point: RestorePoint) throws {
         self.topic = topic
-        self.disk = disk
-        self.manifest = manifest
-        files = try disk.list("").map(\.name).filter { $0.hasSuffix(".entries") }.compactMap { name in
-            UInt64(name.prefix(while: \.isNumber)).map { (name, $0) }
-        }
-        index = SegmentOffsetIndex(first: manifest.first, last: manifest.last.index, chain: manifest.last.chain)
-        var next = manifest.first
-        for file in files {
-            let entries = try entries(of: file)
-            contents.append(file.first..<file.first + UInt64(entries.count))
-            for entry in entries where entry.index >= next && entry.index <= manifest.last.index {
-                next = entry.index + 1
-                if try hasRecords(entry) { try index.add(index: entry.index, payload: entry.payload[0]) }
-            }
+        self.point = point
+        index = SegmentOffsetIndex(first: point.image.first, last: point.last.index, chain: point.last.chain)
+        try point.image.forEachEntry { entry in
+            guard try hasRecords(entry) else { return }
+            entries.append(entry.index)
+            try index.add(index: entry.index, payload: entry.payload[0])
         }
     }
 
     /// Checksum of everything that decides which batches `forEachBatch` yields, and in which order.
-    var checksum: UInt32 {
-        CRC32C.checksum(ByteSlice(utf8: "\(manifest.cluster) \(manifest.last.chain) \(topic.number) \(contents)"))
-    }
+    var checksum: UInt32 { CRC32C.checksum(ByteSlice(utf8: "\(point.cluster) \(point.last.chain) \(topic.number)")) }
 
     /// Passes the committed, unsettled records to `body`, in the order of each partition. Moved and compacted records
-    /// come after newer ones in the log, so this may take several passes over the files.
-    func forEachBatch(_ body: (_ partition: UInt32, _ batch: ByteSlice) throws -> Void) throws {
+    /// come after newer ones in the log, so this may take several passes over the entries.
+    func forEachBatch(_ body: (_ partition: UInt32, _ batch: Batch) throws -> Void) throws {
         var cursors = try topic.partitions.enumerated().map { number, state in
             try Cursor(state, index.slices(of: PartitionKey(topic: topic.number, partition: UInt32(number))))
         }
-        while cursors.contains(where: { $0.range != nil }) {
-            for (file, content) in zip(files, contents) {
-                var entries: [LogEntry] = []
-                for number in cursors.indices {
-                    while let range = cursors[number].range, content.contains(range.index) {
-                        if entries.isEmpty { entries = try self.entries(of: file) }
-                        let payload = entries[Int(range.index - file.first)].payload[0]
+        // The partitions whose next batch is in each entry.
+        var waiting: [UInt64: [Int]] = [:]
+        for (number, cursor) in cursors.enumerated() {
+            if let range = cursor.range { waiting[range.index, default: []].append(number) }
+        }
+        while !waiting.isEmpty {
+            for entry in entries {
+                for number in waiting.removeValue(forKey: entry) ?? [] {
+                    let payload = try point.entry(at: entry).payload[0]
+                    while let range = cursors[number].range, range.index == entry {
                         var rest = range.batches(in: payload.slice(range.position, range.length))
                         while !rest.isEmpty {
                             let header = try RecordBatch.framedHeader(rest)
@@ -63,6 +55,7 @@ struct BackupTopic {
                         }
                         try cursors[number].move(to: range.nextOffset)
                     }
+                    if let range = cursors[number].range { waiting[range.index, default: []].append(number) }
                 }
             }
         }
@@ -93,7 +86,7 @@ struct BackupTopic {
     }
 
     /// Returns the wanted records of a stored batch, without a producer and without gaps; nil if there are none.
-    private func restorable(_ batch: ByteSlice, _ header: RecordBatchHeader, _ cursor: Cursor) throws -> ByteSlice? {
+    private func restorable(_ batch: ByteSlice, _ header: RecordBatchHeader, _ cursor: Cursor) throws -> Batch? {
         let transactions = cursor.partition.transactions
         let offsets = header.baseOffset..<header.lastOffset + 1
         let isOpen =
@@ -104,6 +97,7 @@ struct BackupTopic {
         else { return nil }
         let settled = topic.queue?.settled ?? OffsetRanges()
         let attributes = header.attributes & ~RecordBatch.transactionalBit
+        var kept = OffsetRanges()
         if offsets.lowerBound >= cursor.offset, offsets.count == header.recordCount, settled.count(in: offsets) == 0 {
             var writer = ByteWriter(capacity: batch.count)
             writer.bytes(batch)
@@ -111,7 +105,8 @@ struct BackupTopic {
             writer.patch(attributes, at: RecordBatchHeader.checksummedFrom)
             let whole = writer.finish()
             RecordBatch.stamp(producer: -1, epoch: -1, baseSequence: -1, in: whole)
-            return whole
+            kept.insert(offsets)
+            return (whole, kept)
         }
         let body = try Compression.records(of: batch, header, limit: LogEntry.maximumPayload)
         var records = RecordIterator(header: header, body: body, skipsHeaders: true)
@@ -122,13 +117,15 @@ struct BackupTopic {
             var reader = ByteReader(body.slice(records.extent.lowerBound, records.extent.count))
             _ = (try reader.varint(), try reader.uint8(), try reader.varint(), try reader.varint())
             builder.append(content: try reader.bytes(reader.remaining), timestamp: record.timestamp)
+            kept.insert(record.offset..<record.offset + 1)
         }
         guard builder.recordCount > 0 else { return nil }
         let plain = builder.finish()
-        guard let codec = header.codec, codec != .none else { return plain }
-        return RecordBatch.changing(
+        guard let codec = header.codec, codec != .none else { return (plain, kept) }
+        let compressed = RecordBatch.changing(
             plain, body: try Compression.compress(plain.dropFirst(RecordBatchHeader.size), codec), codec,
             recordCount: Int32(builder.recordCount), maxTimestamp: RecordBatchFields(plain).maxTimestamp)
+        return (compressed, kept)
     }
 
     private func hasRecords(_ entry: LogEntry) throws -> Bool {
@@ -136,12 +133,5 @@ struct BackupTopic {
         let command = try HoldfastBroker.Command.decode(entry.payload[0])
         if case .records(.replace(let new)) = command { return new.parts.contains { $0.key.topic == topic.number } }
         return command.rows.contains { $0.key.topic == topic.number }
-    }
-
-    private func entries(of file: (name: String, first: UInt64)) throws -> [LogEntry] {
-        let handle = try disk.open(file.name, .readOnly)
-        defer { disk.close(handle) }
-        let bytes = try disk.read(handle, offset: 0, count: Int(try disk.size(handle)))
-        return try BackupPart.decode(bytes, first: file.first)
     }
 }

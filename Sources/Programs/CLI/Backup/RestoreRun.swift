@@ -17,8 +17,11 @@ struct RestoreRun {
     /// Whether that node has checked the caller. It accepts a large body only from a caller that it knows.
     private(set) var isKnown = false
 
-    /// Copies the sources one after another. Returns the number of restored records, including those of earlier runs.
-    mutating func copy(_ sources: [BackupTopic], as plan: RestorePlan) throws -> Int64 {
+    /// Copies the sources one after another, and then adds `bindings` and the `positions` in the first source. Returns
+    /// the number of restored records, including those of earlier runs.
+    mutating func copy(
+        _ sources: [BackupTopic], as plan: RestorePlan, positions: GroupPositions, bindings: [RestoreAttachment.Content]
+    ) throws -> Int64 {
         let start = try send("begin", plan)
         if start.position > 0 { Console.error("continuing: \(start.position) records are restored already") }
         let hasExpiry = sources.contains { $0.topic.queue?.marks.contains(.hasExpiry) == true }
@@ -47,18 +50,32 @@ struct RestoreRun {
             chunk.partitions.append(partition)
             bytes += batch.count
         }
-        for source in sources { try source.forEachBatch(add) }
+        var positions = positions
+        for (number, source) in sources.enumerated() {
+            try source.forEachBatch { partition, batch in
+                if number == 0 { positions.count(batch.offsets, in: partition) }
+                try add(to: partition, batch.bytes)
+            }
+        }
         try flush()
+        // Bindings come last, because they let clients write.
+        for content in positions.attachments + bindings {
+            _ = try post("attach", encoded(RestoreAttachment(topic: start.topic, content)), type: "octet-stream")
+        }
         _ = try post("end", ByteSlice(utf8: JSONValue.object([("name", .name(plan.name))]).encoded), type: "json")
         return position
+    }
+
+    private func encoded(_ body: some BinaryCodable) -> ByteSlice {
+        var writer = ByteWriter()
+        body.encode(into: &writer)
+        return writer.finish()
     }
 
     private mutating func send(
         _ action: String, _ body: some BinaryCodable
     ) throws -> (topic: UInt32, position: Int64) {
-        var writer = ByteWriter()
-        body.encode(into: &writer)
-        let answer = try JSONValue(parsing: try post(action, writer.finish(), type: "octet-stream").text)
+        let answer = try JSONValue(parsing: try post(action, encoded(body), type: "octet-stream").text)
         guard let topic = answer["topic"]?.int, let position = answer["position"]?.int else {
             throw CommandError.failed("--admin is not the admin port of a Holdfast node")
         }
