@@ -14,6 +14,7 @@ extension Command {
             Flag("set", "CHOICES", "fix choices, such as 'features = +spool; machines = 5'; replaces lines of --plan"),
             Flag(switch: "print-plan", "with --seed: print all its choices as a file for --plan, and run nothing"),
             Flag(switch: "first-start", "run empty nodes with auto-format instead, on one thread"),
+            Flag(switch: "bucket", "run the failure schedules of the continuous backup instead, on one thread"),
             Flag("jobs", "N", "number of threads for --seeds", default: "2"),
             Flag("stop-after", "N", "stop after N failed seeds", default: "10"),
             Flag("link-graph", "N", "run test N of --link-graphs and print every event"),
@@ -40,17 +41,17 @@ extension Command {
         }
         let stored = try storedPlan(arguments)
         if arguments.has("print-plan"), !arguments.has("seed") { throw .usage("--print-plan needs --seed") }
-        switch (try arguments.optional("seed").map(number), try arguments.optional("seeds").map(range)) {
-        case (let seed?, nil) where arguments.has("first-start"):
-            return try firstStarts(seed...seed, Transcript(), arguments)
-        case (nil, let seeds?) where arguments.has("first-start"): return try firstStarts(seeds, nil, arguments)
-        case (let seed?, nil):
+        let special = SpecialRun.allCases.first { arguments.has($0.rawValue) }
+        switch (try arguments.optional("seed").map(number), try arguments.optional("seeds").map(range), special) {
+        case (let seed?, nil, let special?): return try run(special, seed...seed, Transcript(), arguments)
+        case (nil, let seeds?, let special?): return try run(special, seeds, nil, arguments)
+        case (let seed?, nil, nil):
             let plan = try plan(of: seed, stored)
             guard arguments.has("print-plan") else { return try replay(plan) }
             try Output.printAll(plan.text)
             return 0
-        case (nil, let seeds):
-            guard let seeds = seeds ?? stored.seeds, !arguments.has("first-start") else { fallthrough }
+        case (nil, let seeds, nil):
+            guard let seeds = seeds ?? stored.seeds else { fallthrough }
             _ = try plan(of: seeds.lowerBound, stored)
             let flags = ["plan", "set"].compactMap { name in arguments.optional(name).map { " --\(name) '\($0)'" } }
             let campaign = Campaign(
@@ -76,26 +77,27 @@ extension Command {
         do { return try SimulationPlan(seed: seed, stored) } catch { throw .usage("\(error)") }
     }
 
-    private static func firstStarts(
-        _ seeds: ClosedRange<UInt64>, _ transcript: Transcript?, _ arguments: Arguments
+    private static func run(
+        _ special: SpecialRun, _ seeds: ClosedRange<UInt64>, _ transcript: Transcript?, _ arguments: Arguments
     ) throws(CommandError) -> Int32 {
-        for flag in ["plan", "set", "print-plan"] where arguments.has(flag) {
-            throw .usage("give --\(flag) or --first-start, not both")
+        let others = ["plan", "set", "print-plan"] + SpecialRun.allCases.filter { $0 != special }.map(\.rawValue)
+        for flag in others where arguments.has(flag) {
+            throw .usage("give --\(flag) or --\(special.rawValue), not both")
         }
         let limit = try arguments.integer("stop-after", in: 1...1_000_000)
         var runs = 0
         var failures = 0
         for seed in seeds {
-            Progress.show("first start with seed \(seed)")
+            Progress.show("\(special.title) with seed \(seed)")
             runs += 1
-            guard let violation = FirstStartRun(seed: seed, trace: transcript?.add).run() else { continue }
+            guard let violation = special.run(seed: seed, trace: transcript?.add) else { continue }
             failures += 1
             try Output.printAll("seed \(seed): FAILED: \(violation)\n")
-            try Output.printAll("replay: cluster/dev/simulate --first-start --seed \(seed)\n")
+            try Output.printAll("replay: cluster/dev/simulate --\(special.rawValue) --seed \(seed)\n")
             if failures == limit { break }
         }
         if let failure = transcript?.failure { throw failure }
-        try Output.printAll("\(runs) first starts, \(failures) failed\n")
+        try Output.printAll("\(runs) \(special.title)s, \(failures) failed\n")
         return failures == 0 ? 0 : 1
     }
 
@@ -135,6 +137,23 @@ extension Command {
         if let failure = transcript.failure { throw failure }
         try Output.printAll(CampaignReport.describe(result))
         return result.violation == nil ? 0 : 1
+    }
+}
+
+/// A simulation without a plan. The raw value is its flag.
+private enum SpecialRun: String, CaseIterable {
+    case firstStart = "first-start"
+    case bucket
+
+    var title: String { self == .firstStart ? "first start" : "bucket run" }
+
+    /// Returns the first violation; nil if there is none.
+    func run(seed: UInt64, trace: ((UInt64, String, String, String) -> Void)?) -> String? {
+        guard self == .bucket else { return FirstStartRun(seed: seed, trace: trace).run() }
+        for schedule in BucketRun.Schedule.allCases {
+            if let violation = BucketRun(schedule, seed: seed, trace: trace).run() { return violation }
+        }
+        return nil
     }
 }
 

@@ -4,9 +4,10 @@ import Testing
 
 /// The checks I24 to I26 in a short run without faults.
 @Suite struct EndingTests {
-    @Test(arguments: Ending.allCases) func spaceIsFreedAndTheLogRests(ending: Ending) {
+    @Test(arguments: Ending.allCases, ["", "backup"])
+    func spaceIsFreedAndTheLogRests(ending: Ending, workloads: String) {
         let choices =
-            "machines = 3; faults =; frequent-faults =; features =; workloads =; link-bandwidth = none; "
+            "machines = 3; faults =; frequent-faults =; features =; workloads = \(workloads); link-bandwidth = none; "
             + "fault-phase = 1000000; segment-bytes = 16384; rewrite-check-ms = 100; ending = \(ending)"
         let simulation = Simulation(plan: SimulationPlan(seed: 1, fixing: choices))
         let violation = simulation.run().violation

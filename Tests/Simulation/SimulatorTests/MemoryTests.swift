@@ -10,6 +10,7 @@ import Testing
 struct MemoryTests {
     @Test(arguments: [
         "workloads = transactions groups compaction upgrade", "workloads = queues dedup", "workloads = rocketmq",
+        "workloads = backup",
     ])
     func aFinishedRunIsFreed(_ workloads: String) throws {
         let features = Feature.allCases.filter { ![.fault, .asyncFlush, .rejectPublish].contains($0) }

@@ -58,6 +58,7 @@ def test_all_other_stored_plans_are_valid():
 @pytest.mark.parametrize("choices, event", [
     ("features = +spool; workloads = transactions groups compaction queues rocketmq dedup upgrade", "spool"),
     ("features = -spool; workloads = swift-client", "client"),
+    ("features = -spool; workloads = backup", "operator +restores"),
 ])
 def test_a_seed_and_its_printed_plan_give_the_same_output(choices, event, scratch):
     """Compares two processes, because Swift orders hash tables differently in each."""
@@ -92,6 +93,12 @@ def test_empty_nodes_never_make_a_second_cluster():
 
 
 @pytest.mark.simulator
+def test_the_continuous_backup_survives_its_schedules():
+    code, words = simulate("--bucket", "--seeds", "1..20")
+    assert code == 0 and "20 bucket runs, 0 failed" in words, words[-4000:]
+
+
+@pytest.mark.simulator
 @pytest.mark.parametrize("arguments, words", [
     (["--seed", "x"], "is no seed"),
     (["--seeds", "5..2"], "is no range"),
@@ -100,6 +107,7 @@ def test_empty_nodes_never_make_a_second_cluster():
     (["--seed", "1", "--set", "features = +tls"], "expected some of kafka, amqp"),
     (["--plan", "missing.plan"], "missing.plan"),
     (["--seeds", "1..2", "--print-plan"], "needs --seed"),
+    (["--seed", "1", "--bucket", "--first-start"], "not both"),
     ([], "give one of --seed"),
     (["--seed", "1", "--seeds", "1..2"], "give one of --seed"),
     (["--seeds", "1..2", "--jobs", "0"], "--jobs"),

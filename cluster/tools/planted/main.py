@@ -31,8 +31,8 @@ BUILD = TESTS.of_copy(COPY)
 FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 # These defects keep a cluster without a leader while some links are down for good, as in the link graphs.
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
-# The defects in this folder concern empty nodes, which have a simulation of their own.
-FIRST_START_FOLDER = "founding"
+# The defects in these folders have a simulation of their own, with this flag, unless they have a plan.
+OWN_SIMULATIONS = {"founding": "--first-start", "backup": "--bucket"}
 # The defects in this folder stop real nodes, for a test of the way out. No search has to find them.
 CRASH_FOLDER = "crashes"
 # The defects that cluster/faults must find, each with the error that it must report
@@ -132,10 +132,11 @@ def build(programs):
 
 def check_without_defect(program, jobs):
     """Fails if the program reports a violation without any defect: then finding one would prove nothing."""
-    done = subprocess.run([program, "simulate", "--seeds", "1..100", "--jobs", str(jobs)], capture_output=True,
-                          text=True, env=dict(os.environ | fast_allocator(), PLANTED_BUG_NAME=""))
-    if done.returncode != 0:
-        raise ClusterError(f"a seed fails without any defect:\n{done.stdout[-4000:]}{done.stderr[-2000:]}")
+    for arguments in (["--seeds", "1..100", "--jobs", str(jobs)], ["--bucket", "--seeds", "1..10"]):
+        done = subprocess.run([program, "simulate", *arguments], capture_output=True, text=True,
+                              env=dict(os.environ | fast_allocator(), PLANTED_BUG_NAME=""))
+        if done.returncode != 0:
+            raise ClusterError(f"a seed fails without any defect:\n{done.stdout[-4000:]}{done.stderr[-2000:]}")
 
 
 def plan_of(patch):
@@ -161,8 +162,8 @@ def find(program, bug, skipped, limit, jobs):
         arguments = ["--link-graphs"]
     else:
         arguments = ["--seeds", f"{first}..{first + limit - 1}", "--stop-after", "1", "--jobs", str(jobs)]
-        arguments += ["--first-start"] if patch.parent.name == FIRST_START_FOLDER else []
-        arguments += ["--plan", plan] if plan else []
+        own = OWN_SIMULATIONS.get(patch.parent.name)
+        arguments += ["--plan", plan] if plan else [own] if own else []
     environment = dict(os.environ | fast_allocator(), SWIFT_BACKTRACE="enable=no", PLANTED_BUG_NAME=bug)
     try:
         result = subprocess.run([program, "simulate", *arguments], capture_output=True, text=True,

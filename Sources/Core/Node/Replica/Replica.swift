@@ -290,6 +290,7 @@ package final class Replica {
         snapshots.onApplied(payloadBytes: entry.payloadLength)
         if entry.kind == .configuration { membership.onApplied(configuration: entry.index) }
         comparison.onApplied()
+        context.callbacks.onEntryApplied?(entry)
         leader?.onApplied(entry, result)
     }
 

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
@@ -54,6 +55,8 @@ package final class ReplicaCallbacks {
     /// Called when the role or the leader has changed.
     package var onRoleChange: RoleChangeHandler?
     package var onApplying: ApplyObserver?
+    /// Called after each applied entry, while the broker's state is the result of that entry.
+    package var onEntryApplied: ((LogEntry) -> Void)?
     /// Called after entries were applied, with everything that they have changed since the last call.
     package var onApplied: ((BrokerChanges) -> Void)?
     /// Called when an entry that this leader proposed was applied, with the time since the proposal.

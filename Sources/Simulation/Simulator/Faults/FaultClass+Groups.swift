@@ -33,6 +33,11 @@ extension FaultClass: CustomStringConvertible {
         .oldImage,
     ]
 
+    /// Faults that the `BackupWorkload` injects, beside those of the nemesis.
+    static let bucketFaults: [FaultClass] = [
+        .bucketDown, .bucketRefuses, .bucketSilent, .bucketSlow, .bucketError, .bucketAnswerLost, .bucketLate,
+    ]
+
     /// Power failures. In runs with `holdfast.flush=async`, they can destroy data, and so hit only a fixed minority.
     static let powerFaults: [FaultClass] = [
         .powerOne, .powerAll, .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection,

@@ -195,6 +195,20 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case lockHandedOver = "lock-handed-over"
     case partitionAdded = "partition-added"
     case intruderRefused = "intruder-refused"
+    // Faults of the bucket. A late request takes effect seconds after its timeout.
+    case bucketDown = "bucket-down"
+    case bucketRefuses = "bucket-refuses"
+    case bucketSilent = "bucket-silent"
+    case bucketSlow = "bucket-slow"
+    case bucketError = "bucket-error"
+    case bucketAnswerLost = "bucket-answer-lost"
+    case bucketLate = "bucket-late"
+    // Events of the continuous backup.
+    case baseStored = "base-stored"
+    case objectSwept = "object-swept"
+    case partsMerged = "parts-merged"
+    case backupGap = "backup-gap"
+    case backupRestored = "backup-restored"
 }
 
 /// Number of times that each fault has taken effect.

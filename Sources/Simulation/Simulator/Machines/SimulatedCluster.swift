@@ -111,8 +111,8 @@ package final class SimulatedCluster {
     /// Lets the nodes notice a tick of the clock. Clusters that share a clock advance it only once.
     package func tickNodes() {
         bucket?.runDue()
-        for member in members { member.transport?.tick() }
-        for member in members { member.runtime?.tick() }
+        for member in members where !member.isPaused { member.transport?.tick() }
+        for member in members where !member.isPaused { member.runtime?.tick() }
     }
 
     /// Completes all disk work and delivers all messages. Time stands still.
@@ -124,7 +124,7 @@ package final class SimulatedCluster {
     /// false if there was nothing to do.
     @discardableResult package func step() -> Bool {
         var isBusy = false
-        for member in members where member.node != nil {
+        for member in members where member.node != nil && !member.isPaused {
             let work = member.endTurn()
             maximumTurnSteps = max(maximumTurnSteps, work.steps)
             if work.isCutShort { isBusy = true }

@@ -22,6 +22,8 @@ package struct SimulationPlan: Sendable {
         case upgrade
         /// Applications that use `HoldfastClient`.
         case swiftClient = "swift-client"
+        /// Continuous backup to a bucket with faults, and an operator who restores from it.
+        case backup
 
         package var description: String { rawValue }
 
@@ -29,6 +31,7 @@ package struct SimulationPlan: Sendable {
             switch self {
             case .transactions: 400
             case .groups, .compaction, .queues, .rocketmq: 250
+            case .backup: 200
             case .dedup: 120
             case .upgrade, .swiftClient: 50
             }
@@ -81,6 +84,7 @@ package struct SimulationPlan: Sendable {
     var queues: QueuePlan?
     var rocketMQ: RocketMQPlan?
     var dedup: DedupPlan?
+    var backup: BackupPlan?
     /// Time when the operator begins to upgrade the cluster; nil if the run has no upgrade.
     var upgradeTime: UInt64?
 
@@ -179,11 +183,13 @@ package struct SimulationPlan: Sendable {
         queues = keep(QueuePlan(choices), for: .queues)
         rocketMQ = keep(RocketMQPlan(choices), for: .rocketmq)
         dedup = keep(DedupPlan(choices), for: .dedup)
+        backup = keep(BackupPlan(choices), for: .backup)
         upgradeTime = keep(choices.number("upgrade-time", in: 500_000...2_000_000), for: .upgrade)
         subscriptions = SubscriptionPlan(choices, mixed)
 
         groups?.configure(&kafka.groups)
         compaction?.configure(&settings)
+        if let backup { settings.backup = backup.settings }
         if let limit = dedup?.memoryLimit { settings.dedupBytes = limit }
         // As in a server, a virtual host exists only after its creation.
         if mixed.has(.definitionImport) { settings.virtualHosts = ["/"] }

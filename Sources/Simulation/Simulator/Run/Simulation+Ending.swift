@@ -46,7 +46,12 @@ extension Simulation {
         switch ending {
         case .idle: _ = awaitRest()
         case .nodeDown: if leaveFollowerBehind() != nil, awaitRest() { checkHeldBytes() }
-        case .lowDisks: drainLowDisks()
+        case .lowDisks:
+            // Entries that wait for the bucket must not keep the disks low.
+            backup?.allowGaps()
+            backup?.setFault(.bucketDown)
+            drainLowDisks()
+            if violation == nil { backup?.audit() }
         case .slowFollower: if let follower = leaveFollowerBehind() { awaitCatchingUp(of: follower) }
         }
     }

@@ -46,14 +46,19 @@ extension Simulation {
             _ = run(until: plan.safetyPhase) { false }
         }
         if violation == nil { recovery = converge() }
+        backup?.setFault(nil)
         workload.close()
         if violation == nil { blockingClient?.finish() }
         if violation == nil { finish() }
+        if violation == nil { backup?.audit() }
         let elections = observer.elections
         if violation == nil { runEnding() }
         coverage[.committedUnflushed] += observer.unflushedCommits
         coverage[.leaderAckLost] += history.lostLeaderAcks
-        for machine in machines { machine.gateways?.abandon() }
+        for machine in machines {
+            machine.gateways?.abandon()
+            machine.store?.dropAll()
+        }
         dropTimers()
         return SimulationResult(
             seed: plan.seed, violation: violation, coverage: coverage, pairs: workload.mixed?.history.pairs ?? [],
@@ -89,6 +94,7 @@ extension Simulation {
     private func converge() -> UInt64 {
         logEvent("phase", "liveness", "faults end")
         nemesis.stop(in: self)
+        backup?.beginRecovery()
         guard endChanges(), workload.upgrade?.finish() ?? true else { return 0 }
         let voters = machines.filter { clusterOperator.membership.voters.contains($0.id.rawValue) }
         let majority = voters.count / 2 + 1

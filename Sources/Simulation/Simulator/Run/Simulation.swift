@@ -41,6 +41,8 @@ package final class Simulation {
     private(set) lazy var workload = Workload(simulation: self, random: workloadRandom)
     private let workloadRandom: SimulationRandom
     private(set) lazy var clusterOperator = ClusterOperator(simulation: self)
+    /// Nil in a run without continuous backup.
+    private(set) lazy var backup = plan.backup.map { BackupWorkload(simulation: self, plan: $0) }
     /// Closures that `after` has scheduled, by token; nil for an unused token.
     private var timers: [(() -> Void)?] = []
     /// Tokens that can be reused.
@@ -171,6 +173,7 @@ package final class Simulation {
     private func tick(_ number: Int, _ incarnation: Int, _ event: SimulationEvent) {
         guard let machine = process(number, incarnation, event) else { return }
         trace.event(now, 1, number, 0)
+        while machine.store?.deliverNext() == true {}
         machine.transport?.tick()
         machine.runtime?.tick()
         finishTurn(machine)
@@ -221,6 +224,7 @@ package final class Simulation {
             schedule(.connect(pair: pair), after: 1000)
         }
         workload.begin()
+        backup?.begin()
     }
 
     func start(_ machine: Machine) {
@@ -236,10 +240,10 @@ package final class Simulation {
         do throws(NodeError) {
             let rack = plan.hasSessionsAndRacks ? Fetcher.rack(ofMachine: machine.number) : ""
             let advertisement = Advertisement.simulated(machine.id, rack: rack, moves: machine.moves)
-            let (node, findings) = try machine.start(plan.settings, over: self, advertisement: advertisement) {
-                [unowned self, unowned machine] in
-                self.scheduleDisk(machine, $0)
-            }
+            let (node, findings) = try machine.start(
+                plan.settings, over: self, advertisement: advertisement,
+                store: backup?.bucket.connect(sender: machine.number)
+            ) { [unowned self, unowned machine] in self.scheduleDisk(machine, $0) }
             for finding in findings { logEvent("node \(machine.id)", "found", "\(finding)") }
             install(node, on: machine)
             if machine.data == .lost { return fail("node \(machine.id) started although its data is lost") }
@@ -291,6 +295,7 @@ package final class Simulation {
             default: break
             }
             self.workload.queues?.countCoverage(of: event)
+            self.backup?.onEvent(event)
             self.logEvent("node \(machine.id)", "event", "\(event)")
         }
         node.replica.queueEnvironment.onNotice = { [unowned self, unowned machine] notice in
@@ -298,6 +303,7 @@ package final class Simulation {
         }
         observer.started(machine)
         majorityCheck.watch(node)
+        backup?.watch(node.replica)
     }
 
     /// Stops a node for the rest of the run. It has lost its newest entries without noticing it, because the damage

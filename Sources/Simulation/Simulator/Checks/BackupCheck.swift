@@ -1,0 +1,172 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSimulatedIO
+
+/// Checks the continuous backups of all clusters that share a bucket. `Check/Simulator.md` explains the rules O1 to O6.
+final class BackupCheck {
+    /// What is known about one cluster.
+    struct Site {
+        fileprivate(set) var log = CommittedLog()
+        /// State of the backup after the last entry of `log`.
+        fileprivate(set) var history: BackupHistory?
+        /// Breaks of the backup for which a fault has given a reason.
+        var excused: Set<BackupHistory.Break> = []
+        /// Histories that this cluster has begun.
+        fileprivate var own: Set<HistoryID> = []
+
+        /// Last entry that is not one of the backup's own commands.
+        var lastChange: UInt64 { history?.lastChange(through: log.last) ?? log.last }
+    }
+
+    /// A request's sender is the node's `Machine.number`, plus this for each earlier site.
+    static let sendersPerSite = 100
+
+    var sites: [Site] = []
+    /// Histories that others have changed: a clone, or a lifecycle rule. O2 does not hold for them.
+    var disturbed: Set<HistoryID> = []
+    /// Time for which entries must stay restorable; nil in runs whose clocks may be wrong.
+    var keepTime: Duration?
+    /// Whether a majority of a site has had an entry on disk.
+    var isFlushed: (_ site: Int, _ index: UInt64) -> Bool = { _, _ in true }
+    var onViolation: (String) -> Void = { _ in }
+    /// Number of puts so far, without the followers' tests of access.
+    private(set) var putCount = 0
+
+    private let bucket: SimulatedBucket
+    private var objects = BucketHistory()
+    /// Ids that restores have chosen for a new cluster, with their last entries.
+    private var newClusters: [(id: ClusterID, last: LogPoint)] = []
+
+    init(_ bucket: SimulatedBucket) {
+        self.bucket = bucket
+        bucket.onRequest = { [unowned self] request, _ in onSent(request) }
+        bucket.onEffect = { [unowned self] in onEffect($0) }
+    }
+
+    // MARK: The log
+
+    /// Follows the entries that a node applies. Call it after each start.
+    func watch(_ replica: Replica, of site: Int) {
+        replica.callbacks.onEntryApplied = { [unowned self, unowned replica] entry in
+            if entry.index > sites[site].log.last {
+                onApplied(entry, state: replica.broker, oldest: replica.log.firstIndex, at: site)
+            }
+        }
+    }
+
+    /// `state` is the result of `entry`, and `oldest` is the first entry of the node's log.
+    func onApplied(_ entry: LogEntry, state: Broker, oldest: UInt64, at site: Int) {
+        guard sites[site].log.record(entry, state: state, oldest: oldest) else { return }
+        let before = exchange(&sites[site].history, with: state.backups.history)
+        guard let history = sites[site].history, history != before else { return }
+        if history.writers.first?.index == entry.index { sites[site].own.insert(history.id) }
+        if let reason = history.lastBreak, !sites[site].excused.contains(reason) {
+            onViolation("O2: no fault explains the break at entry \(entry.index): \(reason.text)")
+        }
+        if let keepTime, let oldest = history.bases.first?.base, before?.id == history.id,
+            before?.bases.first.map({ $0.base != oldest }) == true,
+            entry.timestamp - oldest.timeMs < keepTime.wholeMilliseconds
+        {
+            onViolation("O2: the oldest kept base is only \(entry.timestamp - oldest.timeMs) ms old")
+        }
+        if before.map(BucketHistory.Promise.init) != BucketHistory.Promise(history) {
+            checkPromise(history) { "O2: the log relies on \($0), which the bucket lacks" }
+        }
+    }
+
+    /// Checks O6: describes what keeps a site from being restorable through `goal`; nil if nothing does.
+    func lag(of site: Int, goal: UInt64) -> String? {
+        guard let history = sites[site].history else { return "O6: no leader begins a history" }
+        guard history.mark >= goal else { return "O6: the mark stays at \(history.mark), before entry \(goal)" }
+        guard let newest = history.bases.last, newest.end == nil else { return "O6: no leader stores a base" }
+        return nil
+    }
+
+    // MARK: The bucket
+
+    private func onSent(_ request: SimulatedBucket.Request) {
+        guard request.operation == .put || request.operation == .delete else { return }
+        let site = request.sender / Self.sendersPerSite
+        let bytes = request.operation == .put ? request.bytes : nil
+        if let wrong = objects.onSent(request.name, bytes: bytes, own: sites[site].own) { return onViolation(wrong) }
+        guard bytes != nil, let object = BucketHistory.parse(request.name)?.object else { return }
+        if case .probe = object { return }
+        putCount += 1
+        if case .part(let part) = object, !isFlushed(site, part.last) {
+            onViolation("O1: entry \(part.last) is uploaded before a majority has it on disk")
+        }
+    }
+
+    private func onEffect(_ request: SimulatedBucket.Request) {
+        if request.operation == .put { objects.onChanged(request.name, size: request.bytes.count) }
+        guard request.operation == .delete else { return }
+        objects.onChanged(request.name, size: nil)
+        for history in sites.compactMap(\.history) where request.name.hasPrefix(history.id.prefix) {
+            checkPromise(history) { "O4: a node deletes \(request.name), but the log relies on \($0)" }
+        }
+    }
+
+    private func checkPromise(_ history: BackupHistory, _ violation: (_ lack: String) -> String) {
+        if !disturbed.contains(history.id), let lack = objects.lack(of: .init(history)) { onViolation(violation(lack)) }
+    }
+
+    /// Removes an object, as a lifecycle rule does. Returns whether a log relies on something that is missing now.
+    func lose(_ name: String) -> Bool {
+        bucket.remove(name)
+        objects.onChanged(name, size: nil)
+        if let id = HistoryID(ofObject: name) { disturbed.insert(id) }
+        return sites.compactMap(\.history).contains { objects.lack(of: .init($0)) != nil }
+    }
+
+    // MARK: Restores
+
+    /// Lists a history, as a restore does first.
+    func reader(of history: HistoryID) throws -> BackupReader {
+        try BackupStore(WaitingBucket(bucket), only: history).reader()
+    }
+
+    /// Restores a site at one of the entries that its log calls restorable, or at the newest one. Returns the entry;
+    /// nil if there is no base yet, or after a violation.
+    @discardableResult func restore(_ site: Int, isNewest: Bool, using random: inout SimulationRandom) -> UInt64? {
+        guard let history = sites[site].history, let newest = history.bases.last else { return nil }
+        let kept = isNewest ? newest : random.pick(history.bases)
+        let end = kept.end ?? history.mark
+        let entry = isNewest ? end : random.between(kept.base.last...end)
+        do {
+            let point = try restore(isNewest ? .newest : .entry(entry), from: try reader(of: history.id))
+            if isNewest ? point.last.index >= entry : point.last.index == entry { return point.last.index }
+            onViolation("O2: the restore for entry \(entry) ends at entry \(point.last.index)")
+        } catch let error as ViolationError {
+            onViolation(error.description)
+        } catch {
+            onViolation("O2: entry \(entry) cannot be restored: \(error)")
+        }
+        return nil
+    }
+
+    /// Restores with the production code, and checks O1. Throws a `ViolationError` if the result is wrong, and another
+    /// error if the restore has named what is missing.
+    func restore(_ target: RestorePoint.Target, from reader: BackupReader) throws -> RestorePoint {
+        let point = try RestorePoint(target, from: reader)
+        guard point.image.damage.isEmpty else {
+            if reader.problems.isEmpty { throw ViolationError("O1: a restore lacks entries, and names no object") }
+            throw BackupError(reader.problems.joined(separator: "; "))
+        }
+        let last = point.last
+        guard let site = sites.firstIndex(where: { $0.log.entry(last.index)?.chain == last.chain }) else {
+            throw ViolationError("O1: no cluster has committed the last entry of the restore at entry \(last.index)")
+        }
+        var entries: [LogEntry] = []
+        try point.image.forEachEntry { entries.append($0) }
+        try sites[site].log.check(point.image.state, entries: entries, at: last.index)
+        let id = point.newCluster(inputs: "")
+        if let other = newClusters.first(where: { $0.id == id && $0.last != last }) {
+            throw ViolationError("O1: restores at the entries \(other.last.index) and \(last.index) get one cluster id")
+        }
+        newClusters.append((id, last))
+        return point
+    }
+}

@@ -1,0 +1,104 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSimulatedIO
+
+/// The bucket of a run with continuous backup, its faults, and an operator who restores the cluster now and then. It
+/// has its own random numbers, and the `Nemesis` does not know it: no other rule may depend on the bucket (O5).
+final class BackupWorkload {
+    let bucket: SimulatedBucket
+
+    private unowned let simulation: Simulation
+    private let plan: BackupPlan
+    private let check: BackupCheck
+    private var random: SimulationRandom
+    private var fault: FaultClass?
+
+    init(simulation: Simulation, plan: BackupPlan) {
+        self.simulation = simulation
+        self.plan = plan
+        random = SimulationRandom(seed: plan.seed)
+        bucket = SimulatedBucket(seed: random.next(), clock: simulation.time)
+        bucket.pageSize = plan.pageSize
+        bucket.faults = .init(nil)
+        check = BackupCheck(bucket)
+        check.sites = [BackupCheck.Site()]
+        check.onViolation = { [unowned simulation] in simulation.fail($0) }
+        // With changes of the members, the size of a majority at the time of a flush is unknown.
+        let majority = simulation.plan.spares > 0 ? 1 : simulation.plan.machines / 2 + 1
+        check.isFlushed = { [observer = simulation.observer] in observer.machineCount(thatHaveFlushed: $1) >= majority }
+        let checking = bucket.onRequest
+        bucket.onRequest = { [unowned self] request, mishap in
+            if let fault, mishap != nil || fault == .bucketSlow { self.simulation.coverage[fault] += 1 }
+            checking?(request, mishap)
+        }
+        let harmful = FaultClass.dataLossFaults + [.helix, .lowSpace]
+        if simulation.plan.faults.contains(where: harmful.contains) { allowGaps() }
+    }
+
+    func begin() {
+        changeFault()
+        for isNewest in [false, true] {
+            simulation.after(random.between(0...simulation.plan.safetyPhase)) { [unowned self] in
+                restore(isNewest: isNewest)
+            }
+        }
+    }
+
+    func watch(_ replica: Replica) { check.watch(replica, of: 0) }
+
+    func onEvent(_ event: ReplicaEvent) {
+        switch event {
+        // A snapshot brings only the live entries, so this node may lead without those after the mark.
+        case .snapshotReceived: allowGaps()
+        case .backup(.baseStored): simulation.coverage[.baseStored] += 1
+        case .backup(.gap): simulation.coverage[.backupGap] += 1
+        case .backup(.swept(let deleted, let merged)):
+            simulation.coverage[.objectSwept] += deleted
+            simulation.coverage[.partsMerged] += merged
+        default: break
+        }
+    }
+
+    func allowGaps() { check.sites[0].excused.insert(.gap) }
+
+    // MARK: Faults
+
+    /// Sets the fault of the bucket; nil for none.
+    func setFault(_ new: FaultClass?) {
+        if new != fault { simulation.logEvent("bucket", new?.rawValue ?? "healed") }
+        fault = new
+        bucket.faults = .init(new)
+    }
+
+    private func changeFault() {
+        guard simulation.nemesis.isActive, !plan.faults.isEmpty else { return }
+        setFault(random.chance(perMille: 500) ? random.pick(plan.faults) : nil)
+        simulation.after(random.between(300_000...3_000_000)) { [unowned self] in changeFault() }
+    }
+
+    func beginRecovery() { setFault(plan.isDownInRecovery ? .bucketSilent : nil) }
+
+    // MARK: Restores
+
+    private func restore(isNewest: Bool) {
+        guard let entry = check.restore(0, isNewest: isNewest, using: &random) else { return }
+        simulation.coverage[.backupRestored] += 1
+        simulation.logEvent("operator", "restores", "entry \(entry)")
+    }
+
+    /// Heals the bucket. All entries so far must then become restorable (O6).
+    func audit() {
+        setFault(nil)
+        let goal = check.sites[0].lastChange
+        let hasCaughtUp = simulation.wait {
+            check.lag(of: 0, goal: goal)
+        } backlog: {
+            check.sites[0].history.map { Int(goal - min(goal, $0.mark)) }
+        }
+        guard hasCaughtUp else { return }
+        restore(isNewest: false)
+        restore(isNewest: true)
+    }
+}
