@@ -119,7 +119,16 @@ extension FuzzTarget {
             .topics(.create(name: "u", id: TopicID(high: 3, low: 4), partitionCount: 1, configs: [])),
             .topics(.delete(1)), .backups(.recordBackup(CompletedBackup(cluster: "c", startedAt: 1))),
             .backups(.saveRestore(RestoreProgress(topic: 0, source: 2))), .backups(.endRestore(topic: 1)),
-        ] + queueCommands
+        ] + queueCommands + historyCommands.map { .backups(.history($0)) }
+    }
+
+    private static var historyCommands: [HistoryCommand] {
+        let base = BackupBase(
+            first: 3, last: 4, timeMs: 5, stateLength: 6, writer: .init(index: 7, token: 8), counter: 9)
+        return [
+            .begin(HistoryID(1), token: 2, first: 3, reason: nil), .addWriter(token: 4), .mark(6, timeMs: 5),
+            .addBase(KeptBase(base)), .skip(first: 11), .expire(before: 2),
+        ]
     }
 
     /// The queue gets topic number 2.

@@ -29,6 +29,18 @@ groups:
 
   - name: holdfast-nodes
     rules:
+      # Only the leader raises the alarms about backups. A leader without the settings raises none.
+      - alert: HoldfastBackupBehind
+        expr: >-
+          max by (job) (holdfast_backup_age_seconds > (holdfast_backup_max_age_seconds > 0))
+          unless on (job) holdfast_alarm{code=~"backup-behind|backup-overdue"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.job }} cannot restore its last {{ $value | humanizeDuration }}"
+          description: "Check that the leader has the same settings for backups as the other nodes."
+          runbook: "Run/Trouble.md#other-alerts"
+
       - alert: HoldfastClusterDown
         expr: max by (job) (up{job=~"holdfast.*"}) == 0
         for: 30s

@@ -24,6 +24,7 @@ extension Configuration {
         settings.levels = levels
         settings.rewriteCheckInterval = rewriteCheckInterval
         settings.tasks = tasks
+        settings.backup = backup
         for resource in Resource.allCases { settings.limits[resource] = memory.scaled(settings.limits[resource]) }
         settings.dedupBytes = dedupBytes
         settings.limits[.largeRequests] = arrivingRequestBytes
@@ -44,6 +45,26 @@ extension Configuration {
         settings.idleMilliseconds = idleMilliseconds
         settings.requiresImport = access.definitionsFile != nil
         return settings
+    }
+}
+
+extension BackupSettings {
+    init(_ values: SettingValues) throws(ConfigurationError) {
+        self.init()
+        let hours = try values.integer("backup-keep-hours", in: 1...9_000)
+        let keep = try values.integer(
+            "backup-keep-ms", in: 100...(1 << 35), default: hours.converted(from: .hours, to: .milliseconds))
+        let interval = try values.integer("backup-base-interval-ms", in: 100...86_400_000)
+        // The state has a record of each kept base.
+        guard keep / interval <= 10_000 else {
+            throw ConfigurationError(
+                "backup-base-interval-ms \(interval) would keep more than 10000 bases; raise it, or lower "
+                    + "backup-keep-hours")
+        }
+        keepTime = .milliseconds(keep)
+        baseInterval = .milliseconds(interval)
+        uploadInterval = .milliseconds(try values.integer("backup-upload-interval-ms", in: 10...3_600_000))
+        alarmAge = .milliseconds(try values.integer("backup-alarm-age-ms", in: 100...86_400_000))
     }
 }
 

@@ -25,6 +25,7 @@ package struct Configuration: Sendable {
     package var trust: TrustConfiguration
     /// Setting `object-store`, with the settings of its client; nil if it is not set.
     package var bucket: BucketSettings?
+    package var backup: BackupSettings
     package var queuesInMetrics: Int
     package var topicsInMetrics: Int
     package var groupsInMetrics: Int
@@ -80,6 +81,7 @@ package struct Configuration: Sendable {
         peers = try values.addresses("peers")
         trust = try TrustConfiguration(values)
         bucket = try Self.bucket(values)
+        backup = try BackupSettings(values)
         queuesInMetrics = try values.integer("metrics-max-queues", in: 0...10_000)
         topicsInMetrics = try values.integer("metrics-max-topics", in: 0...10_000)
         groupsInMetrics = try values.integer("metrics-max-groups", in: 0...10_000)

@@ -19,12 +19,20 @@ package struct Setting: Sendable {
     /// All settings, in the order of `--help`.
     package static let all: [Setting] = [
         identity, Protocols.all.flatMap { $0.listenerSettings }, [NamedListener.setting], securityAndAdmin, bucket,
-        Protocols.all.flatMap { $0.featureSettings }, tuning,
+        backup, Protocols.all.flatMap { $0.featureSettings }, tuning,
     ].flatMap { $0 }
 
     package static let bucket =
         [Setting("object-store", "s3://BUCKET/PREFIX", "bucket to which the leader uploads its log each second")]
         + BucketSettings.options.map { Setting($0.name, $0.placeholder, $0.help) }
+
+    private static let backup = [
+        Setting("backup-keep-hours", "N", "time for which the bucket can restore each moment", "48"),
+        Setting("backup-keep-ms", "MS", "the same in milliseconds; it replaces backup-keep-hours"),
+        Setting("backup-upload-interval-ms", "MS", "interval at which new entries go to the bucket", "1000"),
+        Setting("backup-base-interval-ms", "MS", "interval between two copies of the state in the bucket", "3600000"),
+        Setting("backup-alarm-age-ms", "MS", "time that a change may stay out of the bucket without an alarm", "60000"),
+    ]
 
     private static let identity = [
         Setting("data", "DIR", "data directory, made by `holdfast format`"),

@@ -15,7 +15,9 @@ extension AdminHandler {
 
     private var maximumBackupAge: Int { context.configuration.backupHours.converted(from: .hours, to: .seconds) }
 
-    package var backupDocument: Document { ["ageSeconds": backupAge, "maximumAgeSeconds": maximumBackupAge] }
+    package var backupDocument: Document {
+        ["ageSeconds": backupAge, "maximumAgeSeconds": maximumBackupAge, "continuous": continuousBackupDocument]
+    }
 
     var backupAlarms: [Alarm] {
         guard maximumBackupAge > 0, backupAge ?? .max > maximumBackupAge else { return [] }
@@ -42,7 +44,14 @@ extension AdminHandler {
     }
 
     func addBackupMetrics(to page: inout MetricsPage) {
-        page.gauge("holdfast_backup_age_seconds", "age of the last complete backup, -1 if none", backupAge ?? -1)
-        page.gauge("holdfast_backup_max_age_seconds", "the setting backup-max-age-hours", maximumBackupAge)
+        let isContinuous = replica.continuousBackup != nil
+        page.gauge(
+            "holdfast_backup_age_seconds",
+            "with a bucket, age of the oldest change that cannot be restored; else of the last backup; -1 if none",
+            (isContinuous ? continuousBackupAge : backupAge) ?? -1)
+        let alarmAge = Int(replica.settings.backup.alarmAge.wholeSeconds)
+        page.gauge(
+            "holdfast_backup_max_age_seconds", "age of the backup that raises an alarm, 0 for no alarm",
+            isContinuous ? alarmAge : maximumBackupAge)
     }
 }

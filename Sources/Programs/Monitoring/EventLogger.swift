@@ -12,6 +12,8 @@ import HoldfastSystemIO
 package struct EventLogger {
     private static let oldCopyAdvice = "this node neither votes nor acknowledges until the other nodes answer"
     private static let chainText = "log differs from a peer's; stop both nodes and compare them with 'holdfast verify'"
+    private static let idInUseText =
+        "the cluster knows this node's id with another data directory; remove that member first"
 
     let logger: LineLogger
     let replica: Replica
@@ -141,9 +143,7 @@ package struct EventLogger {
             logger.info("not a member yet: this node asks the leader to add it")
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
         case .nodeIDInUse:
-            logger.error(
-                "the cluster knows this node's id with another data directory; remove that member first: "
-                    + "'holdfast cluster remove --node \(configuration.node)'")
+            logger.error("\(Self.idInUseText): 'holdfast cluster remove --node \(configuration.node)'")
         case .backup(let event): log(event)
         }
     }

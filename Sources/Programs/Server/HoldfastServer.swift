@@ -67,7 +67,8 @@ package final class HoldfastServer {
         let entropy = SystemEntropy()
         let environment = NodeEnvironment(
             settings: configuration.nodeSettings, disk: disk, queue: queue, transport: links, clock: loop,
-            entropy: entropy, queueFactory: QueueEnvironment(clock: loop, entropy: entropy, format: queueMessageFormat))
+            entropy: entropy, queueFactory: QueueEnvironment(clock: loop, entropy: entropy, format: queueMessageFormat),
+            objectStore: try configuration.startObjectStore(loop))
         let node = try Self.openNode(environment, identity, configuration, logger)
         var settings = configuration.gatewaySettings
         if let key { settings.access.mockSaltSecret = key.current.mockSaltSecret }

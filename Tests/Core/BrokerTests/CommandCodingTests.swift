@@ -181,8 +181,15 @@ struct CommandCodingTests {
                     name: QueueName(host: "/", name: "owned"), isDurable: true, isAutoDelete: false,
                     arguments: ["x-dedup-window-ms": .int32(9)], owner: "ann"), id: TopicID(high: 3, low: 3))),
         .backups(.recordBackup(CompletedBackup(cluster: "c", startedAt: 1))), .backups(.endRestore(topic: 1)),
-        .backups(.saveRestore(RestoreProgress(topic: 0, source: 2))), .backups(.resumeExpiry), .testMark,
+        .backups(.saveRestore(RestoreProgress(topic: 0, source: 2))), .backups(.resumeExpiry),
+        .backups(.history(.begin(HistoryID(1), token: 2, first: 3, reason: .clone))),
+        .backups(.history(.addWriter(token: 4))), .backups(.history(.mark(6, timeMs: 5))),
+        .backups(.history(.addBase(KeptBase(base, madeAtMs: 9, format: 10)))), .backups(.history(.skip(first: 11))),
+        .backups(.history(.expire(before: 2))), .testMark,
     ]
+
+    private static let base = BackupBase(
+        first: 3, last: 4, timeMs: 5, stateLength: 6, writer: WriterID(index: 7, token: 8), counter: 9)
 
     private var commandsOfLevel1: [Command] { commands.filter { $0.refusal(at: .first) == nil } }
 

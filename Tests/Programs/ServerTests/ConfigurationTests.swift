@@ -66,6 +66,20 @@ import Testing
         #expect(complaint(Self.minimum + ["--group-max-session-ms", "100"]).contains("group-min-session-ms 6000"))
     }
 
+    @Test func theContinuousBackupHasSettings() throws {
+        let (defaults, own) = (try configuration(Self.minimum).nodeSettings.backup, BackupSettings())
+        #expect(defaults.keepTime == own.keepTime && defaults.baseInterval == own.baseInterval)
+        #expect(defaults.uploadInterval == own.uploadInterval && defaults.alarmAge == own.alarmAge)
+        #expect(
+            try configuration(Self.minimum + ["--backup-keep-hours", "2"]).nodeSettings.backup.keepTime == .hours(2))
+        let short = ["--backup-keep-ms", "3000", "--backup-base-interval-ms", "500"]
+        let backup = try configuration(Self.minimum + short).nodeSettings.backup
+        #expect(backup.keepTime == .seconds(3) && backup.baseInterval == .milliseconds(500))
+        #expect(
+            complaint(Self.minimum + ["--backup-keep-hours", "9000", "--backup-base-interval-ms", "500"]).contains(
+                "10000 bases"))
+    }
+
     @Test func theMemoryForMessageIDsIsASetting() throws {
         #expect(try configuration(Self.minimum).nodeSettings.dedupBytes == NodeSettings().dedupBytes)
         #expect(try configuration(Self.minimum + ["--dedup-bytes", "70000"]).nodeSettings.dedupBytes == 70_000)

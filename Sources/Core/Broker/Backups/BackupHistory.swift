@@ -160,7 +160,10 @@ package struct BackupHistory: Equatable, Sendable {
         case .skip(let first):
             guard first > mark + 1, first <= index else { break }
             for slot in bases.indices where bases[slot].end == nil { bases[slot].end = mark }
-            if !bases.isEmpty { (lastBreak, lastBreakMs) = (.gap, clock) }
+            if !bases.isEmpty {
+                lastBreak = .gap
+                lastBreakMs = clock
+            }
             exposedSinceMs = exposedSinceMs ?? markTimeMs
             start = first
             mark = first - 1

@@ -34,7 +34,9 @@ package struct BackupState: Sendable {
         cutoff > restoredAt || cutoff <= 0 ? cutoff : max(cutoff - downtime, 0)
     }
 
-    mutating func apply(_ command: BackupCommand, _ directory: TopicDirectory, index: UInt64, clock: Int64) -> ApplyResult {
+    mutating func apply(_ command: BackupCommand, _ directory: TopicDirectory, index: UInt64, clock: Int64)
+        -> ApplyResult
+    {
         switch command {
         case .recordBackup(let backup): last = backup
         case .saveRestore(let progress):

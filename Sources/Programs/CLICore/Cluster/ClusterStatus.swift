@@ -149,8 +149,17 @@ package struct ClusterStatus {
                         }
                 ).text + hint("group", shown: groups.count)
         }
-        return text + queueTable + GroupText.lines(ofWaiting: waiting) + "\n" + copiesInProgress + summary + "\n"
-            + (verdict.map { $0.headline + $0.lines } ?? "")
+        return text + queueTable + GroupText.lines(ofWaiting: waiting) + "\n" + copiesInProgress + backupLine
+            + summary + "\n" + (verdict.map { $0.headline + $0.lines } ?? "")
+    }
+
+    /// Line about the continuous backup; empty without a bucket.
+    private var backupLine: String {
+        guard let backup = best?["continuousBackup"], let bucket = backup["bucket"]?.text else { return "" }
+        guard let age = backup["ageSeconds"]?.int, backup["bases"]?.int ?? 0 > 0 else {
+            return "backup to \(bucket.printable): nothing can be restored yet\n"
+        }
+        return "backup to \(bucket.printable): \(age) s behind, stored through entry \(Self.number(backup["mark"]))\n"
     }
 
     /// One line for each node that copies the leader's data.

@@ -27,6 +27,9 @@ package enum AlarmCode: String, CaseIterable {
 
     // Backups
     case backupOverdue = "backup-overdue"
+    case backupBehind = "backup-behind"
+    case backupBroken = "backup-broken"
+    case bucketFails = "bucket-fails"
     case restoreUnfinished = "restore-unfinished"
     case expiryHeld = "expiry-held"
 

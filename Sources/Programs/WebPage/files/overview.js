@@ -61,8 +61,12 @@ function leadership({ leader, leaderSince, servedBy, time, nodes }) {
   return `${isAtRisk ? "One more failure stops the cluster. " : ""}Node ${leader} leads${since}.`;
 }
 
-const lastBackup = ({ backup }) =>
-  (Number.isInteger(backup?.ageSeconds) ? ` The last backup is ${age(1000 * backup.ageSeconds)} old.` : "");
+function lastBackup({ backup }) {
+  const { bases, ageSeconds } = backup?.continuous ?? {};
+  if (bases === 0) return " The bucket has no complete backup yet.";
+  if (bases) return ` The backup in the bucket is ${ageSeconds ? `${age(1000 * ageSeconds)} behind` : "up to date"}.`;
+  return Number.isInteger(backup?.ageSeconds) ? ` The last backup is ${age(1000 * backup.ageSeconds)} old.` : "";
+}
 
 /** The node's advice has commands in single quotes. */
 const withCommands = (text) => text.split(/'(holdfast [^']*)'/).map((part, at) => (at % 2 ? h("code", part) : part));

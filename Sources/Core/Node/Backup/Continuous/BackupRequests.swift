@@ -21,6 +21,8 @@ final class BackupRequests {
 
     /// Last error of a request that is repeated until it succeeds; nil once all those have succeeded.
     private(set) var failure: ObjectStoreError?
+    /// Tick at which `failure` has ceased to be nil.
+    private(set) var failingSince = 0
     private var failingCount = 0
     private var waiting: [Request] = []
     private var openCount = 0
@@ -95,6 +97,7 @@ final class BackupRequests {
             if request.giveUp == nil {
                 if request.failures == 0 { failingCount += 1 }
                 if failure?.kind != error.kind { context.report(.backup(.failing(error))) }
+                if failure == nil { failingSince = context.ticks }
                 failure = error
             }
             var retry = request

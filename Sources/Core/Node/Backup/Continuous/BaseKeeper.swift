@@ -52,9 +52,14 @@ final class BaseKeeper {
 
     private func makeBase() {
         let history = task.history
-        let (timeMs, madeAtMs, format) = (replica.broker.clock, nowMs, replica.broker.digestFormat)
+        let timeMs = replica.broker.clock
+        let madeAtMs = nowMs
+        let format = replica.broker.digestFormat
         let onEncoded = requests.unlessCancelled { [unowned self] (result: Result<BackupServer.Base, DiskError>) in
-            guard let (manifest, state) = result.value else { return isBusy = false }
+            guard let (manifest, state) = result.value else {
+                isBusy = false
+                return
+            }
             let base = BackupBase(
                 first: manifest.first, last: manifest.last.index, timeMs: max(timeMs, 0),
                 stateLength: manifest.stateLength, writer: history.writer, counter: backup.nextCounter())
@@ -64,7 +69,10 @@ final class BaseKeeper {
     }
 
     private func store(_ state: ByteSlice, from offset: Int, of kept: KeptBase, _ manifest: BackupManifest) {
-        guard offset < state.count else { return waiting = (kept, manifest) }
+        guard offset < state.count else {
+            waiting = (kept, manifest)
+            return
+        }
         let count = min(state.count - offset, settings.partBytes)
         let name = BackupObject.state(kept.base, offset: UInt64(offset)).name(in: task.history.id)
         requests.put(name, [state.slice(offset, count)]) { [unowned self] in
@@ -98,7 +106,8 @@ final class BaseKeeper {
     /// Lists the history. `state` is from before the first page, so the list has all objects that `state` needs.
     private func list(_ state: BackupHistory, after: String?, pages: [BackupListing], count: Int) {
         guard count <= Self.maximumObjects else {
-            let text = "the history has more than \(Self.maximumObjects) objects; use a new prefix, and keep fewer hours"
+            let text =
+                "the history has more than \(Self.maximumObjects) objects; use a new prefix, and keep fewer hours"
             return endSweep(ObjectStoreError(.refused, text))
         }
         requests.list(state.id.prefix, after: after, giveUp: giveUp) { [unowned self] page in
@@ -110,7 +119,8 @@ final class BaseKeeper {
     }
 
     private func plan(_ state: BackupHistory, _ pages: [BackupListing]) {
-        let (first, partBytes) = (replica.storage.log.firstIndex, settings.partBytes)
+        let first = replica.storage.log.firstIndex
+        let partBytes = settings.partBytes
         inBackground({ () -> (sweep: BackupSweep, merges: [ClosedRange<UInt64>])? in
             var listing = BackupListing(state.id)
             for page in pages { listing.add(page) }
@@ -164,7 +174,8 @@ final class BaseKeeper {
         isBusy = false
     }
 
-    private func inBackground<Value: Sendable>(_ job: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void) {
+    private func inBackground<Value: Sendable>(_ job: @escaping @Sendable () -> Value, then: @escaping (Value) -> Void)
+    {
         let completed = requests.unlessCancelled { (result: Result<Value, DiskError>) in
             guard case .success(let value) = result else { fatalError("a job without the disk has failed") }
             then(value)

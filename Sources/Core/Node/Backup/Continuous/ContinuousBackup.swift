@@ -47,6 +47,13 @@ package final class ContinuousBackup {
     /// Last error of this node's uploads or of its test of access; nil while they succeed.
     package var failure: ObjectStoreError? { requests.failure }
 
+    /// An error that needs an operator: a refusal, a failure that has lasted for `alarmAge`, or a failed sweep.
+    package var lastingFailure: ObjectStoreError? {
+        let isOld =
+            context.ticks - requests.failingSince >= context.settings.ticks(in: context.settings.backup.alarmAge)
+        return (failure?.kind == .refused || isOld ? failure : nil) ?? sweepFailure
+    }
+
     /// Age of the oldest change that cannot be restored; zero if all can. Nil until a leader has begun a history.
     package var age: Duration? {
         guard let history = machine.broker.backups.history else { return nil }

@@ -71,7 +71,8 @@ final class PartUploader {
         }
         let removals = task.history.removals.filter { (name.first...name.last).contains($0.entry) }
         if removals.isEmpty { return putPart() }
-        backup.requests.put(BackupObject.removals(name).name(in: history), [RemovalList.encode(removals)], then: putPart)
+        backup.requests.put(
+            BackupObject.removals(name).name(in: history), [RemovalList.encode(removals)], then: putPart)
     }
 
     private func onStored(_ name: PartName) {

@@ -68,7 +68,8 @@ package struct BackupCatalog: Sendable {
         bases = listing.bases.filter { $0.manifestSize != nil && $0.name.last <= limit($0.name.writer) }
             .sorted { $0.name.last < $1.name.last }
         removals = listing.removals.filter { $0.name.last <= limit($0.name.writer) }
-        pieces = Self.cover(parts.map { Piece(part: $0, entries: $0.name.first...min($0.name.last, limit($0.name.writer))) })
+        pieces = Self.cover(
+            parts.map { Piece(part: $0, entries: $0.name.first...min($0.name.last, limit($0.name.writer))) })
         findRanges()
         findHoles(parts.filter { $0.name.last <= limit($0.name.writer) }.map(\.name.stored))
     }
@@ -124,7 +125,9 @@ package struct BackupCatalog: Sendable {
         var runs: [Run] = []
         for piece in pieces {
             var first = piece.entries.lowerBound
-            if let last = runs.last, last.entries.upperBound + 1 == first { first = runs.removeLast().entries.lowerBound }
+            if let last = runs.last, last.entries.upperBound + 1 == first {
+                first = runs.removeLast().entries.lowerBound
+            }
             runs.append((first...piece.entries.upperBound, piece.part.name.timeMs))
         }
         return runs

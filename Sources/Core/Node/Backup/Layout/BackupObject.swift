@@ -68,7 +68,9 @@ package enum BackupObject: Hashable, Sendable {
     }
 
     private static func parse(_ path: [Substring]) -> BackupObject? {
-        let numbers = path[2].utf8.split(separator: UInt8(ascii: "-"), maxSplits: 8).compactMap { UInt64(Substring($0)) }
+        let numbers = path[2].utf8.split(separator: UInt8(ascii: "-"), maxSplits: 8).compactMap {
+            UInt64(Substring($0))
+        }
         switch (path[1], numbers.count, path.count) {
         case ("bases", 7, 4):
             guard numbers[..<5].allSatisfy({ $0 < 1 << 62 }), numbers[1] <= numbers[0] + 1 else { return nil }
@@ -85,7 +87,8 @@ package enum BackupObject: Hashable, Sendable {
             return path[1] == "parts" ? .part(part) : .removals(part)
         case ("probes", 1, 3): return .probe(numbers[0])
         case ("writers", 3, 3):
-            return numbers[0] < 1 << 62 ? .writer(WriterID(index: numbers[1], token: numbers[2]), after: numbers[0]) : nil
+            return numbers[0] < 1 << 62
+                ? .writer(WriterID(index: numbers[1], token: numbers[2]), after: numbers[0]) : nil
         default: return nil
         }
     }

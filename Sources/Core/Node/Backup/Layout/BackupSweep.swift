@@ -21,8 +21,9 @@ package struct BackupSweep: Sendable {
 
     /// Keeps `bases` with their entries, all entries from `floor` on, and the object of `writer`. The entries of a base
     /// without an `end` must be there through `mark`.
-    package init(_ listing: BackupListing, keeping bases: [KeptBase], from floor: UInt64, mark: UInt64, writer: WriterID)
-    {
+    package init(
+        _ listing: BackupListing, keeping bases: [KeptBase], from floor: UInt64, mark: UInt64, writer: WriterID
+    ) {
         var needed = OffsetRanges()
         needed.insert(Self.entries(floor, through: 1 << 62))
         for kept in bases { needed.insert(Self.entries(kept.base.first, through: kept.end ?? 1 << 62)) }

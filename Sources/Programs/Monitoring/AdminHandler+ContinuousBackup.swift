@@ -1,0 +1,61 @@
+import HoldfastAdminCore
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastConfiguration
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastPorts
+
+/// Reports of the continuous backup.
+extension AdminHandler {
+    /// `ContinuousBackup.age` in whole seconds.
+    var continuousBackupAge: Int64? { replica.continuousBackup?.age?.wholeSeconds }
+
+    /// Nil on a node without a bucket.
+    var continuousBackupDocument: Document? {
+        guard let backup = replica.continuousBackup else { return nil }
+        let history = broker.backups.history
+        let error = backup.failure ?? backup.sweepFailure
+        return [
+            "bucket": context.configuration.bucket.map { "\($0)" }, "history": history?.id.text, "mark": history?.mark,
+            "ageSeconds": continuousBackupAge, "bases": history?.bases.count ?? 0,
+            "restorableFromMs": history?.bases.first?.base.timeMs, "error": error?.description,
+        ]
+    }
+
+    var bucketAlarms: [Alarm] {
+        guard let error = replica.continuousBackup?.lastingFailure else { return [] }
+        return [
+            Alarm(
+                code: .bucketFails, node: localID, text: "Node \(localID) cannot use the bucket: \(error).",
+                advice: "Check the bucket, and this node's settings for it. The node tries again by itself.")
+        ]
+    }
+
+    var continuousBackupAlarms: [Alarm] {
+        guard let backup = replica.continuousBackup, let history = broker.backups.history else { return [] }
+        let settings = replica.settings.backup
+        var alarms: [Alarm] = []
+        if let age = backup.age, age >= settings.alarmAge {
+            let cause =
+                backup.failure.map { "The last error is: \($0)." }
+                ?? (history.exposedSinceMs == nil ? "The upload is slow, or waits." : "A whole copy is still being uploaded.")
+            alarms.append(
+                Alarm(
+                    code: .backupBehind,
+                    text: "The changes of the last \(continuousBackupAge ?? 0) s cannot be restored from the bucket.",
+                    advice: cause + " Check the bucket, and the network to it."))
+        }
+        let advice = "'holdfast backup list' shows what can be restored."
+        if let reason = history.lastBreak,
+            history.lastBreakMs > hub.agreedMilliseconds - settings.baseInterval.wholeMilliseconds
+        {
+            let text = "The continuous backup has begun again, because \(reason.text)."
+            alarms.append(Alarm(code: .backupBroken, text: text, advice: advice))
+        } else if let object = backup.missing {
+            let rules = "Remove the lifecycle rules that delete current objects. "
+            alarms.append(Alarm(code: .backupBroken, text: "The bucket lacks \(object).", advice: rules + advice))
+        }
+        return alarms
+    }
+}

@@ -1,0 +1,70 @@
+import HoldfastBytes
+import HoldfastRecords
+import HoldfastTestSupport
+import Testing
+
+@testable import HoldfastBroker
+
+@Suite struct BackupHistoryTests {
+    private var broker = Broker()
+
+    private mutating func apply(_ command: Command) throws {
+        let index = broker.appliedIndex + 1
+        _ = try broker.apply(index: index, term: 1, timestamp: Int64(index), payload: command.encode())
+    }
+
+    private mutating func log(_ command: HistoryCommand) throws { try apply(.backups(.history(command))) }
+
+    private mutating func declare(_ name: ByteString, isAutoDelete: Bool = false) throws {
+        let declaration = QueueDeclaration(
+            name: QueueName(host: "/", name: name), isDurable: true, isAutoDelete: isAutoDelete, arguments: [:])
+        try apply(.queues(.declare(declaration, id: TopicID(high: 1, low: broker.appliedIndex + 1))))
+    }
+
+    private func base(_ first: UInt64, _ last: UInt64) -> HistoryCommand {
+        let writer = WriterID(index: 1, token: 1)
+        return .addBase(
+            KeptBase(.init(first: first, last: last, timeMs: 0, stateLength: 1, writer: writer, counter: 1)))
+    }
+
+    @Test mutating func purgesAndDeletionsAreNotedUntilTheMarkPassesThem() throws {
+        try log(.begin(HistoryID(1), token: 1, first: 1, reason: nil))
+        try declare("q")
+        try declare("temporary", isAutoDelete: true)
+        var step = QueueUpdate.Step(queue: 0)
+        step.losses.drop(1, .purged)
+        try apply(.queues(.update(QueueUpdate(steps: [step]))))
+        try apply(.topics(.delete(1)))
+        try apply(.topics(.delete(0)))
+        let name = QueueName(host: "/", name: "q").topicName
+        let removals = [
+            Removal(entry: 4, timeMs: 4, kind: .queuePurged, name: name),
+            Removal(entry: 6, timeMs: 6, kind: .queueDeleted, name: name),
+        ]
+        #expect(broker.backups.history?.removals == removals)
+        #expect(try Broker(snapshot: .joined(broker.encodeSnapshot())).backups.history == broker.backups.history)
+        try log(.mark(5, timeMs: 5))
+        #expect(broker.backups.history?.removals == [removals[1]])
+    }
+
+    @Test mutating func theBackupsOwnEntriesAreNoChanges() throws {
+        try log(.begin(HistoryID(1), token: 1, first: 1, reason: nil))
+        try declare("a")
+        try declare("b")
+        try log(.mark(2, timeMs: 2))
+        #expect(broker.backups.history?.savedThrough == 2 && broker.backups.history?.lastChange(through: 4) == 3)
+        try log(.mark(3, timeMs: 3))
+        #expect(broker.backups.history?.savedThrough == 5 && broker.backups.history?.lastChange(through: 5) == 3)
+    }
+
+    @Test mutating func aBaseNeedsItsEntriesAndTheNewestOneNeverExpires() throws {
+        try log(.begin(HistoryID(1), token: 1, first: 1, reason: nil))
+        for name: ByteString in ["a", "b", "c"] { try declare(name) }
+        try log(.mark(4, timeMs: 4))
+        for command in [base(3, 5), base(3, 3), base(2, 4), base(3, 4)] { try log(command) }
+        #expect(broker.backups.history?.bases.map(\.base.last) == [3, 4])
+        #expect(broker.backups.history?.bases.map(\.base.first) == [3, 3])
+        try log(.expire(before: 100))
+        #expect(broker.backups.history?.bases.map(\.base.last) == [4])
+    }
+}

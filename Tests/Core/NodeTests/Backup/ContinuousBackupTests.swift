@@ -1,0 +1,303 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import Testing
+
+@testable import HoldfastNode
+
+@Suite struct ContinuousBackupTests {
+    @Test func anIdleClusterIsRestorableAndUploadsNothing() throws {
+        let rig = try BucketRig(baseInterval: .seconds(1))
+        try rig.produce(12)
+        rig.cluster.run(milliseconds: 6_000)
+        let last = try rig.leader().appliedIndex
+        var puts: [String] = []
+        rig.bucket.onRequest = { request, _ in
+            if request.operation == .put, !request.isProbe { puts.append(request.name) }
+        }
+        rig.cluster.run(milliseconds: 3_000)
+        #expect(puts == [])
+        #expect(try rig.leader().appliedIndex == last)
+        #expect(try rig.restoredOffsets() == [12])
+        #expect(rig.replicas.map { $0.continuousBackup?.age } == [.zero, .zero, .zero])
+    }
+
+    @Test func lateRequestsOfDeposedLeadersDoNoHarm() throws {
+        let rig = try BucketRig(baseInterval: .seconds(1))
+        let id = try rig.history().id
+        var firstPuts: [String: SimulatedBucket.Request] = [:]
+        var lateCount = 0
+        rig.bucket.faults.timeout = 50
+        rig.bucket.faults.latePerMille = 200
+        rig.bucket.onRequest = { request, mishap in
+            if mishap == .late { lateCount += 1 }
+            guard request.operation == .put, let first = firstPuts.updateValue(request, forKey: request.name) else {
+                return
+            }
+            #expect(first.sender == request.sender && first.bytes == request.bytes)
+        }
+        for _ in 0..<5 {
+            _ = try rig.leader()
+            try rig.produce(6)
+            rig.cluster.run(milliseconds: 700)
+            let member = try #require(rig.cluster.leader)
+            rig.cluster.crash(member, losesPower: false)
+            try rig.cluster.start(member)
+        }
+        rig.bucket.faults.latePerMille = 0
+        rig.cluster.run(milliseconds: 8_000)
+        #expect(lateCount > 0 && rig.bucket.isIdle)
+        #expect(try rig.history().id == id)
+        #expect(try rig.catalog().branches.count <= 1)
+        #expect(try rig.restoredOffsets() == [30])
+    }
+
+    @Test func aRelaxedEntryIsUploadedOnlyWhenItIsFlushed() throws {
+        let rig = try BucketRig()
+        let change = ConfigChange(name: "holdfast.flush", value: "async")
+        let command = Command.topics(.configure(topic: 0, changes: [change], replacesAll: false))
+        _ = try rig.leader().leader?.propose(command, waiter: rig.writer, ticket: 1)
+        rig.cluster.run(milliseconds: 500)
+        let member = try #require(rig.cluster.leader)
+        try rig.writer.produce("relaxed")
+        rig.cluster.settle()
+        let replica = try rig.leader()
+        let index = replica.appliedIndex
+        try #require(replica.isRelaxed(index) && replica.view.flushedIndex < index)
+        var uploaded: UInt64 = 0
+        rig.bucket.onRequest = { request, _ in uploaded = max(uploaded, request.storedPart?.last ?? 0) }
+        for _ in 0..<5 {
+            rig.cluster.tick()
+            while member.queue.runNextRead() || member.queue.runNextJob() {}
+        }
+        #expect(uploaded < index)
+        rig.cluster.run(milliseconds: 300)
+        #expect(uploaded >= index)
+    }
+
+    @Test func theMarkWaitsForAMissingPart() throws {
+        let rig = try BucketRig()
+        let mark = try rig.history().mark
+        rig.bucket.aim = { $0.storedPart?.first == mark + 1 ? .failed : nil }
+        try rig.produce(20)
+        rig.cluster.run(milliseconds: 500)
+        #expect(try rig.history().mark == mark)
+        #expect(try rig.catalog().holes.map(\.kind) == [.unfinished])
+        #expect(try rig.catalog().ranges.map(\.entries.upperBound) == [mark])
+        rig.bucket.aim = nil
+        rig.cluster.run(milliseconds: 1_000)
+        #expect(try rig.restoredOffsets() == [20])
+    }
+
+    @Test func theNextLeaderUploadsUnasked() throws {
+        let rig = try BucketRig()
+        rig.bucket.faults.outage = .unreachable
+        try rig.produce(3)
+        rig.cluster.crash(try #require(rig.cluster.leader), losesPower: true)
+        rig.bucket.faults.outage = nil
+        rig.cluster.run(milliseconds: 3_000)
+        #expect(try rig.restoredOffsets() == [3])
+    }
+
+    @Test func allNodesKeepTheLogDuringAnOutage() throws {
+        let rig = try BucketRig()
+        let mark = try rig.history().mark
+        rig.bucket.faults.isSilent = true
+        try rig.produce(60)
+        let beforeDeletion = try rig.leader().appliedIndex
+        try rig.writer.recreateTopic()
+        rig.cluster.run(milliseconds: 3_000)
+        #expect(rig.writer.acknowledged == 60)
+        #expect(rig.cluster.members.allSatisfy { $0.store?.openCount ?? 0 <= BackupRequests.limit })
+        for replica in rig.replicas {
+            #expect(replica.log.firstIndex <= mark + 1)
+            #expect(try #require(replica.continuousBackup?.age) >= .seconds(3))
+        }
+        #expect(try rig.leader().continuousBackup?.lastingFailure?.kind == .unreachable)
+
+        rig.bucket.faults.isSilent = false
+        rig.cluster.run(milliseconds: 4_000)
+        let catalog = try rig.catalog()
+        #expect(try rig.restoredOffsets(catalog, at: beforeDeletion) == [60])
+        #expect(try rig.restoredOffsets(catalog) == [0])
+        #expect(rig.replicas.allSatisfy { $0.log.firstIndex > mark + 1 && $0.continuousBackup?.age == .zero })
+        #expect(try rig.leader().continuousBackup?.failure == nil)
+        let removals = try catalog.removals.flatMap {
+            try RemovalList.decode(
+                rig.bucket.contents(BackupObject.removals($0.name).name(in: catalog.history)) ?? .empty)
+        }
+        #expect(removals.map(\.entry) == [beforeDeletion + 1])
+        #expect(removals.map(\.name) == ["t"] && removals.map(\.kind) == [.topicDeleted])
+    }
+
+    @Test func aTightDiskEndsTheHoldAndMakesAGap() throws {
+        let rig = try BucketRig()
+        rig.bucket.faults.outage = .unreachable
+        for member in rig.cluster.members { member.disk.reportedFreeBytes = 3 << 19 }
+        try rig.produce(60)
+        try rig.writer.recreateTopic()
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(try rig.history().lastBreak == .gap)
+        #expect(try !rig.leader().diskSpace.areWritesBlocked)
+        #expect(try #require(try rig.leader().continuousBackup?.age) >= .seconds(2))
+
+        rig.bucket.faults.outage = nil
+        try rig.produce(2)
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(try rig.catalog().holes.map(\.kind) == [.gap])
+        #expect(try rig.catalog().ranges.count == 2)
+        #expect(try rig.restoredOffsets() == [2])
+        #expect(try rig.leader().continuousBackup?.age == .zero)
+    }
+
+    @Test func aRestoredOrEmptyClusterHasItsOwnHistory() throws {
+        let rig = try BucketRig(baseInterval: .seconds(1))
+        let id = try rig.history().id
+        var restored = try rig.leader().broker
+        restored.restartLifetimes()
+        #expect(restored.backups.history == nil)
+
+        for member in rig.cluster.members { rig.cluster.crash(member, losesPower: false) }
+        let before = rig.bucket.names
+        for member in rig.cluster.members {
+            try rig.cluster.replaceDisk(of: member, founders: Membership(voters: [1, 2, 3]))
+            try rig.cluster.start(member)
+        }
+        rig.cluster.run(milliseconds: 5_000)
+        #expect(try rig.history().id != id && !rig.history().bases.isEmpty)
+        #expect(rig.bucket.names.filter { $0.hasPrefix(id.prefix) } == before)
+    }
+
+    @Test func aLateCloneLeavesTheHistoryAlone() throws {
+        let rig = try BucketRig()
+        let id = try rig.history().id
+        let clone = SimulatedCluster(copying: rig.cluster, seed: 9)
+        try rig.produce(20)
+        rig.cluster.run(milliseconds: 300)
+        let before = rig.bucket.names
+        try rig.start(clone)
+        #expect(try rig.history(of: clone).lastBreak == .clone)
+        #expect(rig.bucket.names.filter { $0.hasPrefix(id.prefix) } == before)
+        #expect(try rig.restoredOffsets(rig.catalog(try rig.history(of: clone).id)) == [0])
+    }
+
+    @Test func anEarlyCloneMakesAForkThatTheOriginalLeaves() throws {
+        let rig = try BucketRig(baseInterval: .seconds(10))
+        let id = try rig.history().id
+        try rig.produce(5)
+        rig.cluster.run(milliseconds: 300)
+        let clone = SimulatedCluster(copying: rig.cluster, seed: 9)
+        try rig.start(clone)
+        try Writer(clone, continuing: rig.writer).produce(["a", "b", "c"])
+        clone.run(milliseconds: 300)
+        rig.cluster.run(milliseconds: 100)
+        try rig.produce(20)
+        rig.cluster.run(milliseconds: 300)
+        let branches = rig.catalog(id).branches
+        #expect(try branches.map { try rig.restoredOffsets(rig.catalog(id, branch: $0.writer)) } == [[25], [8]])
+
+        let before = rig.bucket.names
+        rig.cluster.run(milliseconds: 11_000)
+        #expect(try rig.history().lastBreak == .clone)
+        #expect(Set(rig.bucket.names).isSuperset(of: before))
+        #expect(try rig.restoredOffsets() == [25])
+    }
+
+    @Test func theBucketStopsGrowingAndNoDeletionBreaksARestore() throws {
+        let rig = try BucketRig(baseInterval: .seconds(1))
+        let id = try rig.history().id
+        var deletions = 0
+        var hasMerged = false
+        rig.bucket.pageSize = 7
+        rig.bucket.onEffect = { request in
+            if let part = request.storedPart, part.stored.contains(part.last) { hasMerged = true }
+            guard request.operation == .delete else { return }
+            deletions += 1
+            let catalog = rig.catalog(id)
+            #expect(catalog.holes == [] && catalog.ranges.count == 1 && catalog.bases.allSatisfy { $0.missing == nil })
+        }
+        defer { rig.bucket.onEffect = nil }
+        var sizes: [Int] = []
+        for round in 0..<30 {
+            try rig.writer.recreateTopic()
+            for _ in 0..<5 {
+                try rig.produce(1, bytes: 10)
+                rig.cluster.run(milliseconds: 90)
+            }
+            if round % 10 == 5 {
+                let leader = try rig.leader()
+                leader.transferLeadership(to: NodeID(leader.node.rawValue % 3 + 1))
+                rig.cluster.run(milliseconds: 200)
+            }
+            sizes.append(rig.bucket.usedBytes)
+            let range = try #require(try rig.catalog().ranges.first)
+            if round >= 10 { #expect(range.firstMs <= rig.cluster.clock.wallMilliseconds - 2_000) }
+        }
+        rig.cluster.run(milliseconds: 200)
+        #expect(deletions > 50 && hasMerged)
+        #expect(try #require(sizes[20...].max()) <= (try #require(sizes[10..<20].max())) * 3 / 2)
+        #expect(try rig.history().id == id && rig.history().bases.count <= 5)
+        #expect(try rig.restoredOffsets() == [5])
+    }
+
+    @Test func aBaseBeginsNoEarlierThanTheFloor() throws {
+        let rig = try BucketRig()
+        try rig.produce(3)
+        let replica = try rig.leader()
+        let floor = try #require(replica.broker.lowestLiveIndex) + 1
+        var first: UInt64?
+        _ = replica.backups.encodeBase(of: ClusterID(high: 1, low: 2), floor: floor) {
+            first = $0.value?.manifest.first
+        }
+        rig.cluster.settle()
+        #expect(first == floor)
+    }
+
+    @Test func aLostObjectIsNamedAndEndsTheHistory() throws {
+        let rig = try BucketRig(baseInterval: .seconds(3))
+        let id = try rig.history().id
+        try rig.produce(30)
+        rig.cluster.run(milliseconds: 300)
+        let live = try #require(try rig.leader().broker.lowestLiveIndex)
+        let lost = try #require(try rig.catalog().pieces(of: live...live).first).part.name
+        rig.bucket.remove(BackupObject.part(lost).name(in: id))
+        #expect(try rig.catalog().holes.map(\.kind) == [.damage])
+        var missing: [String] = []
+        try rig.leader().callbacks.onEvent = { if case .backup(.missing(let text)) = $0 { missing.append(text) } }
+        rig.cluster.run(milliseconds: 4_000)
+        #expect(missing.count == 1 && missing.allSatisfy { $0.hasSuffix("to \(lost.last)") })
+        #expect(try rig.history().id != id && rig.history().lastBreak == .damage)
+        #expect(try rig.restoredOffsets() == [30])
+    }
+
+    @Test func anotherBucketGetsAWholeCopy() throws {
+        let rig = try BucketRig()
+        try rig.produce(4)
+        rig.cluster.bucket = SimulatedBucket(seed: 2, clock: rig.cluster.clock)
+        for member in rig.cluster.members { rig.cluster.crash(member, losesPower: false) }
+        for member in rig.cluster.members { try rig.cluster.start(member) }
+        rig.cluster.run(milliseconds: 3_000)
+        let id = try rig.history().id
+        #expect(rig.cluster.bucket?.names.allSatisfy { $0.hasPrefix(id.prefix) } == true)
+        #expect(try rig.restoredOffsets() == [4])
+    }
+
+    @Test func aBucketThatRefusesDeletionsGetsBasesAndEachNodeTellsIt() throws {
+        let rig = try BucketRig(baseInterval: .seconds(1))
+        rig.bucket.aim = { $0.operation == .delete ? .failed : nil }
+        for _ in 0..<8 {
+            try rig.produce(1)
+            rig.cluster.run(milliseconds: 1_000)
+        }
+        #expect(rig.replicas.allSatisfy { $0.continuousBackup?.lastingFailure != nil })
+        let newest = try #require(try rig.history().bases.last)
+        #expect(newest.madeAtMs > rig.cluster.clock.wallMilliseconds - 3_000)
+        rig.bucket.aim = nil
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(rig.replicas.allSatisfy { $0.continuousBackup?.lastingFailure == nil })
+    }
+}

@@ -1,0 +1,37 @@
+"""The status, the metrics, the page and the alarms tell how the continuous backup fares."""
+
+from api_client import Api
+from browser import chromium
+from clusters import metric
+from commands import holdfast
+from keys import admin_token
+from nodes import wait_until
+from page_tab import Tab
+
+
+def codes(overview):
+    return {alarm["code"] for alarm in overview["alarms"]}
+
+
+def test_a_refusing_bucket_is_an_alarm_until_the_upload_has_caught_up(new_cluster, bucket):
+    cluster = new_cluster(serve_options=(*bucket.serve_options, "--backup-upload-interval-ms=100",
+                                         "--backup-alarm-age-ms=2000"))
+    leader = cluster.leader()
+    api = Api(leader, admin_token(cluster))
+    api.until(lambda overview: overview["backup"]["continuous"]["bases"] == 1, "/overview")
+    assert f"backup to {bucket.url}: " in holdfast(cluster, "status", "--admin", cluster.admin)
+
+    bucket.proxy.refuse()
+    api("/topic/create", name="t", partitions=1)
+    api.until(lambda overview: codes(overview) >= {"backup-behind", "bucket-fails"}, "/overview")
+    assert metric(leader, "holdfast_backup_age_seconds") >= metric(leader, "holdfast_backup_max_age_seconds") == 2
+    assert leader.status()["continuousBackup"]["error"]
+
+    bucket.proxy.heal()
+    api.until(lambda overview: not codes(overview) & {"backup-behind", "bucket-fails", "backup-broken"}, "/overview")
+    wait_until(lambda: all(metric(node, "holdfast_backup_age_seconds") == 0 for node in cluster.nodes), 30,
+               "the backup to catch up")
+    with chromium() as browser:
+        tab = Tab(browser)
+        tab.open(leader)
+        tab.sees(".verdict", "The backup in the bucket is up to date.")
