@@ -112,6 +112,7 @@ let tests: [Target] = [
     .testTarget(name: "RocketMQWireTests", dependencies: ["Digests", "RocketMQWire"]),
     .testTarget(name: "RocketMQGatewayTests", dependencies: ["Simulator", "TestSupport"]),
     .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "TestSupport"]),
+    .testTarget(name: "ObjectStorageTests", dependencies: ["ObjectStorage"]),
     .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "TestSupport"]),
     .testTarget(name: "CLITests", dependencies: ["CLI"]),
     .testTarget(name: "SimulatorTests", dependencies: ["Simulator", "TestSupport"], exclude: ["Plans"]),
@@ -219,6 +220,10 @@ for target in package.targets where target.type != .system {
         .enableUpcomingFeature("MemberImportVisibility"),
         .unsafeFlags(compilerFlags(of: target), .when(platforms: [.linux])),
     ]
+    // No message passes administration, so packages optimise it for size.
+    if !isLocalBuild, administration.contains(target.name) || target.name == "ObjectStorage" {
+        target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(platforms: [.linux], configuration: .release)))
+    }
     // A program with its own copy of Swift's runtime starts faster. Tests cannot have one.
     if isLocalBuild, target.type == .executable { target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] }
 }

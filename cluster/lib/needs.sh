@@ -165,7 +165,7 @@ require_prometheus() {
 
 # Debian packages that every build needs besides the Swift toolchain. Package.swift names the same libraries.
 library_packages=(g++ libc6-dev libssl-dev libpcre2-dev zlib1g-dev liblz4-dev libzstd-dev libsnappy-dev libnghttp2-dev
-    libcurl4-openssl-dev)
+    libcurl4-openssl-dev libbrotli-dev)
 
 # require_build_packages [NAME...]: installs the libraries of a build and the packages NAME, with one call of apt-get.
 require_build_packages() {

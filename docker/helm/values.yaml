@@ -26,6 +26,7 @@ podAnnotations: {}
 # Any user but root will do; choose it at the installation. On OpenShift, set all three to null.
 podSecurityContext: {runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}
 # The pods have a ServiceAccount of their own. It has no rights, and its token is not mounted.
+# An annotation such as eks.amazonaws.com/role-arn gives nodes and Jobs a role for the bucket.
 serviceAccountAnnotations: {}
 # Time for which a restarted node must be ready before the next one stops. Clients find its new address meanwhile.
 # Kubernetes before 1.34 does not wait for it.
@@ -45,6 +46,7 @@ settings: {}
 
 networkPolicy:
   # Only nodes reach the peer port. Ports that you add in `settings` need a policy of yours.
+  # Outgoing connections stay open. If you close them, allow the bucket and the service for its credentials.
   enabled: true
   # Who reaches the ports for clients, as the `from` of a NetworkPolicy. Empty means everybody.
   clients: []
@@ -67,6 +69,14 @@ monitoring:
   # Secret with the entry token, from `holdfast token --read-only`. Needed unless admin-open-reads is true.
   tokenSecret: ""
 
+objectStore:
+  # s3://BUCKET/PREFIX. It turns the continuous backup on. Give the other object-store settings in `settings`.
+  url: ""
+  # Your Secret with the entry credentials, as in ~/.aws/credentials. If empty, give the ServiceAccount a role.
+  keySecret: ""
+  # Your Secret with the entry ca.crt, if a private authority has signed the store's certificate.
+  caSecret: ""
+
 backup:
   # Your PersistentVolumeClaim for backups. It turns the CronJob on.
   claim: ""
@@ -76,4 +86,6 @@ backup:
   maxAgeHours: 26
 
 # Only for `helm template`: a Job on the volume of one stopped pod. The action is inspect, recover or restore.
-repair: {action: "", pod: 0}
+# The Job gets `args` as further flags, such as [--until=2026-03-01T14:30Z]. A restore reads objectStore.url, or else
+# backup.claim.
+repair: {action: "", pod: 0, args: []}

@@ -29,6 +29,8 @@ def test_the_chart_passes_lint_and_refuses_wrong_values():
     for values, words in (("image=", "set image"), ("external.domain=d", "needs tlsSecret"), ("replicas=0", "at least"),
                           ("repair.action=restore", "needs backup.claim"), ("tlsSecrets=t", "no value tlsSecrets"),
                           ("external.sourceRange=r", "no value external.sourceRange;"),
+                          ("objectStore.bucket=b", "no value objectStore.bucket;"),
+                          ("settings.object-store=s3://b", "as objectStore.url"),
                           (monitoring, "needs monitoring.")):
         assert words in helm("template", CHART, "--set", f"image=i,{values}").stderr
     rendered = helm("template", CHART, "--set", "image=i,keySecret=k,userSecret=u").stdout
@@ -60,6 +62,32 @@ def test_the_network_policy_lets_each_pod_reach_only_its_ports(tmp_path):
     assert open_ports({"app": "prometheus"}) == {8081}
     assert open_ports({"app": "shop"}) == ports - {7001, 8081}
     assert open_ports({"app": "other"}) == set()
+
+
+@pytest.mark.slow
+def test_nodes_and_the_restore_job_reach_the_bucket_in_the_same_way(tmp_path):
+    role = {"eks.amazonaws.com/role-arn": "arn"}
+    values = {"image": "i", "keySecret": "k", "userSecret": "u", "serviceAccountAnnotations": role,
+              "objectStore": {"url": "s3://b/p", "keySecret": "key-of-b", "caSecret": "ca-of-b"},
+              "settings": {"object-store-endpoint": "https://s3:9000", "object-store-path-style": False},
+              "repair": {"action": "restore", "args": ["--until-entry=7"]}}
+    (tmp_path / "values").write_text(yaml.dump(values))
+    done = helm("template", CHART, "-f", tmp_path / "values")
+    assert done.returncode == 0, done.stderr
+    made = {one["kind"]: one for one in yaml.safe_load_all(done.stdout)
+            if one["kind"] != "Job" or one["metadata"]["name"].endswith("-repair")}
+    assert made["ServiceAccount"]["metadata"]["annotations"] == role
+    assert "Egress" not in made["NetworkPolicy"]["spec"]["policyTypes"] and "PersistentVolumeClaim" in made
+    for kind, flags in (("StatefulSet", {"--object-store=s3://b/p"}), ("Job", {"--from=s3://b/p", "--until-entry=7"})):
+        pod = made[kind]["spec"]["template"]["spec"]
+        container, = pod["containers"]
+        secrets = {one["name"]: one.get("secret", {}).get("secretName") for one in pod["volumes"]}
+        mounted = {one["mountPath"]: secrets.get(one["name"]) for one in container["volumeMounts"]}
+        given = {one["name"].removeprefix("HOLDFAST_OBJECT_STORE_"): one.get("value") for one in container["env"]}
+        assert flags <= set(container["args"]) and "/backups" not in mounted
+        assert pod["serviceAccountName"] == made["ServiceAccount"]["metadata"]["name"]
+        assert (given["ENDPOINT"], given["PATH_STYLE"]) == ("https://s3:9000", "false")
+        assert [mounted[os.path.dirname(given[name])] for name in ("KEY_FILE", "CA_FILE")] == ["key-of-b", "ca-of-b"]
 
 
 @pytest.mark.long

@@ -8,6 +8,7 @@ The simulator looks for NAME.patch with the choices in NAME.plan, or else in the
 The defects in the folder `faults` are for the checkers of cluster/faults, which runs real nodes with each.
 The defects in the folder `fuzz` are for the targets of cluster/dev/fuzz, which must find each with their saved inputs.
 The defects in the folder `crashes` are for cluster/tests/operation/test_skip_entry.py. This command does not run them.
+The same holds for the folder `bucket-client` and cluster/tests/operation/test_bucket_client.py.
 """
 
 import argparse
@@ -33,8 +34,8 @@ FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
 # The defects in this folder concern empty nodes, which have a simulation of their own.
 FIRST_START_FOLDER = "founding"
-# The defects in this folder stop real nodes, for a test of the way out. No search has to find them.
-CRASH_FOLDER = "crashes"
+# The defects in these folders are for tests with real nodes. No search has to find them.
+TEST_FOLDERS = ("crashes", "bucket-client")
 # The defects that cluster/faults must find, each with the error that it must report
 IN_FAULT_SUITE = {"shows-aborted-records": "aborted (transactions)", "aborts-instead-of-commit": "lost (transactions)",
                   "commits-all-but-one-partition": "torn (transactions)", "stores-later-offsets": "skipped (groups)",
@@ -223,7 +224,7 @@ def main():
     parser.add_argument("--jobs", type=positive, default=2, metavar="N", help="threads")
     parser.add_argument("--build", action="store_true", help="only build the programs, and print where they are")
     options = parser.parse_args()
-    searched = {bug: patch for bug, patch in sorted(patches().items()) if patch.parent.name != CRASH_FOLDER}
+    searched = {bug: patch for bug, patch in sorted(patches().items()) if patch.parent.name not in TEST_FOLDERS}
     names = [bug for bug, patch in searched.items() if options.only in (None, bug, patch.parent.name)]
     if not names:
         parser.error(f"'{options.only}' is no folder of defects, and none of {', '.join(searched)}")

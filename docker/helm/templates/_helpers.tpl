@@ -86,6 +86,23 @@ securityContext:
 {{- end }}
 {{- end }}
 
+{{/* Variables that say how to reach the bucket. Both nodes and commands read them. */}}
+{{- define "holdfast.bucketVariables" -}}
+{{- $settings := dict }}
+{{- if .Values.objectStore.keySecret }}
+{{- $_ := set $settings "object-store-key-file" "/secrets/bucket-key/credentials" }}
+{{- end }}
+{{- if .Values.objectStore.caSecret }}
+{{- $_ := set $settings "object-store-ca-file" "/secrets/bucket-ca/ca.crt" }}
+{{- end }}
+{{- range $key, $value := .Values.settings }}
+{{- if hasPrefix "object-store-" $key }}{{ $_ := set $settings $key $value }}{{ end }}
+{{- end }}
+{{- range $key, $value := $settings }}
+- {name: HOLDFAST_{{ upper $key | replace "-" "_" }}, value: {{ quote $value }}}
+{{- end }}
+{{- end }}
+
 {{- define "holdfast.claim" -}}
 accessModes: [ReadWriteOnce]
 resources: {requests: {storage: {{ .Values.storage.size }}}}

@@ -8,6 +8,9 @@
 {{- end }}
 {{- $number := int $.Values.repair.pod }}
 {{- $pod := printf "%s-%d" (include "holdfast.name" $) $number }}
+{{- $bucket := $.Values.objectStore }}
+{{- $readsClaim := and (eq . "restore") (not $bucket.url) }}
+{{- $secrets := dict "bucket-key" $bucket.keySecret "bucket-ca" $bucket.caSecret }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -27,7 +30,7 @@ spec:
           args:
             {{- if eq . "restore" }}
             - restore
-            - --from=/backups
+            - --from={{ $bucket.url | default "/backups" }}
             - --node-id={{ add1 $number }}
             - --peers={{ add1 $number }}={{ $pod }}.{{ include "holdfast.domain" $ }}:7001
             {{- else }}
@@ -41,21 +44,35 @@ spec:
             {{- end }}
             - --data=/data
             - --key-file=/secrets/key/cluster.key
-          env: [{name: HOLDFAST_TLS_CA, value: /secrets/tls/ca.crt}]
+            {{- range $.Values.repair.args }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - {name: HOLDFAST_TLS_CA, value: /secrets/tls/ca.crt}
+            {{- include "holdfast.bucketVariables" $ | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: key, mountPath: /secrets/key, readOnly: true}
             - {name: tls, mountPath: /secrets/tls, readOnly: true}
-            {{- if eq . "restore" }}
+            {{- range $volume, $secret := $secrets }}{{ if $secret }}
+            - {name: {{ $volume }}, mountPath: /secrets/{{ $volume }}, readOnly: true}
+            {{- end }}{{ end }}
+            {{- if $readsClaim }}
             - {name: backups, mountPath: /backups, readOnly: true}
             {{- end }}
       volumes:
         - {name: data, persistentVolumeClaim: {claimName: data-{{ $pod }}}}
         - {{ include "holdfast.keyVolume" $ }}
         - {{ include "holdfast.authorityVolume" $ }}
-        {{- if eq . "restore" }}
+        {{- range $volume, $secret := $secrets }}{{ if $secret }}
+        - {name: {{ $volume }}, secret: {secretName: {{ $secret }}, defaultMode: 288}}
+        {{- end }}{{ end }}
+        {{- if $readsClaim }}
         - name: backups
-          persistentVolumeClaim: {claimName: {{ required "restore needs backup.claim" $.Values.backup.claim }}}
+          persistentVolumeClaim:
+            claimName: {{ required "restore needs backup.claim or objectStore.url" $.Values.backup.claim }}
+        {{- end }}
+        {{- if eq . "restore" }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim

@@ -5,12 +5,12 @@
 {{- range $key, $_ := omit .Values "image" "imagePullSecrets" "replicas" "clusterDomain" "storage" "resources"
   "antiAffinityKey" "nodeSelector" "tolerations" "podAnnotations" "minReadySeconds" "keySecret" "userSecret" "tlsSecret"
   "peerTLSSecret" "settings" "external" "monitoring" "backup" "repair" "global" "enabled" "priorityClassName"
-  "podLabels" "podSecurityContext" "serviceAccountAnnotations" "networkPolicy" }}
+  "podLabels" "podSecurityContext" "serviceAccountAnnotations" "networkPolicy" "objectStore" }}
 {{- fail (printf "the chart has no value %s; see values.yaml" $key) }}
 {{- end }}
 {{- range $group, $keys := dict "storage" "size class" "external" "domain annotations sourceRanges"
-  "repair" "action pod" "monitoring" "enabled rules labels tokenSecret" "backup" "claim schedule keep maxAgeHours"
-  "networkPolicy" "enabled clients admins" }}
+  "repair" "action pod args" "monitoring" "enabled rules labels tokenSecret" "backup" "claim schedule keep maxAgeHours"
+  "networkPolicy" "enabled clients admins" "objectStore" "url keySecret caSecret" }}
 {{- range keys (get $.Values $group) }}
 {{- if not (has . (splitList " " $keys)) }}
 {{- fail (printf "the chart has no value %s.%s; see values.yaml" $group .) }}
@@ -69,10 +69,14 @@
   "peer-tls-certificate" "/secrets/peer.crt" "peer-tls-key" "/secrets/peer.key") }}
 {{- end }}
 {{- if .Values.backup.claim }}{{ $_ := set $settings "backup-max-age-hours" .Values.backup.maxAgeHours }}{{ end }}
+{{- if dig "object-store" "" (.Values.settings | default dict) }}
+{{- fail "give the bucket as objectStore.url" }}
+{{- end }}
+{{- with .Values.objectStore.url }}{{ $_ := set $settings "object-store" . }}{{ end }}
 {{- range $key, $value := .Values.settings }}{{ $_ := set $settings $key $value }}{{ end }}
 {{- $_ := set $settings "admin-hosts" (append $hosts (get $settings "admin-hosts") | compact | join ",") }}
 {{- $secrets := dict "key" (include "holdfast.keySecret" .) "user" (include "holdfast.userSecret" .)
-  "tls" .Values.tlsSecret }}
+  "tls" .Values.tlsSecret "bucket-key" .Values.objectStore.keySecret "bucket-ca" .Values.objectStore.caSecret }}
 {{- $scheme := ternary "HTTPS" "HTTP" $tls }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -121,6 +125,7 @@ spec:
             {{- if $hasMemoryLimit }}
             - {name: MEMORY_LIMIT, valueFrom: {resourceFieldRef: {resource: limits.memory}}}
             {{- end }}
+            {{- include "holdfast.bucketVariables" . | nindent 12 }}
             # The others are for commands in `kubectl exec`.
             - {name: HOLDFAST_ADMIN, value: "{{ include "holdfast.admins" (list . (until (int .Values.replicas))) }}"}
             - {name: HOLDFAST_KEY_FILE, value: /secrets/key/cluster.key}

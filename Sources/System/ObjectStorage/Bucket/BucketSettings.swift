@@ -16,7 +16,6 @@ package struct BucketSettings: Sendable, CustomStringConvertible {
         ("object-store-ca-file", "FILE", "authorities of the S3 server's certificate, PEM (default: the system's)"),
         ("object-store-key-file", "FILE", "access key, as in ~/.aws/credentials (default: the AWS_ variables)"),
         ("object-store-encryption", "AES256|aws:kms", "asks the store to encrypt each object"),
-        ("object-store-kms-key", "ID", "key for aws:kms (default: the store's own)"),
     ]
 
     package static let processVariables: Variables = { name in
@@ -33,7 +32,6 @@ package struct BucketSettings: Sendable, CustomStringConvertible {
     let authorityFile: String?
     let keyFile: String?
     let encryption: String?
-    let kmsKey: String?
     let variables: Variables
 
     package static func isURL(_ location: String) -> Bool { location.hasPrefix("s3://") }
@@ -66,12 +64,8 @@ package struct BucketSettings: Sendable, CustomStringConvertible {
         authorityFile = values["object-store-ca-file"]
         keyFile = values["object-store-key-file"]
         encryption = values["object-store-encryption"]
-        kmsKey = values["object-store-kms-key"]
         try check(
             [nil, "AES256", "aws:kms"].contains(encryption), "object-store-encryption is neither AES256 nor aws:kms")
-        try check(
-            kmsKey == nil || encryption == "aws:kms", "object-store-kms-key needs object-store-encryption aws:kms")
-        try check(kmsKey?.isPlain(or: "-_:/") ?? true, "object-store-kms-key is not the id, alias or ARN of a key")
         // libcurl reads these. The static program cannot convert a host name that is not ASCII.
         for name in ["http_proxy", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"] {
             let host = ByteString(variables(name) ?? "").split(separator: "@").last?.description

@@ -10,6 +10,7 @@ struct HTTPCall {
     let origin: String
     /// Path and query, escaped. libcurl signs them as they are, so the query must be sorted.
     let target: String
+    /// No name may begin with another one: libcurl 7.88 sorts such headers wrongly for the signature.
     var headers: [String] = []
     var body: [ByteSlice] = []
     /// Maximum size of the body of a successful answer.

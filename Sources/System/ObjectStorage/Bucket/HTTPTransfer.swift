@@ -167,16 +167,16 @@ final class HTTPTransfer {
         if isTooLarge {
             return .failure(ObjectStoreError(.unreachable, "the answer of \(call.origin) is larger than requested"))
         }
-        let advice =
-            switch code {
-            case CURLE_PEER_FAILED_VERIFICATION:
-                "check its name and this machine's clock, or give its authority in object-store-ca-file"
-            case CURLE_SSL_CACERT_BADFILE: "set object-store-ca-file to a readable file with certificates in PEM"
-            default: "check the address, the network and the server"
-            }
-        let needsPerson = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE
-        return .failure(
-            ObjectStoreError(needsPerson ? .refused : .unreachable, "\(call.origin): \(code.text); \(advice)"))
+        switch code {
+        case CURLE_PEER_FAILED_VERIFICATION:
+            let advice = "check its name and this machine's clock, or give its authority in object-store-ca-file"
+            return .failure(ObjectStoreError(.refused, "the certificate of \(call.origin) is not trusted; \(advice)"))
+        case CURLE_SSL_CACERT_BADFILE:
+            return .failure(ObjectStoreError(.refused, "set object-store-ca-file to a readable file in PEM format"))
+        default:
+            let advice = "check the address, the network and the server"
+            return .failure(ObjectStoreError(.unreachable, "\(call.origin): \(code.text); \(advice)"))
+        }
     }
 }
 

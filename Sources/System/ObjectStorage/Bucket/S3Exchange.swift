@@ -36,7 +36,6 @@ struct S3Exchange {
             call.body = pieces
             call.headers.append("Content-MD5: " + (try contentMD5(of: pieces)))
             if let kind = settings.encryption { call.headers.append("\(Self.encryptionHeader): \(kind)") }
-            if let key = settings.kmsKey { call.headers.append("\(Self.encryptionHeader)-aws-kms-key-id: \(key)") }
         case .get(_, let offset, let count):
             let last = Self.end(offset, count).map { "\($0 - 1)" } ?? ""
             if offset > 0 || !last.isEmpty { call.headers.append("Range: bytes=\(offset)-\(last)") }

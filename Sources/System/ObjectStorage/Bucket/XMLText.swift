@@ -9,7 +9,8 @@ struct XMLText {
 
     /// Contents of the first `limit` elements with this name, at any depth.
     func elements(_ name: String, limit: Int) -> [XMLText] {
-        let (opening, closing) = (ByteSlice(utf8: "<\(name)>"), ByteSlice(utf8: "</\(name)>"))
+        let opening = ByteSlice(utf8: "<\(name)>")
+        let closing = ByteSlice(utf8: "</\(name)>")
         var found: [XMLText] = []
         var position = 0
         while found.count < limit, let start = find(opening, from: position).map({ $0 + opening.count }),
@@ -65,8 +66,12 @@ extension String {
         }
         guard numbers.count == 6 else { return nil }
         var date = tm()
-        (date.tm_year, date.tm_mon, date.tm_mday) = (numbers[0] - 1900, numbers[1] - 1, numbers[2])
-        (date.tm_hour, date.tm_min, date.tm_sec) = (numbers[3], numbers[4], numbers[5])
+        date.tm_year = numbers[0] - 1900
+        date.tm_mon = numbers[1] - 1
+        date.tm_mday = numbers[2]
+        date.tm_hour = numbers[3]
+        date.tm_min = numbers[4]
+        date.tm_sec = numbers[5]
         let fraction = text[19] == UInt8(ascii: ".") ? text.dropFirst(20).leadingDigits.description : ""
         return Int64(timegm(&date)).converted(from: .seconds, to: .milliseconds)
             + (Int64((fraction + "000").prefix(3)) ?? 0)

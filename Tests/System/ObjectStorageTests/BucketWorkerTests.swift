@@ -1,0 +1,49 @@
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSystemIO
+import Testing
+
+@testable import HoldfastObjectStorage
+
+/// Runs libcurl against a server on the store's own event loop.
+@Suite struct BucketWorkerTests {
+    /// Listens, and answers only while `loop` runs.
+    private func server(_ loop: EventLoop, _ respond: @escaping (HTTPRequest) -> HTTPResponse) throws -> HTTPServer {
+        try HTTPServer(loop: loop, settings: HTTPServerSettings(host: "127.0.0.1", port: 0), respond: respond)
+    }
+
+    private func worker(for server: HTTPServer, stallTime: Duration = .seconds(60)) throws -> BucketWorker {
+        let values = ["object-store-endpoint": "http://127.0.0.1:\(server.port)"]
+        let key = ["AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"]
+        return BucketWorker(try BucketSettings(url: "s3://b/p", values: values) { key[$0] }, stallTime: stallTime)
+    }
+
+    @Test func getsRunTogetherAndTakeNoMoreThanTheyAskedFor() throws {
+        let loop = try EventLoop()
+        let server = try server(loop) { request in
+            let isSigned = request.header("authorization")?.hasPrefix("AWS4-HMAC-SHA256 Credential=id/") == true
+            return HTTPResponse(status: isSigned ? 200 : 403, body: ByteSlice(request.path))
+        }
+        defer { server.close() }
+        let store = try SystemObjectStore(try worker(for: server), location: "s3://b/p", loop: loop)
+        var results: [Int: Result<String, ObjectStoreError>] = [:]
+        for count in 5...7 {
+            store.get("\(count)", offset: 0, count: count) { results[count] = $0.map(\.text) }
+        }
+        while results.count < 3 { loop.turn() }
+        withExtendedLifetime(store) {}
+        #expect(results[6] == .success("/b/p/6") && results[7] == .success("/b/p/7"))
+        let text = "reading s3://b/p/5 failed: the answer of http://127.0.0.1:\(server.port) is larger than requested"
+        #expect(results[5] == .failure(ObjectStoreError(.unreachable, text)))
+    }
+
+    @Test func aRequestToASilentServerEnds() throws {
+        let idle = try EventLoop()
+        let server = try server(idle) { _ in .notFound }
+        defer { server.close() }
+        let store = try BlockingObjectStore(try worker(for: server, stallTime: .seconds(1)), location: "s3://b/p")
+        store.pauses = []
+        let error = #expect(throws: ObjectStoreError.self) { try store.put("a", [ByteSlice(utf8: "a")]) }
+        #expect(error?.kind == .unreachable && error?.description.contains("Timeout") == true)
+    }
+}
