@@ -33,7 +33,10 @@ package final class SystemObjectStore: ObjectStore {
         self.worker = worker
         self.location = location
         outcomes = loop.makeMailbox(of: Outcome.self) { [waiters] outcomes in
-            for outcome in outcomes { waiters.byToken.removeValue(forKey: outcome.token)?(outcome.result) }
+            for outcome in outcomes {
+                let done = waiters.byToken.removeValue(forKey: outcome.token)
+                done?(outcome.result)
+            }
         }
         _ = try WorkerThread("object-store") { worker.run() }
     }

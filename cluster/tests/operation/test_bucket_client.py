@@ -177,7 +177,7 @@ def check_renewal(new_cluster, bucket, scratch, monkeypatch, kind):
 
     token_file.write_text("identity-1\n")
     with closing(Service(give)) as service:
-        variables = {"sts": {"WEB_IDENTITY_TOKEN_FILE": token_file, "ROLE_ARN": "role", "ENDPOINT_URL_STS": service.url},
+        variables = {"sts": {"WEB_IDENTITY_TOKEN_FILE": token_file, "ROLE_ARN": "r", "ENDPOINT_URL_STS": service.url},
                      "container": {"CONTAINER_CREDENTIALS_FULL_URI": f"{service.url}/v1/credentials",
                                    "CONTAINER_AUTHORIZATION_TOKEN_FILE": token_file}}
         for name, value in variables[kind].items():
@@ -236,7 +236,7 @@ def test_tls_needs_a_known_authority(program, new_cluster, any_bucket, scratch):
 
 
 @pytest.mark.parametrize(("status", "header", "value"), [
-    (403, "transfer-encoding", "br"), (401, "www-authenticate", "Negotiate YQ=="), (403, "set-cookie", "a=b; domain=de"),
+    (403, "transfer-encoding", "br"), (401, "www-authenticate", "Negotiate YQ=="), (403, "set-cookie", "a=b;domain=de"),
     (407, "proxy-authenticate", "Negotiate YQ=="), (302, "location", "ldap://b\xfccher/")])
 def test_no_answer_reaches_a_missing_library(status, header, value, program, bucket, scratch):
     bucket.proxy.fault = lambda *_: Answer(status, b"text", {header: value, "connection": "close"})

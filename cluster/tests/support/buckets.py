@@ -240,9 +240,10 @@ def seaweedfs(tmp_path_factory):
                "-volume.minFreeSpace=0", "-filer.localSocket=filer.socket", "-s3.localSocket=s3.socket",
                *(f"-{name}={port}" for name, port in ports.items())]
     with _running(command, ports["s3.port"], folder) as server:
-        # Only a large object needs a volume. The first one waits until the master has elected itself.
-        server.client.create_bucket(Bucket="first")
-        server.client.put_object(Bucket="first", Key="large", Body=bytes(1 << 20))
+        # For 15 s after its start, SeaweedFS holds back some uploads. The first one into a second bucket is such.
+        for name in ("first", "second"):
+            server.client.create_bucket(Bucket=name)
+            server.client.put_object(Bucket=name, Key="large", Body=bytes(1 << 20))
         yield server
 
 
