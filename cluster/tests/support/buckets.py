@@ -240,6 +240,10 @@ def seaweedfs(tmp_path_factory):
                "-volume.minFreeSpace=0", "-filer.localSocket=filer.socket", "-s3.localSocket=s3.socket",
                *(f"-{name}={port}" for name, port in ports.items())]
     with _running(command, ports["s3.port"], folder) as server:
+        # For 15 s after its start, SeaweedFS holds back some uploads. The first one into a second bucket is such.
+        for name in ("first", "second"):
+            server.client.create_bucket(Bucket=name)
+            server.client.put_object(Bucket=name, Key="large", Body=bytes(1 << 20))
         yield server
 
 
