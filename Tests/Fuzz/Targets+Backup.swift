@@ -10,7 +10,8 @@ extension FuzzTarget {
         seeds: {
             let writers = [WriterID(index: 3, token: 1), WriterID(index: 9, token: 2)]
             let base = BackupBase(first: 2, last: 4, timeMs: 5, stateLength: 1, writer: writers[0], counter: 1)
-            let parts = [(2, 5, 0), (6, 8, 0), (6, 12, 1), (20, 21, 1)].map {
+            let rows: [(UInt64, UInt64, Int)] = [(2, 5, 0), (6, 8, 0), (6, 12, 1), (20, 21, 1)]
+            let parts = rows.map {
                 PartName(first: $0.0, last: $0.1, timeMs: 6, stored: 2..<$0.0, writer: writers[$0.2], counter: 2)
             }
             let others: [BackupObject] = [.manifest(base), .state(base, offset: 0), .writer(writers[1], after: 5)]

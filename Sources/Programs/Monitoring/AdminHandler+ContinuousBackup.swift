@@ -39,7 +39,8 @@ extension AdminHandler {
         if let age = backup.age, age >= settings.alarmAge {
             let cause =
                 backup.failure.map { "The last error is: \($0)." }
-                ?? (history.exposedSinceMs == nil ? "The upload is slow, or waits." : "A whole copy is still being uploaded.")
+                ?? (history.exposedSinceMs == nil
+                    ? "The upload is slow, or waits." : "A whole copy is still being uploaded.")
             alarms.append(
                 Alarm(
                     code: .backupBehind,
