@@ -177,8 +177,9 @@ struct CommittedLogTests {
     }
 
     @Test mutating func missingAndWrongRecordsAreRejected() throws {
-        let live = try #require(state.lowestLiveIndex)
-        for lacking in [entries.filter { $0.index > live }, entries.filter { $0.index != live + 1 }, entries.dropLast(), []] {
+        // Ten records or more are live, each in its own entry.
+        let lists: [[LogEntry]] = [entries.suffix(3), entries.filter { $0.index != last - 2 }, entries.dropLast(), []]
+        for lacking in lists {
             let wrong = violation(lacking)
             #expect(wrong?.hasSuffix("and not that one") == true)
         }
