@@ -7,17 +7,21 @@ import HoldfastSystemIO
 extension Command {
     static let verify = Command(
         "verify", "check the logs of stopped nodes, or backups, for damage", operands: "DIR [DIR...]",
+        flags: BackupSource.flags,
         details: """
             DIR is the data directory of a stopped node (--data of 'holdfast serve'). The command changes nothing. It
             prints the size of each log and a checksum of its whole history, or the first problem, with exit code 1.
 
             Give the directories of several nodes to compare them: logs that end at the same entry must have the same
-            checksum. DIR may also be a directory that 'holdfast backup' has written.
+            checksum.
+
+            DIR may also be s3://BUCKET/PREFIX, or a directory with backups. The command then reads all objects, and
+            names each damaged or missing one. With --until or --until-entry, it reads only what that restore needs.
             """
     ) { arguments throws(CommandError) in
         guard !arguments.operands.isEmpty else { throw .usage("name at least one directory; see --help") }
         var intact: [(path: String, summary: LogVerifier.Summary)] = []
-        for path in arguments.operands where try !verifyBackup(path) {
+        for path in arguments.operands where try !verifyBackup(path, arguments) {
             for log in try logs(in: path) {
                 Progress.show("checking \(log.path)")
                 intact.append((log.path, try check(log)))

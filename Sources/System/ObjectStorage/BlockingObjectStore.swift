@@ -87,9 +87,11 @@ package final class BlockingObjectStore: CustomStringConvertible {
         try startGet(name, offset: offset, count: count).wait()
     }
 
-    package func delete(_ name: String) throws(ObjectStoreError) {
-        try Pending<Void>(self) { [store] in store.delete(name, done: $0) }.wait()
+    package func startDelete(_ name: String) -> Pending<Void> {
+        Pending(self) { [store] in store.delete(name, done: $0) }
     }
+
+    package func delete(_ name: String) throws(ObjectStoreError) { try startDelete(name).wait() }
 
     /// All objects whose names begin with `prefix`, sorted by name.
     package func list(prefix: String) throws(ObjectStoreError) -> [StoredObject] {

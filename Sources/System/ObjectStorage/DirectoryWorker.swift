@@ -99,7 +99,8 @@ private struct ObjectDirectory {
         guard length <= ObjectRequest.maximumBytes else {
             throw DiskError(operation: "read", path: name, errno: EFBIG, reason: "the file is too large")
         }
-        return try disk.read(file, offset: offset, count: length)
+        // Unreadable blocks become zeros. Checksums reveal them, and the rest of the object can still be used.
+        return try disk.salvage(file, offset: offset, count: length).bytes
     }
 
     /// Removes a file, and the directories that it leaves empty.

@@ -1,19 +1,8 @@
 import HoldfastBytes
 import HoldfastLogStore
 
-/// Consecutive log entries in the peer protocol's format: one reply to a backup client, or one file of a backup.
+/// Consecutive log entries in the peer protocol's format: one reply to a backup client, or one object of a backup.
 package enum BackupPart {
-    private static let suffix = ".entries"
-
-    static func name(_ first: UInt64) -> String {
-        String(repeating: "0", count: 20 - String(first).count) + String(first) + suffix
-    }
-
-    /// Index of the first entry in the file `name`; nil for any other kind of file.
-    static func first(ofFile name: String) -> UInt64? {
-        UInt64(name.prefix(20)).flatMap { Self.name($0) == name ? $0 : nil }
-    }
-
     static func encode(_ entries: [LogEntry]) -> ByteSlice {
         var writer = ByteWriter(capacity: entries.reduce(0) { $0 + $1.wireSize })
         for entry in entries {

@@ -1,89 +1,156 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 
-/// Writes the directory of a backup, or continues an unfinished one. Each file is written atomically. All calls block.
+/// Adds one base and its entries to a store, for `holdfast backup`. It uses the parts that earlier runs have stored,
+/// also interrupted ones. No other writer may use the store meanwhile. All calls block.
+///
+/// The history's id comes from the cluster's id, so that each run finds it without a log. Two logs may have the same
+/// cluster id, for example after two restores. The later one then gets the next id.
 package struct BackupWriter {
-    private let disk: any Disk
-    /// Id of the cluster whose backup is in the directory; nil while the directory is empty.
-    private var cluster: ClusterID?
-    /// Range of log indexes in each intact file of the backup.
-    private var parts: [Range<UInt64>] = []
+    /// Maximum size of a part or of a piece of a state, in bytes. A part may exceed it by one reply of a node.
+    package static let partBytes = BackupSettings().partBytes
+    /// Maximum number of histories for one cluster id.
+    private static let generations: UInt64 = 1 << 16
 
-    /// Opens an empty directory or an unfinished backup, whose damaged files it removes. Throws if the directory has
-    /// any other contents.
-    package init(_ disk: any Disk) throws {
-        self.disk = disk
-        try BackupFiles.requireKnownVersion(on: disk)
-        let names = try disk.list("").map(\.name)
-        if names.contains(BackupFiles.manifestName) {
-            throw BackupError("it holds a complete backup, which is never overwritten; choose an empty directory")
-        }
-        guard names.contains(BackupFiles.unfinishedName) else {
-            if let name = names.first(where: { $0 != "lost+found" && $0 != BackupFiles.unfinishedName + ".tmp" }) {
-                throw BackupError("it holds '\(name)' and is no unfinished backup; choose an empty directory")
-            }
-            return
-        }
-        cluster = try BackupManifest(decoding: try disk.wholeFile(BackupFiles.unfinishedName)).cluster
-        for name in names where name.hasSuffix(".entries.tmp") { try disk.remove(name) }
-        for first in names.compactMap(BackupPart.first(ofFile:)) {
-            do {
-                let file = try disk.open(BackupPart.name(first), .readOnly)
-                defer { disk.close(file) }
-                let bytes = try disk.salvage(file, offset: 0, count: Int(try disk.size(file))).bytes
-                let count = try BackupPart.decode(bytes, first: first).count
-                parts.append(first..<first + UInt64(count))
-            } catch is DecodeError {
-                try disk.remove(BackupPart.name(first))
-            }
+    /// Sentences for the operator about damaged objects, and about other histories.
+    package private(set) var warnings: [String] = []
+    /// Number of needed entries that the store had before this run.
+    package private(set) var reusedEntries: Int?
+
+    private var backups: BackupStore
+    private let token: UInt64
+    private var counter: UInt64 = 0
+    private var target: (cluster: ClusterID, history: HistoryID, writer: WriterID)?
+    /// Intact parts of the history, as far as is known.
+    private var parts: [PartName] = []
+    private var damaged: [PartName] = []
+
+    /// Lists the store. Throws if it has no history, and is not empty. `token` is a random number.
+    package init(_ store: any WaitingStore, token: UInt64) throws {
+        backups = try BackupStore(store)
+        self.token = token
+        if let name = backups.foreignName, backups.histories.isEmpty {
+            throw BackupError("it holds '\(name)' and no backup; choose an empty directory")
         }
     }
 
-    /// Number of entries that the directory holds.
-    package var entryCount: Int { parts.reduce(0) { $0 + $1.count } }
-
-    /// Stores a new manifest and its state. Returns the entries that are still missing, ascending.
-    package mutating func begin(_ manifest: BackupManifest, state: [ByteSlice]) throws -> [Range<UInt64>] {
-        if let cluster, cluster != manifest.cluster {
-            throw BackupError(
-                "it holds a backup of cluster \(cluster), not of \(manifest.cluster); choose an empty directory")
+    /// Returns the entries that the store lacks for `manifest`, ascending.
+    package mutating func begin(_ manifest: BackupManifest) throws -> [Range<UInt64>] {
+        if let target, target.cluster != manifest.cluster {
+            throw BackupError("the nodes belong to the clusters \(target.cluster) and \(manifest.cluster); check --admin")
         }
-        cluster = manifest.cluster
-        try disk.replace(BackupFiles.unfinishedName, with: [manifest.encoded()], directory: "")
-        try disk.replace(BackupFiles.stateName, with: state, directory: "")
+        if target == nil { chooseHistory(for: manifest) }
+        var missing = OffsetRanges()
+        missing.insert(Int64(manifest.first)..<Int64(manifest.last.index) + 1)
+        let needed = missing.count
+        for part in parts { missing.remove(Int64(part.first)..<Int64(part.last) + 1) }
+        reusedEntries = reusedEntries ?? Int(needed - missing.count)
+        return missing.ranges.map { UInt64($0.lowerBound)..<UInt64($0.upperBound) }
+    }
+
+    /// Stores consecutive entries as one part. `pieces` are their encoding, and `timeMs` is the last one's timestamp.
+    package mutating func store(_ entries: Range<UInt64>, timeMs: Int64, _ pieces: [ByteSlice]) throws {
+        guard let target else { preconditionFailure("BackupWriter: a part comes before the manifest") }
+        counter += 1
+        let part = PartName(
+            first: entries.lowerBound, last: entries.upperBound - 1, timeMs: Self.clamped(timeMs), stored: 0..<0,
+            writer: target.writer, counter: counter)
+        try backups.store.put(BackupObject.part(part).name(in: target.history), pieces)
+        parts.append(part)
+    }
+
+    /// Stores the state, reads it and all entries again, and only then stores the manifest. Then removes all but the
+    /// newest `count` bases. Returns false if stored entries are wrong: the caller must begin again.
+    package mutating func finish(_ manifest: BackupManifest, state: ByteSlice, keeping count: Int) throws -> Bool {
+        guard let (_, history, writer) = target else { preconditionFailure("BackupWriter: no backup has begun") }
+        guard try hasEntries(of: manifest, in: history) else { return false }
+        counter += 1
+        let base = BackupBase(
+            first: manifest.first, last: manifest.last.index, timeMs: Self.clamped(try Broker(snapshot: state).clock),
+            stateLength: manifest.stateLength, writer: writer, counter: counter)
+        for offset in stride(from: 0, to: state.count, by: Self.partBytes) {
+            let piece = state.slice(offset, min(Self.partBytes, state.count - offset))
+            try backups.store.put(BackupObject.state(base, offset: UInt64(offset)).name(in: history), [piece])
+        }
+        let reader = try reader(of: history)
+        guard let stored = reader.listing.base(base), try reader.state(of: stored, manifest) != nil else {
+            throw BackupError("the state is wrong after it was written: \(reader.problems.joined(separator: "; "))")
+        }
+        try backups.store.put(BackupObject.manifest(base).name(in: history), [manifest.encoded()])
+        let kept = reader.catalog.bases.map(\.name).suffix(count - 1) + [base]
+        let sweep = BackupSweep(
+            reader.listing, keeping: kept.map { KeptBase($0, end: $0.last) }, from: base.first, mark: base.last,
+            writer: writer)
+        for object in sweep.manifests + sweep.garbage { try backups.store.delete(object.name(in: history)) }
+        return true
+    }
+
+    private static func clamped(_ timeMs: Int64) -> Int64 { min(max(timeMs, 0), 1 << 61) }
+
+    private func reader(of history: HistoryID) throws -> BackupReader {
+        let objects = try backups.store.list(prefix: history.prefix)
+        return BackupReader(try Downloads(backups.store, copies: nil), history, objects: objects, branch: nil)
+    }
+
+    private mutating func chooseHistory(for manifest: BackupManifest) {
+        let first = manifest.cluster.high ^ manifest.cluster.low &* 0x9E37_79B9_7F4A_7C15
+        let own = backups.histories.filter { $0.history.rawValue &- first < Self.generations }
+        guard let listing = own.max(by: { $0.history.rawValue &- first < $1.history.rawValue &- first }) else {
+            return beginHistory(HistoryID(first), of: manifest.cluster)
+        }
+        let last = (listing.parts.map(\.name.last) + listing.bases.map(\.name.last)).max() ?? 0
+        // The manifest has all that was committed when this run began. So a later entry comes from another log.
+        guard last <= manifest.last.index else {
+            return beginHistory(HistoryID(listing.history.rawValue &+ 1), of: manifest.cluster)
+        }
+        // A writer comes after all earlier writers and their entries. Otherwise readers would see a fork.
+        let earlier = (listing.parts.map(\.name.writer) + listing.bases.map(\.name.writer)).map(\.index).max() ?? 0
+        target = (manifest.cluster, listing.history, WriterID(index: max(last, earlier) + 1, token: token))
+        parts = listing.parts.map(\.name)
+    }
+
+    private mutating func beginHistory(_ history: HistoryID, of cluster: ClusterID) {
+        target = (cluster, history, WriterID(index: 1, token: token))
+        parts = []
+        damaged = []
+        if backups.histories.isEmpty { return }
+        warnings.append(
+            "this backup begins the history \(history.text). The backups of other clusters stay until "
+                + "'holdfast backup prune' removes them, and a restore needs --history")
+    }
+
+    /// Reads the entries of `manifest`. If some are wrong, prepares the next `begin` to ask for them again.
+    private mutating func hasEntries(of manifest: BackupManifest, in history: HistoryID) throws -> Bool {
         let needed = manifest.first..<manifest.last.index + 1
-        try removeParts { !$0.overlaps(needed) }
-        var missing: [Range<UInt64>] = []
-        var next = needed.lowerBound
-        for part in parts.sorted(by: { $0.lowerBound < $1.lowerBound }) {
-            if next < part.lowerBound { missing.append(next..<part.lowerBound) }
-            next = max(next, part.upperBound)
-        }
-        return next < needed.upperBound ? missing + [next..<needed.upperBound] : missing
-    }
-
-    package mutating func store(_ entries: Range<UInt64>, _ pieces: [ByteSlice]) throws(DiskError) {
-        try disk.replace(BackupPart.name(entries.lowerBound), with: pieces, directory: "")
-        parts.append(entries)
-    }
-
-    /// Reads all files again, and marks the backup as complete if they are right.
-    package mutating func finish(_ manifest: BackupManifest) throws {
+        let reader = try reader(of: history)
+        for part in damaged { reader.exclude(reader.name(.part(part))) }
+        // A restore from an earlier base may go on with these entries, so they must continue the entry before them.
+        let start = parts.contains { $0.last + 1 == needed.lowerBound } ? needed.lowerBound - 1 : needed.lowerBound
+        var isIntact = true
         do {
-            try BackupFiles(disk: disk, manifest: manifest).verify()
-        } catch let error as BackupError {
-            // Files from a different log pass their own checksums. Remove all files, or the next attempt would reuse
-            // them.
-            try removeParts { _ in true }
-            throw BackupError("\(error). The copied entries are removed; run the command again")
+            try reader.forEachEntry(in: start..<needed.upperBound, anchor: manifest.last) {
+                if needed.contains($0.entry.index), !$0.isIntact { isIntact = false }
+            }
+        } catch is ForeignEntryError {
+            // Parts of another log pass their own checksums. Without a base, nobody needs any of them.
+            let isKept = !reader.catalog.bases.isEmpty
+            for part in reader.listing.parts.map(\.name) where !isKept || part.writer == target?.writer {
+                try backups.store.delete(reader.name(.part(part)))
+            }
+            beginHistory(isKept ? HistoryID(history.rawValue &+ 1) : history, of: manifest.cluster)
+            return false
         }
-        try disk.rename(BackupFiles.unfinishedName, to: BackupFiles.manifestName)
-        try disk.syncDirectory("")
-    }
-
-    private mutating func removeParts(where isUseless: (Range<UInt64>) -> Bool) throws(DiskError) {
-        for part in parts where isUseless(part) { try disk.remove(BackupPart.name(part.lowerBound)) }
-        parts.removeAll(where: isUseless)
+        damaged += reader.damagedParts
+        warnings += reader.damagedParts.map { "\(reader.name(.part($0))) is damaged; this backup does not use it" }
+        parts = reader.listing.parts.map(\.name).filter { !damaged.contains($0) }
+        guard isIntact else { return false }
+        // An earlier base may still need the other entries of a damaged part.
+        let oldest = reader.catalog.bases.map(\.name.first).min() ?? needed.lowerBound
+        for part in damaged where max(part.first, oldest) >= needed.lowerBound && needed.contains(part.last) {
+            try backups.store.delete(reader.name(.part(part)))
+        }
+        return true
     }
 }

@@ -46,6 +46,9 @@ package struct ClusterImage {
         self.term = term
     }
 
+    /// Reads the entries from `first` to `last` again.
+    package func forEachEntry(_ body: (LogEntry) throws -> Void) throws { try entries.forEachEntry(from: first, body) }
+
     /// Writes the image to `disk` as the data directory of a new cluster's founder. Replaces any existing log and
     /// identity. After a crash, the directory holds the old node or the new node, or `finishInterrupted` can complete
     /// the new node. `progress` is called with the index of each copied entry.
@@ -103,7 +106,7 @@ package struct ClusterImage {
         var log = try OfflineLog(
             disk, directory: Self.draftDirectory, after: base, term: term + Self.skippedTerms, settings: settings,
             entropy: entropy.next)
-        try entries.forEachEntry(from: first) { entry in
+        try forEachEntry { entry in
             let (kind, payload) = entry.kind.isCommand ? (EntryKind.command, entry.payload) : (.noop, [])
             try log.append(kind, term: entry.term, timestamp: entry.timestamp, payload: payload)
             progress(entry.index)
@@ -117,6 +120,8 @@ package struct ClusterImage {
 }
 
 extension Disk {
+    func has(_ name: String) throws(DiskError) -> Bool { try list("").contains { $0.name == name } }
+
     /// Removes those of `names` that exist. A directory is removed with its files.
     fileprivate func removeDurably(_ names: [String]) throws(DiskError) {
         for entry in try list("") where names.contains(entry.name) {

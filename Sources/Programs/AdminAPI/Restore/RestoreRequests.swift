@@ -18,7 +18,9 @@ package struct RestorePlan: BinaryCodable {
     /// Whether the queue in the backup is a copy itself.
     private let wasCopy: Bool
 
-    package var isCopy: Bool { queue.map { wasCopy || $0.name.name != oldName } ?? false }
+    /// Whether a queue gets another name than it has in the backup.
+    package var isRenamed: Bool { queue.map { $0.name.name != oldName } ?? false }
+    package var isCopy: Bool { wasCopy || isRenamed }
 
     package init(_ topic: Topic, policies: [Policy], source: UInt32) {
         oldName = topic.queue?.declaration.name.name ?? topic.name

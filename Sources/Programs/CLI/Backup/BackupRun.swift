@@ -7,9 +7,10 @@ import HoldfastSystemIO
 /// Copies a cluster's data from one node. If that node fails, the copy continues from the next node, and the backup may
 /// then end at a newer log index.
 struct BackupRun {
-    /// Size at which buffered entries are written to a file, in bytes. They are also written after `partTime`.
-    private static let partBytes = 64 << 20
+    /// Longest time for which entries wait in memory for a full part.
     private static let partTime = Duration.seconds(1)
+    /// Maximum number of times that a run copies and verifies. Each further round replaces wrong parts.
+    private static let rounds = 3
 
     /// Error after which another node or a later attempt can succeed.
     private struct RetriableError: Error {
@@ -23,7 +24,8 @@ struct BackupRun {
     private let session = SystemEntropy().next()
     /// Log index that includes everything acknowledged before this run; nil until the leader has reported it.
     private var minimumIndex: UInt64?
-    private var isComplete = false
+    /// Whether another run would continue this one.
+    private var isUnfinished = false
     private let startedAt = SystemClock.now
     /// Size of the states and entries that this run has received, in bytes.
     private(set) var copiedBytes: Int64 = 0
@@ -34,12 +36,20 @@ struct BackupRun {
         self.bytesPerSecond = bytesPerSecond
     }
 
-    mutating func run() throws -> BackupManifest {
-        let manifest = try onAnyNode { run, node in try run.copy(from: node) }
-        Progress.show("verifying the backup")
-        try writer.finish(manifest)
-        isComplete = true
-        return manifest
+    /// Makes the backup, and then removes all but the newest `count` backups.
+    mutating func run(keeping count: Int) throws -> BackupManifest {
+        defer { for warning in writer.warnings { Console.error("warning: \(warning)") } }
+        for _ in 0..<Self.rounds {
+            let (manifest, state) = try onAnyNode { run, node in try run.copy(from: node) }
+            Progress.show("verifying the backup")
+            guard try writer.finish(manifest, state: state, keeping: count) else { continue }
+            isUnfinished = false
+            if let reused = writer.reusedEntries, reused > 0 {
+                Console.error("continuing earlier backups: \(reused) entries were copied already")
+            }
+            return manifest
+        }
+        throw BackupError("the entries are wrong again after they were written; check the disk")
     }
 
     /// Tells the cluster that the backup is complete. It sends a duration, because this machine's clock may differ.
@@ -60,40 +70,39 @@ struct BackupRun {
                     failures.append(failure)
                 }
             }
-            let advice = writer.entryCount > 0 && !isComplete ? ["the same command continues this backup"] : []
+            let advice = isUnfinished ? ["the same command continues this backup"] : []
             let reason = (failures.map(\.reason) + advice).joined(separator: "; ")
             try nodes.pause(reason, isReached: failures.contains(where: \.isReached))
         }
     }
 
-    private mutating func copy(from node: AdminAddress) throws -> BackupManifest {
+    private mutating func copy(from node: AdminAddress) throws -> (BackupManifest, state: ByteSlice) {
         guard let index = try minimumIndex ?? UInt64(request(node, "index").text) else {
             throw CommandError.failed("\(node) is not the admin port of a Holdfast node")
         }
         minimumIndex = index
         let manifest = try BackupManifest(decoding: try request(node, "begin", ["index": index]))
-        var state: [ByteSlice] = []
-        var offset = 0
-        while offset < manifest.stateLength {
-            let piece = try request(node, "state", ["offset": UInt64(offset)])
+        var state = ByteWriter()
+        while state.count < manifest.stateLength {
+            let piece = try request(node, "state", ["offset": UInt64(state.count)])
             if piece.isEmpty { throw RetriableError(reason: "\(node) sent an incomplete state") }
-            state.append(piece)
-            offset += piece.count
+            state.bytes(piece)
             copiedBytes += Int64(piece.count)
         }
-        for missing in try writer.begin(manifest, state: state) {
+        for missing in try writer.begin(manifest) {
             var next = missing.lowerBound
             while next < missing.upperBound {
                 Progress.show("copying entry \(next) of \(manifest.last.index) from \(node)")
                 next = try copyPart(of: next..<missing.upperBound, from: node)
+                isUnfinished = true
                 nodes.restart()
             }
         }
         _ = try request(node, "end")
-        return manifest
+        return (manifest, state.finish())
     }
 
-    /// Copies the first entries of `range` into one file. Returns the index after them.
+    /// Copies the first entries of `range` into one part. Returns the index after them.
     private mutating func copyPart(of range: Range<UInt64>, from node: AdminAddress) throws -> UInt64 {
         let start = SystemClock.now
         var elapsed: Duration { SystemClock.now - start }
@@ -101,15 +110,18 @@ struct BackupRun {
         var pieces: [ByteSlice] = []
         var next = range.lowerBound
         var bytes = 0
+        var timeMs = Int64(0)
         repeat {
             let piece: ByteSlice
             do {
                 piece = try request(
                     node, "entries", ["first": next, "last": range.upperBound - 1, "bytes": UInt64(pieceBytes)])
-                next += UInt64(try BackupPart.decode(piece, first: next).count)
+                let entries = try BackupPart.decode(piece, first: next)
+                next += UInt64(entries.count)
+                timeMs = entries[entries.count - 1].timestamp
             } catch {
                 // Store the entries received so far: the next node's copy of them may be damaged.
-                if !pieces.isEmpty { try writer.store(range.lowerBound..<next, pieces) }
+                if !pieces.isEmpty { try writer.store(range.lowerBound..<next, timeMs: timeMs, pieces) }
                 throw error is DecodeError ? RetriableError(reason: "\(node) sent damaged entries: \(error)") : error
             }
             pieces.append(piece)
@@ -119,8 +131,8 @@ struct BackupRun {
                 let due = Duration.seconds(bytes) / bytesPerSecond
                 SystemClock.sleep(for: due - min(due, elapsed))
             }
-        } while next < range.upperBound && bytes < Self.partBytes && elapsed < Self.partTime
-        try writer.store(range.lowerBound..<next, pieces)
+        } while next < range.upperBound && bytes < BackupWriter.partBytes && elapsed < Self.partTime
+        try writer.store(range.lowerBound..<next, timeMs: timeMs, pieces)
         return next
     }
 

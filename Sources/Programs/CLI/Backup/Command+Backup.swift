@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastBroker
 import HoldfastCLICore
 import HoldfastLogStore
 import HoldfastNode
@@ -8,39 +9,36 @@ extension Command {
     static let backup = Command(
         "backup", "copy a running cluster into a directory",
         flags: [
-            Flag("to", "DIR", "empty directory or unfinished backup; created if missing", need: .required),
-            Flag("keep", "N", "add an incremental backup to those in DIR, and keep the newest N"),
+            Flag("to", "DIR", "directory that is empty or has backups; created if missing", need: .required),
+            Flag("keep", "N", "keep only the newest N backups of this cluster [all]"),
             Flag("bytes-per-second", "N", "copy records at most this fast [no limit]"),
         ] + Flag.cluster,
         details: """
             The backup has everything that a majority had acknowledged when the command began: records, topics, groups,
             transactions, users, ACLs and quotas. It is not encrypted. The command needs --key-file or --token-file.
 
-            The first node of --admin that works sends the data; it need not be the leader. If the command is
-            interrupted, run it again: it keeps what it has copied. A complete backup is never overwritten.
+            The first node of --admin that works sends the data; it need not be the leader. The command copies only the
+            log entries that DIR lacks. So run the same command every night, and again after an interruption.
 
-            With --keep, run the same command every night. Each backup gets a folder in DIR, and copies only new log
-            entries. It shares the others with earlier backups by hard links, so each folder is a whole backup.
-
-            'holdfast verify DIR' checks a backup, and 'holdfast restore' makes a new cluster from it.
+            'holdfast backup list' shows the backups, 'holdfast verify' checks them, and 'holdfast restore' makes a new
+            cluster from one. With the setting object-store, the cluster backs itself up to a bucket each second.
             """
     ) { arguments throws(CommandError) in
         let path = try arguments.text("to")
+        if BackupSource.isBucket(path) { throw .usage("--to is a directory; for a bucket, set object-store on the nodes") }
         let rate =
             arguments.has("bytes-per-second")
             ? try arguments.integer("bytes-per-second", in: 1024...(1 << 40)) : nil
-        let keep = arguments.has("keep") ? try arguments.integer("keep", in: 1...10_000) : nil
+        let keep = arguments.has("keep") ? try arguments.integer("keep", in: 1...10_000) : .max
         let nodes = try AdminNodes(arguments)
         try namingErrors(with: path) {
             Progress.show("checking \(path)")
-            let series = keep == nil ? nil : try BackupSeries(path)
-            let writer = try series?.openNext() ?? BackupWriter(try SystemDisk(root: path))
-            if series == nil, writer.entryCount > 0 {
-                Console.error("continuing: \(writer.entryCount) entries are copied already")
-            }
+            let lock = try SystemDisk(root: path)
+            defer { withExtendedLifetime(lock) {} }
+            try Node.requireKnownVersion(on: lock)
+            let writer = try BackupWriter(try arguments.objectStore(at: path), token: SystemEntropy().next())
             var run = BackupRun(nodes, writer, bytesPerSecond: rate)
-            let manifest = try run.run()
-            try report(verified: manifest, in: try keep.flatMap { try series?.finishNext(keeping: $0) } ?? path)
+            try report(verified: try run.run(keeping: keep), in: path)
             try Output.printAll("copied \(run.copiedBytes) bytes (\(NumberText.bytes(run.copiedBytes)))\n")
             do {
                 try run.recordCompletion()
@@ -51,19 +49,44 @@ extension Command {
         return 0
     }
 
-    /// Verifies the backup in `path` and prints the result. Returns false if `path` holds no backup.
-    static func verifyBackup(_ path: String) throws(CommandError) -> Bool {
+    /// Verifies the backups at `path` and prints the result. Returns false if `path` is no bucket and holds no backup.
+    static func verifyBackup(_ path: String, _ arguments: Arguments) throws(CommandError) -> Bool {
+        if !BackupSource.isBucket(path), try !holdsBackup(path) { return false }
+        let source = try BackupSource(path, arguments)
+        guard source.target == .newest else {
+            let (point, reader) = try source.read()
+            guard reader.problems.isEmpty else { throw .failed("\(path): the backup is damaged") }
+            try Output.printAll("\(path): verified cluster \(point.cluster) at \(point.text)\n")
+            return true
+        }
+        // A history without a base is no damage, unless there is nothing else: its cluster has just begun it.
+        let complete = source.backups.histories.filter { $0.bases.contains { $0.manifestSize != nil } }
+        var isDamaged = false
+        for listing in complete.isEmpty ? source.backups.histories : complete {
+            for branch in source.branches(of: listing) {
+                let isIntact = try namingErrors(with: path) { try verify(listing.history, branch, of: source) }
+                isDamaged = isDamaged || !isIntact
+            }
+        }
+        if isDamaged { throw .failed("\(path): the backup is damaged") }
+        return true
+    }
+
+    private static func verify(_ history: HistoryID, _ branch: WriterID?, of source: BackupSource) throws -> Bool {
+        let reader = try source.backups.reader(of: history, branch: branch)
+        let ranges = restorableRanges(of: reader.catalog)
+        guard let manifest = try source.watching(reader, reader.verify), reader.problems.isEmpty else { return false }
+        try Output.printAll(
+            "\(source.location): complete and verified backup of cluster \(manifest.cluster), history \(history.text)\n"
+                + ranges)
+        return true
+    }
+
+    private static func holdsBackup(_ path: String) throws(CommandError) -> Bool {
         guard let directory = opendir(path) else { return false }
         closedir(directory)
-        let path = try BackupSeries.newest(in: path)
         return try namingErrors(with: path) {
-            let disk = try SystemDisk(root: path, creating: false, exclusive: false)
-            guard try BackupFiles.exists(on: disk) else { return false }
-            Progress.show("checking \(path)")
-            let files = try BackupFiles(disk)
-            try files.verify()
-            try report(verified: files.manifest, in: path)
-            return true
+            try BackupStore.exists(on: try SystemDisk(root: path, creating: false, exclusive: false))
         }
     }
 

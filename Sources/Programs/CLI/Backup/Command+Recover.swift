@@ -152,7 +152,7 @@ extension Command {
         return """
 
             \(TextTable(rows: rows).text)
-            The last change on this node is from \(formatUTC(state.clock, as: "%F %T UTC")).
+            The last change on this node is from \(TimeText.iso(state.clock)).
             Later changes may be lost, too: new topics, offsets of groups, users, ACLs and settings.
 
             """

@@ -1,7 +1,9 @@
+import Glibc
 import HoldfastAdminAPI
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastCLICore
+import HoldfastLogStore
 import HoldfastNode
 import HoldfastSystemIO
 
@@ -9,18 +11,23 @@ extension Command {
     static let restoreTopic = Command(
         "restore-topic", "copy one topic or queue from a backup into a running cluster", operands: "NAME",
         flags: [
-            Flag("from", "BACKUP", "directory that 'holdfast backup' has written", need: .required),
+            BackupSource.fromFlag,
             Flag("as", "NAME", "name of the new topic or queue [the old name]"),
             Flag("vhost", "NAME", "virtual host of the queue", default: "/"),
             Flag("bytes-per-second", "N", "copy records at most this fast [no limit]"),
-        ] + Flag.cluster,
+            Flag("download-dir", "DIR", "directory for the downloads from a bucket", default: "holdfast-download"),
+        ] + BackupSource.flags + Flag.cluster,
         details: """
-            The command creates the topic or queue, and never overwrites one. A topic gets its settings and its
-            committed records, with new offsets. A queue gets its arguments, its settings and its unacknowledged
-            messages. A queue with a new name sends no dead letters to the exchange of the original.
+            The command creates the topic or queue, and never overwrites one. A topic gets its settings, its committed
+            records with new offsets, and the positions of its groups. A queue gets its arguments, its settings, its
+            unacknowledged messages and its bindings. A queue with a new name gets no bindings, and sends no dead
+            letters to the exchange of the original.
 
-            No client may write to it until the command ends. If the command is interrupted, run it again with the same
-            backup: it stores no record twice.
+            'holdfast backup list' shows the entry before each deletion and purge. No client may write to the topic or
+            queue until the command ends. If the command is interrupted, run it again with the --until-entry that it
+            has printed: it stores no record twice.
+
+            \(TimeText.help)
             """
     ) { arguments throws(CommandError) in
         guard arguments.operands.count == 1 else { throw .usage("name one topic or queue; see --help") }
@@ -28,53 +35,76 @@ extension Command {
             arguments.has("bytes-per-second")
             ? try arguments.integer("bytes-per-second", in: 1024...(1 << 40)) : nil
         var run = RestoreRun(nodes: try AdminNodes(arguments), bytesPerSecond: rate)
-        let path = try BackupSeries.newest(in: try arguments.text("from"))
-        try namingErrors(with: path) {
-            Progress.show("checking \(path)")
-            let (source, list, state) = try findTopic(arguments, in: path)
-            let plan = try plan(for: source, in: state, arguments)
-            let count = try run.copy([source] + list, as: plan)
-            Progress.show(nil)
-            let what = plan.queue == nil ? "records into topic" : "messages into queue"
-            try Output.printAll("restored \(count) \(what) \(plan.name) from \(path)\n")
-            if plan.isCopy, let name = plan.queue?.name.name {
-                Console.error("note: a copy uses no dead-letter exchange; its dead letters go to 'dlq.\(name)'")
-            } else if plan.queue != nil,
-                !state.routing.bindings.bindings(to: QueueID(source.topic.number), rows: 0..<1).rows.isEmpty
-            {
-                Console.error("warning: the queue's bindings are not restored; bind it again, or import definitions")
+        let backup = try BackupSource(try arguments.text("from"), arguments)
+        let folder = try arguments.text("download-dir")
+        let copies = try namingErrors(with: folder) { backup.isBucket ? try SystemDisk(root: folder) : nil }
+        do throws(CommandError) {
+            try namingErrors(with: backup.location) {
+                let (point, reader) = try backup.read(copies: copies)
+                try restoreTopic(at: point, from: backup.location, &run, arguments)
+                try reader.removeCopies()
             }
+        } catch {
+            // `rmdir` removes only an empty directory.
+            if copies != nil, rmdir(folder) != 0 { Console.error("note: \(folder) keeps the downloads for the next run") }
+            throw error
         }
+        if copies != nil { rmdir(folder) }
         return 0
     }
 
-    /// `list` has the queue's waiting list, if that has messages.
-    private static func findTopic(_ arguments: Arguments, in path: String) throws
-        -> (BackupTopic, list: [BackupTopic], Broker)
-    {
-        let disk = try SystemDisk(root: path, creating: false, exclusive: false)
-        let backup = try BackupFiles(disk)
-        let image = try backup.image()
-        if let damage = image.damage.lines.first {
+    private static func restoreTopic(
+        at point: RestorePoint, from location: String, _ run: inout RestoreRun, _ arguments: Arguments
+    ) throws {
+        if let damage = point.image.damage.lines.first {
             throw BackupError("\(damage). Use another backup, or 'holdfast restore' with --give-up-damaged")
         }
+        let state = point.image.state
+        let topic = try findTopic(arguments, in: state)
+        Console.error("restoring from \(point.text); to continue an interrupted run, add --until-entry \(point.last.index)")
+        Progress.show("finding the records")
+        var sources = [try BackupTopic(topic, at: point)]
+        if state.waitingCount(for: topic.number) > 0,
+            let list = state.waitingList(of: topic.number).flatMap(state.storedTopic(number:))
+        {
+            sources.append(try BackupTopic(list, at: point))
+        }
+        let plan = try plan(for: sources[0], in: state, arguments)
+        let positions = GroupPositions(in: topic, of: state)
+        // A copy must not get the messages that are meant for the original.
+        let bindings = plan.queue == nil || plan.isRenamed ? [] : bindings(of: topic, in: state)
+        let count = try run.copy(sources, as: plan, positions: positions, bindings: bindings)
+        Progress.show(nil)
+        let what = plan.queue == nil ? "records into topic" : "messages into queue"
+        var text = "restored \(count) \(what) \(plan.name) from \(location)\n"
+        if !bindings.isEmpty { text += "restored bindings: \(bindings.count)\n" }
+        if !positions.groups.isEmpty { text += "restored positions of groups: \(positions.groups.count)\n" }
+        try Output.printAll(text)
+        if plan.isCopy, let name = plan.queue?.name.name {
+            let unbound = plan.isRenamed ? "gets no bindings, and " : ""
+            Console.error("note: a copy \(unbound)uses no dead-letter exchange; its dead letters go to 'dlq.\(name)'")
+        }
+    }
+
+    private static func findTopic(_ arguments: Arguments, in state: Broker) throws -> Topic {
         let name = arguments.operands[0]
         let host = try arguments.text("vhost")
-        let state = image.state
         let queue = QueueName(host: ByteString(escaped: host), name: ByteString(escaped: name))
         guard
             let topic = state.topic(named: queue.topicName)
                 ?? (host == "/" ? state.topic(named: ByteString(name)) : nil)
         else {
-            throw BackupError("the backup has no topic '\(name)', and no such queue in vhost '\(host)'")
+            throw BackupError(
+                "the backup has no topic '\(name)' at that point, and no such queue in vhost '\(host)'. "
+                    + "'holdfast backup list' shows the --until-entry before each deletion")
         }
-        var list: [BackupTopic] = []
-        if state.waitingCount(for: topic.number) > 0,
-            let stored = state.waitingList(of: topic.number).flatMap(state.storedTopic(number:))
-        {
-            list = [try BackupTopic(stored, on: disk, backup.manifest)]
-        }
-        return (try BackupTopic(topic, on: disk, backup.manifest), list, state)
+        return topic
+    }
+
+    private static func bindings(of queue: Topic, in state: Broker) -> [RestoreAttachment.Content] {
+        let routing = state.routing
+        return routing.bindings.bindings(to: QueueID(queue.number), rows: 0..<routing.bindings.count).rows
+            .compactMap { row in routing[row.exchange].map { .binding(row.binding, $0) } }
     }
 
     private static func plan(for source: BackupTopic, in state: Broker, _ arguments: Arguments) throws(CommandError)

@@ -25,7 +25,7 @@ struct NewDirectory {
     static func requireUnused(_ disk: SystemDisk) throws {
         try Node.requireKnownVersion(on: disk)
         let names = NodeIdentity.fileNames + [Node.groupDirectory]
-        if try disk.list("").contains(where: { names.contains($0.name) }) || BackupFiles.exists(on: disk)
+        if try disk.list("").contains(where: { names.contains($0.name) }) || BackupStore.exists(on: disk)
             || ClusterImage.pendingIdentity(on: disk) != nil
         {
             throw CommandError.failed("\(disk.root) holds a node or a backup already; choose an empty directory")

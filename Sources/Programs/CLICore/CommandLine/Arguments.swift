@@ -66,7 +66,7 @@ package struct Arguments: Sendable {
     }
 
     /// Value of a flag in milliseconds since 1970; nil if the flag is not given.
-    func time(_ name: String) throws(CommandError) -> Int64? {
+    package func time(_ name: String) throws(CommandError) -> Int64? {
         has(name) ? try TimeText.parse(try text(name), name) : nil
     }
 
@@ -78,7 +78,7 @@ package struct Arguments: Sendable {
         }
     }
 
-    func allowOne(of names: String...) throws(CommandError) {
+    package func allowOne(of names: String...) throws(CommandError) {
         let found = names.filter(has)
         if found.count > 1 { throw .usage("give --\(found[0]) or --\(found[1]), not both") }
     }

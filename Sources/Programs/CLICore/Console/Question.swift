@@ -2,7 +2,7 @@ import Glibc
 import HoldfastBytes
 
 extension Flag {
-    static let yes = Flag(switch: "yes", "do not ask first; only a command on a terminal asks")
+    package static let yes = Flag(switch: "yes", "do not ask first; only a command on a terminal asks")
 }
 
 extension Arguments {
@@ -11,9 +11,14 @@ extension Arguments {
 
     /// Names the cluster and asks `question`, if `asksFirst`. Throws unless the answer is yes.
     func confirm(_ question: String) throws(CommandError) {
+        if asksFirst { try confirm(question, about: "Cluster: \(try ClusterSelection(self).title)") }
+    }
+
+    /// Prints `subject` and asks `question`, if `asksFirst`. Throws unless the answer is yes.
+    package func confirm(_ question: String, about subject: String) throws(CommandError) {
         guard asksFirst else { return }
         Progress.show(nil)
-        Console.error("Cluster: \(try ClusterSelection(self).title)\n\(question.printable)? [y/N]", terminator: " ")
+        Console.error("\(subject)\n\(question.printable)? [y/N]", terminator: " ")
         guard ["y", "yes"].contains(readLine()?.lowercased().filter { !$0.isWhitespace }) else {
             throw .failed("nothing was changed")
         }

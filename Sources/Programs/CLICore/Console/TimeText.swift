@@ -3,8 +3,8 @@ import HoldfastBytes
 import HoldfastSystemIO
 
 /// Converts between text and times in milliseconds since 1970.
-enum TimeText {
-    static let help = """
+package enum TimeText {
+    package static let help = """
         A TIME is an age such as 10m or 7d, 'now', a local time such as 2026-03-01 or 2026-03-01T14:30, such a time
         with Z or +01:00, or @MILLISECONDS since 1970.
         """
@@ -53,7 +53,7 @@ enum TimeText {
     }
 
     /// Formats a time in UTC: "2026-03-01T14:30:00.000Z".
-    static func iso(_ time: Int64) -> String {
+    package static func iso(_ time: Int64) -> String {
         var seconds = Int(time.converted(from: .milliseconds, to: .seconds))
         var parts = tm()
         guard time >= 0, gmtime_r(&seconds, &parts) != nil else { return "-" }

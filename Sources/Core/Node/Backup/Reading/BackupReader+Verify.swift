@@ -1,0 +1,92 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+
+extension BackupReader {
+    /// Reads every object of the history, and applies the entries after each base. Afterwards, `problems` names all
+    /// damaged and missing objects. Returns the manifest of the newest intact base.
+    package func verify() throws -> BackupManifest? {
+        try requireBase()
+        let bases = catalog.bases
+        var newest: (manifest: BackupManifest, state: Broker?)?
+        var checked: Range<UInt64> = 0..<0
+        var end: LogPoint?
+        for (number, base) in bases.enumerated() {
+            let known = problems.count
+            if let (manifest, state) = try read(base) {
+                if let end, end.index == manifest.last.index, end != manifest.last {
+                    report("damaged: the object \(name(.manifest(base.name))) belongs to another history")
+                }
+                let start = checked.contains(base.name.first) ? checked.upperBound : base.name.first
+                let limit = bases.dropFirst(number + 1).first?.name.last ?? .max
+                let entries = start..<max(start, min(reach(of: base.name), limit) + 1)
+                let result = try replay(entries, on: state, after: manifest.last)
+                checked = base.name.first..<entries.upperBound
+                newest = (manifest, result.state)
+                end = result.end
+            }
+            guard problems.count > known else { continue }
+            // A base may expire while it is being read.
+            try listAgain()
+            if listing.base(base.name)?.manifestSize == nil { keepProblems(known) }
+        }
+        try checkOtherParts()
+        _ = try removals(limit: .max)
+        if let history = newest?.state?.backups.history, history.id == catalog.history { try checkBases(of: history) }
+        return newest?.manifest
+    }
+
+    /// Checks entries, and applies those after `anchor`. State and end are nil if an entry is damaged.
+    private func replay(_ entries: Range<UInt64>, on base: Broker, after anchor: LogPoint) throws
+        -> (state: Broker?, end: LogPoint?)
+    {
+        var state = base
+        var end = anchor
+        var isIntact = true
+        do {
+            try forEachEntry(in: entries, anchor: anchor) { found in
+                let entry = found.entry
+                isIntact = isIntact && found.isIntact
+                guard isIntact, entry.index > anchor.index else { return }
+                end = LogPoint(index: entry.index, term: entry.term, chain: entry.chain)
+                try RepairedLog.adoptLevel(of: entry, in: &state)
+                guard entry.kind.isCommand else { return }
+                var changes = BrokerChanges()
+                _ = try state.apply(
+                    index: entry.index, term: entry.term, timestamp: entry.timestamp,
+                    payload: entry.payload.first ?? .empty, changes: &changes)
+            }
+        } catch let error as ForeignEntryError {
+            report("damaged: entry \(error.index) in the object \(error.object) belongs to another history")
+            isIntact = false
+        }
+        return isIntact ? (state, end) : (nil, nil)
+    }
+
+    /// Checks the parts that no restore would read today, such as those that a larger part covers.
+    private func checkOtherParts() throws {
+        var parts = listing.parts.map(\.name).filter { !intactParts.contains($0) }[...]
+        while let part = parts.popFirst() {
+            let upcoming = parts.lazy.map { [self] in name(.part($0)) }
+            // The sweep deletes such parts.
+            guard let bytes = try downloads.read(name(.part(part)), before: upcoming) else { continue }
+            let entries = BackupPart.find(in: bytes)
+            let size = entries.reduce(0) { $0 + $1.entry.wireSize }
+            if size != bytes.count || !Self.areIntact(entries, part.first...part.last) {
+                report("damaged: the object \(name(.part(part)))")
+            }
+        }
+    }
+
+    /// Checks that the bases that the log names exist. Those before the oldest listed one may have expired since.
+    private func checkBases(of history: BackupHistory) throws {
+        let isMissing = { [self] (base: BackupBase) in
+            base.last > catalog.bases.first?.name.last ?? 0 && listing.base(base)?.manifestSize == nil
+        }
+        guard history.bases.map(\.base).contains(where: isMissing) else { return }
+        try listAgain()
+        for base in history.bases.map(\.base) where isMissing(base) {
+            report("missing: the object \(name(.manifest(base)))")
+        }
+    }
+}

@@ -1,0 +1,100 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastPorts
+
+/// A bucket or a directory, for a command that may wait for it.
+package protocol WaitingStore: AnyObject {
+    /// Waits for the bytes of an object.
+    typealias Download = () throws -> ByteSlice
+
+    /// All objects whose names begin with `prefix`, sorted by name.
+    func list(prefix: String) throws(ObjectStoreError) -> [StoredObject]
+    /// Begins to read an object. The download goes on while the caller works.
+    func startDownload(_ name: String) -> Download
+    func put(_ name: String, _ pieces: [ByteSlice]) throws(ObjectStoreError)
+    func delete(_ name: String) throws(ObjectStoreError)
+}
+
+/// The histories in a bucket or a directory, as one list has shown them.
+package struct BackupStore {
+    /// Names of the manifest in the layout of earlier builds.
+    private static let oldManifests: [Substring] = ["manifest", "manifest.unfinished"]
+
+    let store: any WaitingStore
+    /// Ascending by id.
+    package private(set) var histories: [BackupListing] = []
+    /// Name of an object that belongs to no history.
+    private(set) var foreignName: String?
+    private var objects: [HistoryID: [StoredObject]] = [:]
+
+    /// Lists the store, or only `history`. Throws if it has a backup in the layout of another build.
+    package init(_ store: any WaitingStore, only history: HistoryID? = nil) throws {
+        self.store = store
+        for object in try store.list(prefix: history?.prefix ?? "") {
+            if let id = HistoryID(ofObject: object.name) {
+                objects[id, default: []].append(object)
+            } else if Self.oldManifests.contains(object.name.split(separator: "/").last ?? "") {
+                throw BackupError(
+                    "'\(object.name)' belongs to a backup that this build cannot read. Another build of Holdfast wrote "
+                        + "it, and it is unchanged. Restore it with that build, and write new backups to an empty "
+                        + "directory")
+            } else {
+                foreignName = foreignName ?? object.name
+            }
+        }
+        histories = objects.keys.sorted().map { BackupListing($0, objects[$0] ?? []) }
+        if let history, histories.isEmpty {
+            throw BackupError("there is no history \(history.text); 'holdfast backup list' shows the histories")
+        }
+    }
+
+    /// Whether a directory holds backups, complete or not.
+    package static func exists(on disk: any Disk) throws(DiskError) -> Bool {
+        try disk.list("").contains { HistoryID(text: $0.name) != nil || oldManifests.contains($0.name[...]) }
+    }
+
+    /// Throws if the store has no history.
+    package func requireHistory() throws(BackupError) {
+        if histories.isEmpty { throw BackupError("it holds no backup; check the directory, or the bucket's prefix") }
+    }
+
+    /// Opens the only history for a restore. Throws if the operator must choose a history or a branch: the newest one
+    /// may belong to a drill or to an empty cluster. `copies` keeps the downloaded parts.
+    package func reader(branch: WriterID? = nil, copies: (any Disk)? = nil) throws -> BackupReader {
+        try requireHistory()
+        guard histories.count == 1 else {
+            let names = histories.prefix(20).map(\.history.text).joined(separator: ", ")
+            throw BackupError(
+                "several clusters have written here, with the histories \(names). Choose one with --history; "
+                    + "'holdfast backup list' shows their times")
+        }
+        let branches = BackupCatalog(histories[0]).branches
+        if branch.map({ !branches.map(\.writer).contains($0) }) ?? (branches.count > 1) {
+            let choices = branches.map { "\($0.writer.text) (to entry \($0.last))" }.joined(separator: ", ")
+            let reason = branch == nil ? "clones of one cluster have written to this history" : "there is no such branch"
+            throw BackupError("\(reason). Choose one with --branch: \(choices)")
+        }
+        return try reader(of: histories[0].history, branch: branch, copies: copies)
+    }
+
+    package func reader(of history: HistoryID, branch: WriterID?, copies: (any Disk)? = nil) throws -> BackupReader {
+        BackupReader(try Downloads(store, copies: copies), history, objects: objects[history] ?? [], branch: branch)
+    }
+
+    /// Names of all objects of a history. The manifests come first, because they must be deleted first.
+    package func names(in history: HistoryID) -> [String] {
+        let names = (objects[history] ?? []).map(\.name)
+        return names.filter { $0.hasSuffix("/manifest") } + names.filter { !$0.hasSuffix("/manifest") }
+    }
+}
+
+extension WriterID {
+    /// The writer as it appears in the names of its objects: INDEX-TOKEN.
+    package var text: String { "\(index)-\(token)" }
+
+    package init?(text: String) {
+        let numbers = text.split(separator: "-").map { UInt64($0) }
+        guard numbers.count == 2, let index = numbers[0], let token = numbers[1] else { return nil }
+        self.init(index: index, token: token)
+    }
+}

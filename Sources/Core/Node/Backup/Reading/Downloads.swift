@@ -1,0 +1,75 @@
+import HoldfastBytes
+import HoldfastPorts
+
+/// Reads objects, and downloads the next ones meanwhile. With a directory for copies, each part is downloaded only
+/// once, also by a command that is run again.
+///
+/// A copy cannot be stale, because a name never gets other bytes. Copies are not synced: the reader checks them.
+final class Downloads {
+    /// Maximum number of objects that are being downloaded, or wait in memory.
+    private static let window = 8
+    private static let suffix = ".part"
+
+    let store: any WaitingStore
+    /// Whether each copy is removed when it is read, and no new one is made.
+    var isLastReading = false
+    private let disk: (any Disk)?
+    /// File names of the copies. The value is true if an earlier run has made the copy.
+    private var copies: [String: Bool] = [:]
+    private var open: [(name: String, wait: WaitingStore.Download)] = []
+
+    init(_ store: any WaitingStore, copies disk: (any Disk)?) throws {
+        self.store = store
+        self.disk = disk
+        for file in try disk?.list("") ?? [] where Self.isCopy(file.name) { copies[file.name] = true }
+    }
+
+    /// Returns an object; nil if it does not exist. `upcoming` are the objects that will be read next.
+    func read(_ name: String, before upcoming: some Swift.Sequence<String>, isKept: Bool = false) throws -> ByteSlice? {
+        let wanted = ([name] + upcoming.prefix(Self.window - 1)).filter { copies[Self.file(of: $0)] == nil }
+        open = wanted.map { name in open.first { $0.name == name } ?? (name, store.startDownload(name)) }
+        let file = Self.file(of: name)
+        if let disk, copies[file] != nil {
+            let handle = try disk.open(file, .readOnly)
+            defer { disk.close(handle) }
+            let bytes = try disk.read(handle, offset: 0, count: Int(try disk.size(handle)))
+            if isLastReading { try remove(file) }
+            return bytes
+        }
+        let bytes: ByteSlice
+        do {
+            bytes = try open.removeFirst().wait()
+        } catch let error as ObjectStoreError where error.kind == .notFound {
+            return nil
+        }
+        if let disk, isKept, !isLastReading {
+            let handle = try disk.open(file, .createNew)
+            defer { disk.close(handle) }
+            try disk.write(handle, offset: 0, [bytes])
+            copies[file] = false
+        }
+        return bytes
+    }
+
+    /// Removes the copy of a damaged object if an earlier run has made it: that run may have ended while it wrote the
+    /// copy. Returns whether there was such a copy.
+    func removeEarlierCopy(of name: String) throws -> Bool {
+        guard copies[Self.file(of: name)] == true else { return false }
+        try remove(Self.file(of: name))
+        return true
+    }
+
+    func removeCopies() throws {
+        for file in copies.keys.sorted() { try remove(file) }
+    }
+
+    private func remove(_ file: String) throws {
+        try disk?.removeIfPresent(file)
+        copies[file] = nil
+    }
+
+    private static func file(of name: String) -> String { String(name.map { $0 == "/" ? "." : $0 }) + suffix }
+
+    /// Whether a file has the name of a copy. The directory may have other files.
+    private static func isCopy(_ file: String) -> Bool { file.hasSuffix(suffix) && file.dropFirst(16).hasPrefix(".parts.") }
+}

@@ -1,0 +1,163 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+
+/// The cluster after one entry of a history: the last base before that entry, with the later entries applied.
+package final class RestorePoint {
+    package enum Target: Equatable, Sendable {
+        case newest
+        case entry(UInt64)
+        /// The entries before the first one with a later timestamp. The time is in milliseconds since 1970.
+        case time(Int64)
+    }
+
+    /// Its `damage` lists the damaged and missing entries. The reader's `problems` name their objects.
+    package var image: ClusterImage
+    /// Id of the cluster that has written the history.
+    package let cluster: ClusterID
+    package let last: LogPoint
+    /// Says why the point is earlier than the target and than some stored entries; nil if it is not.
+    package let shortfall: String?
+
+    private let reader: BackupReader
+    private let anchor: LogPoint
+    /// Consecutive entries from the part that `entry(at:)` has read last.
+    private var recent: [LogEntry] = []
+
+    /// Reads, checks and applies all entries that the target needs.
+    package init(_ target: Target, from reader: BackupReader) throws {
+        self.reader = reader
+        var end = try Self.limit(of: target, reader)
+        let (first, manifest, state) = try Self.readBase(before: end.baseLast, reaching: end.entry, reader)
+        let anchor = manifest.last
+        var isReached = target == .entry(end.entry)
+        if case .time(let time) = target, let later = try Self.firstEntry(after: time, anchor, end.entry, reader) {
+            end.entry = later - 1
+            isReached = true
+        }
+        var last = anchor
+        var configuration = manifest.configuration
+        let source: RepairedLog.Source = { [end = end.entry] from, body in
+            try reader.forEachEntry(in: min(from, end + 1)..<end + 1, anchor: anchor) { found in
+                let entry = found.entry
+                if entry.index > anchor.index {
+                    last = LogPoint(index: entry.index, term: entry.term, chain: entry.chain)
+                    if found.isIntact, entry.kind == .configuration {
+                        configuration = try GroupConfiguration(decoding: entry.payload)
+                    }
+                }
+                try body(found)
+            }
+        }
+        let entries = try RepairedLog(source, from: first, snapshot: state, at: anchor.index)
+        image = ClusterImage(entries, configuration: configuration, oldest: first, last: last.index, term: last.term)
+        cluster = manifest.cluster
+        self.last = last
+        self.anchor = anchor
+        let stored = reader.catalog.pieces.last?.entries.upperBound ?? 0
+        let hole = reader.catalog.holes.contains { $0.entries.contains(end.entry + 1) }
+        let isWhole = isReached || !hole || stored <= end.entry
+        shortfall =
+            isWhole
+            ? nil
+            : "the restore ends at entry \(end.entry), because entry \(end.entry + 1) was never stored. "
+                + "Later entries up to \(stored) are left out"
+    }
+
+    /// Id for a cluster that is restored here. `inputs` are the other things that must be equal on all its nodes. Nodes
+    /// that restore a growing history at different entries get different ids, and refuse each other.
+    package func newCluster(inputs: String) -> ClusterID {
+        let checksum = CRC32C.checksum(ByteSlice(utf8: "\(last.index) \(inputs)"))
+        return ClusterID(high: cluster.high ^ last.chain, low: cluster.low &+ UInt64(checksum) &+ 1)
+    }
+
+    /// Lets the next reading of the entries remove each downloaded part, so that the disk needs space for only one copy.
+    package func removeCopiesWhileReading() { reader.downloads.isLastReading = true }
+
+    /// Reads an entry from `image.first` to `last`.
+    package func entry(at index: UInt64) throws -> LogEntry {
+        if let first = recent.first?.index, index >= first, index - first < recent.count {
+            return recent[Int(index - first)]
+        }
+        recent = []
+        let end = reader.catalog.pieces(of: index...last.index).first?.entries.upperBound ?? index
+        try reader.forEachEntry(in: index..<end + 1, anchor: anchor) { found in
+            guard found.isIntact else { throw BackupError("entry \(found.entry.index) has just become damaged") }
+            recent.append(found.entry)
+        }
+        return recent[0]
+    }
+
+    /// The last entry of the newest base that fits the target, and the last entry that the target may need.
+    private static func limit(of target: Target, _ reader: BackupReader) throws -> (baseLast: UInt64, entry: UInt64) {
+        try reader.requireBase()
+        let fitting = reader.catalog.bases.map(\.name).last { base in
+            switch target {
+            case .newest: true
+            case .entry(let index): base.last <= index
+            case .time(let time): base.timeMs <= time
+            }
+        }
+        if let fitting {
+            let reach = reader.reach(of: fitting)
+            guard case .entry(let index) = target else { return (fitting.last, reach) }
+            if index <= reach { return (fitting.last, index) }
+        }
+        let ranges = reader.catalog.ranges.map { Int64($0.entries.lowerBound)..<Int64($0.entries.upperBound) + 1 }
+        let named = ranges.isEmpty ? "no entry" : LogDamage.words(ranges, singular: "entry", plural: "entries")
+        throw BackupError("the backup lacks that point; it can restore \(named). 'holdfast backup list' shows the times")
+    }
+
+    /// Reads the base that ends at `baseLast`. If that is damaged, an earlier base with all entries up to it will do.
+    private static func readBase(before baseLast: UInt64, reaching end: UInt64, _ reader: BackupReader) throws
+        -> (first: UInt64, BackupManifest, Broker)
+    {
+        var next = reader.catalog.bases.last { $0.name.last == baseLast }
+        while let base = next {
+            if let (manifest, state) = try reader.read(base) { return (base.name.first, manifest, state) }
+            reader.exclude(reader.name(.manifest(base.name)))
+            next = reader.catalog.base(forEntry: baseLast)
+        }
+        throw BackupError("the backup is damaged: no base for entry \(end) is intact; restore an earlier entry")
+    }
+
+    private struct LaterEntry: Error {
+        let index: UInt64
+    }
+
+    /// Index of the first entry after `anchor`, up to `end`, whose timestamp is later than `time`.
+    private static func firstEntry(after time: Int64, _ anchor: LogPoint, _ end: UInt64, _ reader: BackupReader) throws
+        -> UInt64?
+    {
+        do {
+            try reader.forEachEntry(in: anchor.index + 1..<end + 1, anchor: anchor) {
+                if $0.entry.timestamp > time { throw LaterEntry(index: $0.entry.index) }
+            }
+            return nil
+        } catch let later as LaterEntry {
+            return later.index
+        }
+    }
+}
+
+extension BackupReader {
+    func requireBase() throws(BackupError) {
+        guard catalog.bases.isEmpty else { return }
+        let missing = listing.bases.last.map { " (\(name(.manifest($0.name))) is missing)" } ?? ""
+        throw BackupError(
+            "the backup is incomplete: history \(catalog.history.text) has no complete base\(missing). If 'holdfast "
+                + "backup' was interrupted, run it again")
+    }
+
+    /// The last entry of the run that follows `base`. Entries that were stored and are lost do not end the run: a
+    /// restore must name them.
+    func reach(of base: BackupBase) -> UInt64 {
+        let spans = catalog.pieces.map(\.entries) + catalog.holes.filter { $0.kind == .damage }.map(\.entries)
+        var end = base.last
+        for span in spans.sorted(by: { $0.lowerBound < $1.lowerBound }) where span.lowerBound <= end + 1 {
+            end = max(end, span.upperBound)
+        }
+        return end
+    }
+}

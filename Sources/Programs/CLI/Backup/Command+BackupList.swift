@@ -1,0 +1,109 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastCLICore
+import HoldfastNode
+import HoldfastObjectStorage
+import HoldfastSystemIO
+
+extension Command {
+    static let backupList = Command(
+        "backup list", "show what a backup can restore, and its deletions and purges",
+        flags: [
+            Flag("from", "BACKUP", BackupSource.locationHelp, need: .required, isOperand: true),
+            BackupSource.historyFlag, Flag("limit", "N", "show the newest N deletions and purges", default: "20"),
+        ] + Flag.bucket,
+        details: """
+            Each cluster that has written to the backup has a history. To undo a deletion or a purge, give its
+            UNTIL-ENTRY to 'holdfast restore-topic' as --until-entry. Only a bucket has the deletions and purges.
+
+            The command judges by the names of the objects. 'holdfast verify' reads them all.
+            """
+    ) { arguments throws(CommandError) in
+        let limit = try arguments.integer("limit", in: 0...1_000_000)
+        let source = try BackupSource(try arguments.text("from"), arguments)
+        for listing in source.backups.histories.sorted(by: { $0.modifiedMs < $1.modifiedMs }) {
+            let size = NumberText.bytes(Int64(clamping: listing.bytes))
+            var text =
+                "history \(listing.history.text): \(listing.count) objects, \(size), "
+                + "last written \(TimeText.iso(listing.modifiedMs))\n"
+            for branch in source.branches(of: listing) {
+                if let branch { text += "branch \(branch.text):\n" }
+                text += try namingErrors(with: source.location) {
+                    let reader = try source.backups.reader(of: listing.history, branch: branch)
+                    let removals = try source.watching(reader) { try reader.removals(limit: limit) }
+                    return restorableRanges(of: reader.catalog) + table(of: removals)
+                }
+            }
+            try Output.printAll(text + "\n")
+        }
+        return 0
+    }
+
+    static let backupPrune = Command(
+        "backup prune", "delete the history of a cluster that no longer runs",
+        flags: [
+            Flag("history", "HISTORY", "id that 'holdfast backup list' shows", need: .required, isOperand: true),
+            BackupSource.fromFlag, .yes,
+        ] + Flag.bucket,
+        details: """
+            A cluster deletes only its own old objects. So the history of a lost cluster or of a drill stays until you
+            run this command. It refuses a history that was written in the last 24 hours. If it is interrupted, run it
+            again.
+            """
+    ) { arguments throws(CommandError) in
+        let source = try BackupSource(try arguments.text("from"), arguments)
+        let listing = source.backups.histories[0]
+        let history = "history \(listing.history.text)"
+        let written = "was last written \(TimeText.iso(listing.modifiedMs))"
+        guard listing.modifiedMs < SystemClock.wallMilliseconds - Duration.hours(24).wholeMilliseconds else {
+            throw .failed("\(history) \(written), so its cluster may still run; stop it, and wait for 24 hours")
+        }
+        try arguments.confirm("Delete \(history), which \(written)", about: "Backup: \(source.location)")
+        let names = source.backups.names(in: listing.history)
+        try namingErrors(with: source.location) {
+            for start in stride(from: 0, to: names.count, by: 8) {
+                Progress.show("deleting object \(start + 1) of \(names.count)")
+                for deletion in names[start...].prefix(8).map(source.objects.startDelete) { try deletion.wait() }
+            }
+        }
+        Progress.show(nil)
+        try Output.printAll("deleted \(history): \(names.count) objects\n")
+        return 0
+    }
+
+    /// Lines about the entries at which a history can be restored, and about what is missing.
+    static func restorableRanges(of catalog: BackupCatalog) -> String {
+        var lines = catalog.ranges.map {
+            "restorable: entries \($0.entries.lowerBound) to \($0.entries.upperBound), "
+                + "from \(TimeText.iso($0.firstMs)) to \(TimeText.iso($0.lastMs))"
+        }
+        if lines.isEmpty { lines = ["restorable: nothing"] }
+        lines += catalog.holes.map { hole in
+            let reason =
+                switch hole.kind {
+                case .damage: "missing"
+                case .gap: "never stored"
+                case .unfinished: "not stored yet"
+                }
+            return "\(reason): entries \(hole.entries.lowerBound) to \(hole.entries.upperBound)"
+        }
+        lines += catalog.bases.compactMap(\.missing).map { "missing: the object \($0.name(in: catalog.history))" }
+        return lines.map { $0 + "\n" }.joined()
+    }
+
+    private static func table(of removals: [Removal]) -> String {
+        if removals.isEmpty { return "" }
+        let rows = removals.map { removal in
+            let change =
+                switch removal.kind {
+                case .topicDeleted: "topic deleted"
+                case .queueDeleted: "queue deleted"
+                case .queuePurged: "queue purged"
+                case .recordsDeleted: "records deleted"
+                }
+            let before = max(removal.entry, 1) - 1
+            return [TimeText.iso(removal.timeMs), "\(removal.entry)", change, removal.name.description, "\(before)"]
+        }
+        return TextTable(rows: [["TIME", "ENTRY", "CHANGE", "NAME", "UNTIL-ENTRY"]] + rows).text
+    }
+}

@@ -1,0 +1,40 @@
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+import HoldfastSimulatedIO
+
+/// A `SimulatedBucket` as a command sees it. Each request takes effect at once, without the bucket's faults.
+package final class WaitingBucket: WaitingStore {
+    package let bucket: SimulatedBucket
+    /// Runs before each request, with the name of its object or its prefix. It may change the bucket, or throw.
+    package var beforeRequest: (SimulatedBucket.Operation, String) throws(ObjectStoreError) -> Void = { _, _ in }
+
+    package init(_ bucket: SimulatedBucket) { self.bucket = bucket }
+
+    package func list(prefix: String) throws(ObjectStoreError) -> [StoredObject] {
+        try beforeRequest(.list, prefix)
+        return bucket.names.filter { $0.hasPrefix(prefix) }.map {
+            StoredObject(name: $0, size: UInt64(bucket.contents($0)?.count ?? 0), modifiedMs: 0)
+        }
+    }
+
+    package func startDownload(_ name: String) -> Download {
+        { [self] in
+            try beforeRequest(.get, name)
+            guard let bytes = bucket.contents(name) else { throw ObjectStoreError(.notFound, "\(name) does not exist") }
+            return bytes
+        }
+    }
+
+    package func put(_ name: String, _ pieces: [ByteSlice]) throws(ObjectStoreError) {
+        try beforeRequest(.put, name)
+        var writer = ByteWriter()
+        for piece in pieces { writer.bytes(piece) }
+        bucket.write(name, writer.finish())
+    }
+
+    package func delete(_ name: String) throws(ObjectStoreError) {
+        try beforeRequest(.delete, name)
+        bucket.remove(name)
+    }
+}
