@@ -10,136 +10,128 @@ import Testing
 @testable import HoldfastNode
 
 @Suite struct BackupTests {
-    private let cluster: SimulatedCluster
-    private let writer: Writer
-    private let replica: Replica
-    private let values = (0..<12).map { "\($0)" + String(repeating: "x", count: 2_000) }
-    private let founder = NodeIdentity(
-        cluster: ClusterID(high: 8, low: 9), node: NodeID(1), membership: Membership(voters: [1]))
+    private let rig: BackedUpCluster
+    private var cluster: SimulatedCluster { rig.cluster }
+    private var writer: Writer { rig.writer }
+    private var replica: Replica { rig.replica }
+    private var values: [String] { rig.values }
 
-    init() throws {
-        var settings = NodeSettings()
-        settings.log.segmentBytes = 16 * 1024
-        settings.log.residentEntries = 1
-        settings.cacheBytes = 4 * 1024
-        settings.rewriteCheckInterval = .milliseconds(100)
-        settings.minimumFreeBytes = 1 << 20
-        cluster = try SimulatedCluster(count: 1, seed: 1, settings: settings)
-        writer = try Writer(cluster)
-        try writer.produce(values)
-        replica = try #require(cluster.member(1).node?.replica)
-    }
-
-    private func answer<Value>(_ ask: (@escaping (Result<Value, BackupError>) -> Void) -> Void) throws -> Value {
-        var result: Result<Value, BackupError>?
-        ask { result = $0 }
-        cluster.settle()
-        return try #require(result).get()
-    }
-
-    private func begin(_ session: UInt64 = 1, including index: UInt64 = 1) throws -> BackupManifest {
-        try answer { replica.backups.begin(session, of: ClusterID(high: 1, low: 2), including: index, $0) }
-    }
-
-    /// Copies what session 1 offers and `disk` lacks, each entry into a file of its own.
-    private func copy(_ manifest: BackupManifest, to disk: SimulatedDisk) throws {
-        var files = try BackupWriter(disk)
-        for index in try files.begin(manifest, state: [try replica.backups.state(1, from: 0).get()]).joined() {
-            let piece = try answer { replica.backups.entries(1, index...index, maximumBytes: 1, $0) }
-            try files.store(index..<index + 1, [piece])
-        }
-        try files.finish(manifest)
-    }
-
-    private func install(_ image: ClusterImage, on disk: SimulatedDisk) throws {
-        try image.install(on: disk, as: founder, settings: cluster.settings.log, entropy: SeededEntropy(seed: 5))
-    }
-
-    private func startAndRead(_ cluster: SimulatedCluster) throws -> [String] {
-        cluster.settings.levels = ClusterLevel.supportedInTests
-        try cluster.start(cluster.member(1))
-        #expect(cluster.member(1).node?.replica.membership.configuration.level == .first)
-        try #require(cluster.run(until: { cluster.leader != nil }))
-        #expect(cluster.member(1).node?.replica.broker.level == .first)
-        return try writer.readAll(at: cluster.member(1), cluster)
-    }
-
-    private func restoreAndRead(_ backup: SimulatedDisk) throws -> [String] {
-        let restored = SimulatedCluster(copying: cluster, seed: 3)
-        try install(try BackupFiles(backup).image(), on: restored.member(1).disk)
-        return try startAndRead(restored)
-    }
+    init() throws { rig = try BackedUpCluster() }
 
     @Test func recordsThatAreDeletedDuringABackupAreInIt() throws {
-        let (manifest, disk) = (try begin(), SimulatedDisk(seed: 2))
+        let manifest = try rig.begin()
         try writer.recreateTopic()
         try #require(cluster.run(until: { replica.log.releasedSegment(of: manifest.first) != nil }))
-        try copy(manifest, to: disk)
-        #expect(try BackupFiles(disk).image().state.topics.map { $0.partitions[0].endOffset } == [12])
+        try rig.backUp(manifest)
+        #expect(try rig.point().image.state.topics.map { $0.partitions[0].endOffset } == [12])
         #expect(cluster.run(until: { replica.log.firstIndex > manifest.first }), "copied entries are not kept")
     }
 
     @Test(arguments: [false, true]) func anAbandonedBackupOrALowDiskReleasesSegments(isLow: Bool) throws {
-        let first = try begin().first
+        let first = try rig.begin().first
         try writer.recreateTopic()
         if isLow { cluster.member(1).disk.capacity = 1 << 20 }
         cluster.run(milliseconds: isLow ? 1_000 : Int(BackupSessions.leaseTime.wholeMilliseconds) + 11_000)
         #expect(replica.log.firstIndex > first)
         #expect(throws: BackupError.self) {
-            try answer { replica.backups.entries(1, first...first, maximumBytes: 1, $0) }
+            try rig.answer { replica.backups.entries(1, first...first, maximumBytes: 1, $0) }
         }
     }
 
     @Test func aNodeRefusesAnIndexThatItLacksAndKeepsFewSessions() throws {
-        #expect(throws: BackupError.self) { try begin(including: replica.appliedIndex + 1) }
-        for session in 0...UInt64(BackupSessions.limit) { _ = try begin(session) }
+        #expect(throws: BackupError.self) { try rig.begin(including: replica.appliedIndex + 1) }
+        for session in 0...UInt64(BackupSessions.limit) { _ = try rig.begin(session) }
         #expect(replica.backups.sessions[0] == nil && replica.backups.sessions[1] != nil)
     }
 
     @Test func aBackupWithoutRecordsIsRestored() throws {
         try writer.recreateTopic()
-        let disk = SimulatedDisk(seed: 2)
-        try copy(try begin(), to: disk)
-        #expect(try restoreAndRead(disk) == [])
+        try rig.backUp()
+        #expect(try rig.restoreAndRead() == [])
+        #expect(try rig.problems() == [])
     }
 
-    @Test func aBackupContinuesAfterEachLossOfPower() throws {
-        let disk = SimulatedDisk(seed: 2)
-        var calls = 0
-        while try !disk.has(BackupFiles.manifestName) {
-            #expect(throws: BackupError.self) { try BackupFiles(disk) }
-            calls += 1
-            disk.callsUntilPowerLoss = calls
-            do { try copy(try begin(), to: disk) } catch  where disk.isWithoutPower {}
-            disk.losePower()
+    @Test func aBackupContinuesAfterEachInterruption() throws {
+        var attempts = 0
+        while !rig.bucket.names.contains(where: { $0.hasSuffix("/manifest") }) {
+            #expect(throws: BackupError.self) { try rig.point() }
+            attempts += 1
+            try #require(attempts < values.count, "each attempt keeps what the earlier ones have copied")
+            var puts = 0
+            rig.store.beforeRequest = { operation, _ throws(ObjectStoreError) in
+                puts += operation == .put ? 1 : 0
+                if puts > 2 { throw ObjectStoreError(.refused, "interrupted") }
+            }
+            do { try rig.backUp() } catch is ObjectStoreError {}
+            rig.store.beforeRequest = { _, _ in }
         }
-        #expect(calls < 4 * values.count, "no single attempt has copied everything")
-        #expect(try restoreAndRead(disk) == values)
+        #expect(try rig.restoreAndRead() == values)
+        #expect(try rig.problems() == [])
+    }
+
+    @Test func onlyTheNewestBackupsAndTheirEntriesAreKept() throws {
+        let first = try rig.backUp(keeping: 2)
+        try writer.recreateTopic()
+        try writer.produce(["second"])
+        let second = try rig.backUp(keeping: 2)
+        #expect(try rig.point(.entry(first.last.index)).image.damage.isEmpty)
+        try writer.produce(["third"])
+        try rig.backUp(keeping: 2)
+        #expect(try rig.parts().map(\.first) == [second.first, second.first + 1])
+        #expect(try rig.restoreAndRead(try rig.point(.entry(second.last.index))) == ["second"])
+        #expect(try rig.problems() == [])
+    }
+
+    @Test func aDamagedPartIsNamedAndCopiedAgain() throws {
+        let name = try rig.name(ofPart: try rig.backUp().last.index)
+        try rig.flip(name, byte: 1_000)
+        var files = try BackupWriter(rig.store, token: 8)
+        let rounds = try (0..<2).map { _ in try rig.copy(try rig.begin(), with: &files) }
+        #expect(rounds == [false, true] && files.warnings.map { $0.hasPrefix(name) } == [true])
+        #expect(try rig.problems() == [])
+    }
+
+    /// Two restores of one backup have the same cluster id. The other log is shorter than the stored one, or longer.
+    @Test(arguments: [0, 2]) func anotherLogWithTheSameClusterIDGetsItsOwnHistory(extra: Int) throws {
+        try writer.produce(["own"])
+        try rig.backUp()
+        let before = rig.bucket.names
+        var other = try BackedUpCluster(filling: "y")
+        other.store = rig.store
+        try other.writer.produce(Array(repeating: "other", count: extra))
+        var files = try BackupWriter(rig.store, token: 8)
+        let rounds = try (0...extra / 2).map { _ in try other.copy(try other.begin(), with: &files, keeping: 1) }
+        #expect(rounds == (extra == 0 ? [true] : [false, true]))
+        let histories = try BackupStore(rig.store).histories.map(\.history)
+        try #require(histories.count == 2)
+        #expect(rig.bucket.names.filter { $0.hasPrefix(histories[0].prefix) } == before)
+        let point = try RestorePoint(.newest, from: try BackupStore(rig.store, only: histories[1]).reader())
+        #expect(try other.restoreAndRead(point).first == other.values[0])
     }
 
     @Test func anEntryOfAnotherHistoryIsFoundAtEachPlace() throws {
-        let (manifest, intact) = (try begin(), SimulatedDisk(seed: 2))
-        try copy(manifest, to: intact)
+        let manifest = try rig.backUp()
         for index in manifest.first...manifest.last.index {
-            let disk = intact.duplicate(seed: 1)
+            let name = try rig.name(ofPart: index)
+            let intact = try #require(rig.bucket.contents(name))
             let entry = LogEntry.make(
                 after: try #require(replica.chain(at: index - 1)), index: index, term: manifest.last.term, kind: .noop,
                 timestamp: 0, payload: [])
-            try disk.replace(BackupPart.name(index), with: [BackupPart.encode([entry])], directory: "")
-            let error = #expect(throws: BackupError.self) { try BackupFiles(disk).verify() }
-            #expect(error?.description.contains("another history") == true)
+            rig.bucket.write(name, BackupPart.encode([entry]))
+            #expect(try rig.problems().map { $0.contains("another history") } == [true])
+            #expect(throws: ForeignEntryError.self) { try rig.point() }
+            rig.bucket.write(name, intact)
         }
     }
 
-    /// The damaged byte is in the header of an entry, in its table, or in its record. Nil: the file is missing.
+    /// The damaged byte is in the header of an entry, in its table, or in its record. Nil: the part is missing.
     @Test(arguments: [10, 60, 1_000, nil]) func aDamagedBackupLosesOnlyTheNamedRecord(byte: Int?) throws {
-        let (manifest, disk) = (try begin(), SimulatedDisk(seed: 2))
-        try copy(manifest, to: disk)
-        let name = BackupPart.name(manifest.last.index - 2)
-        if let byte { disk.flip(name, byte: byte, mask: 1) } else { disk.lose(name) }
-        #expect(throws: BackupError.self) { try BackupFiles(disk).verify() }
-        #expect(try BackupFiles(disk).image().damage.losses == ["lost: offset 9 of topic t, partition 0"])
-        #expect(try restoreAndRead(disk) == values.filter { $0 != values[9] })
+        let index = try rig.backUp().last.index - 2
+        let name = try rig.name(ofPart: index)
+        if let byte { try rig.flip(name, byte: byte) } else { rig.bucket.remove(name) }
+        #expect(try rig.problems().map { $0.contains(byte == nil ? "with entry \(index) " : name) } == [true])
+        #expect(try rig.point().image.damage.losses == ["lost: offset 9 of topic t, partition 0"])
+        #expect(try rig.restoreAndRead() == values.filter { $0 != values[9] })
     }
 
     @Test func aLossOfPowerAtAnyStepOfARecoveryLosesNothing() throws {
@@ -149,7 +141,7 @@ import Testing
             let disk = copy.member(1).disk
             let survivor = try SurvivingNode(disk, settings: copy.settings.log, entropy: SeededEntropy(seed: 4))
             disk.callsUntilPowerLoss = calls
-            do { try install(survivor.image, on: disk) } catch  where disk.isWithoutPower {}
+            do { try rig.install(survivor.image, on: disk) } catch  where disk.isWithoutPower {}
             let isComplete = !disk.isWithoutPower
             disk.losePower()
             if try ClusterImage.pendingIdentity(on: disk) != nil {
@@ -157,9 +149,9 @@ import Testing
                 #expect(throws: NodeError.self) { try Node.readIdentity(disk) }
                 try ClusterImage.finishInterrupted(on: disk)
             }
-            #expect(try startAndRead(copy) == values, "after \(calls) calls")
+            #expect(try rig.startAndRead(copy) == values, "after \(calls) calls")
             let node = try #require(copy.member(1).node)
-            let isNew = node.identity.cluster == founder.cluster
+            let isNew = node.identity.cluster == rig.founder.cluster
             #expect(isNew == (node.replica.log.firstIndex > 1), "identity and log belong together")
             outcomes.insert(isNew ? "new" : "old")
             if isComplete { break }

@@ -1,0 +1,150 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import Testing
+
+@testable import HoldfastNode
+
+/// The store has two bases. Four records lie between them, each in a part of its own.
+@Suite struct RestorePointTests {
+    private let rig: BackedUpCluster
+    private let early: UInt64
+    private let late: UInt64
+    private let all: [String]
+
+    init() throws {
+        rig = try BackedUpCluster()
+        early = try rig.backUp().last.index
+        try rig.writer.produce(["a", "b", "c", "d"])
+        late = try rig.backUp().last.index
+        all = rig.values + ["a", "b", "c", "d"]
+        try #require(late == early + 4)
+    }
+
+    private var lateBase: [String] {
+        rig.bucket.names.filter { $0.contains("/bases/") }.suffix(2)
+    }
+
+    private func removeLateBase() { lateBase.forEach(rig.bucket.remove) }
+
+    /// Stores all entries again as one part, as the sweep does. Returns its name.
+    private func merge() throws -> String {
+        let parts = try rig.parts()
+        let last = parts[parts.count - 1]
+        let merged = PartName(
+            first: parts[0].first, last: last.last, timeMs: last.timeMs, stored: 0..<0, writer: last.writer, counter: 99)
+        let name = try rig.name(.part(merged))
+        try rig.store.put(name, try parts.compactMap { rig.bucket.contents(try rig.name(.part($0))) })
+        return name
+    }
+
+    @Test(arguments: 0...4) func eachEntryAndEachTimeIsRestored(step: Int) throws {
+        let index = early + UInt64(step)
+        #expect(try rig.restoreAndRead(try rig.point(.entry(index))) == Array(all.prefix(12 + step)))
+        let part = try rig.parts().first { $0.last == index }
+        let time = try #require(part).timeMs
+        #expect(try rig.point(.time(time)).last.index == index)
+        if step > 0 { #expect(try rig.point(.time(time - 1)).last.index == index - 1) }
+    }
+
+    @Test func aPointOutsideTheBackupIsRefused() {
+        for target in [RestorePoint.Target.entry(early - 1), .entry(late + 1), .time(1)] {
+            let error = #expect(throws: BackupError.self) { try rig.point(target) }
+            #expect(error?.description.contains("entries \(early) to \(late)") == true)
+        }
+    }
+
+    @Test func restoresAtDifferentEntriesGetDifferentClusterIDs() throws {
+        let ids = try (early...late).map { "\(try rig.point(.entry($0)).newCluster(inputs: ""))" }
+        #expect(Set(ids).count == 5)
+        removeLateBase()
+        #expect("\(try rig.point().newCluster(inputs: ""))" == ids[4], "the base that is used does not matter")
+    }
+
+    @Test func aPartThatHasNotArrivedEndsTheRestore() throws {
+        removeLateBase()
+        rig.bucket.remove(try rig.name(ofPart: late - 1))
+        let point = try rig.point()
+        #expect(point.shortfall?.contains("ends at entry \(late - 2)") == true && point.image.damage.isEmpty)
+        #expect(try rig.restoreAndRead(point) == all.dropLast(2))
+        #expect(try rig.problems() == [])
+    }
+
+    @Test func aHoleBelowALaterMarkIsDamage() throws {
+        removeLateBase()
+        let parts = try rig.parts()
+        let last = parts[parts.count - 1]
+        let marked = PartName(
+            first: late, last: late, timeMs: last.timeMs, stored: parts[0].first..<late, writer: last.writer, counter: 99)
+        let bytes = rig.bucket.contents(try rig.name(.part(last)))
+        rig.bucket.write(try rig.name(.part(marked)), try #require(bytes))
+        rig.bucket.remove(try rig.name(ofPart: late - 1))
+        let point = try rig.point()
+        #expect(point.last.index == late && !point.image.damage.isHarmless)
+        #expect(try rig.problems().map { $0.hasPrefix("missing: the object with entry \(late - 1) ") } == [true])
+        #expect(try rig.point(.entry(late - 2)).image.damage.isEmpty)
+    }
+
+    @Test func aSweepDuringTheRestoreMakesItListAgain() throws {
+        let reader = try rig.reader()
+        let small = rig.bucket.names.filter { $0.contains("/parts/") }
+        _ = try merge()
+        rig.store.beforeRequest = { [bucket = rig.bucket] _, name in
+            if name == small[3] { small.forEach(bucket.remove) }
+        }
+        #expect(try rig.restoreAndRead(try RestorePoint(.newest, from: reader)) == all)
+        #expect(reader.problems == [] && rig.bucket.contents(small[0]) == nil)
+    }
+
+    @Test(arguments: ["part", "manifest", "state"]) func aDamagedObjectWithASecondCopyIsOnlyNamed(kind: String) throws {
+        let name = kind == "part" ? try merge() : lateBase[kind == "manifest" ? 0 : 1]
+        try rig.flip(name, byte: 60)
+        let reader = try rig.reader()
+        #expect(try rig.restoreAndRead(try RestorePoint(.newest, from: reader)) == all)
+        #expect(reader.problems.map { $0.contains(name) } == [true])
+        #expect(try rig.problems().map { $0.contains(name) } == [true])
+    }
+
+    @Test func verifyNamesADamagedPartThatNoRestoreReads() throws {
+        let name = try rig.name(ofPart: late)
+        _ = try merge()
+        try rig.flip(name, byte: 60)
+        #expect(try rig.problems() == ["damaged: the object \(name)"])
+    }
+
+    @Test func anotherHistoryOrBranchMustBeChosen() throws {
+        let parts = try rig.parts()
+        let own = try BackupStore(rig.store).histories[0].history
+        let clone = PartName(
+            first: late, last: late, timeMs: 0, stored: 0..<0, writer: WriterID(index: late, token: 1), counter: 1)
+        rig.bucket.write(try rig.name(.part(clone)), ByteSlice(utf8: "of a clone"))
+        #expect(#expect(throws: BackupError.self) { try rig.reader() }?.description.contains("--branch") == true)
+        try rig.backUp(try rig.begin(id: 2))
+        #expect(#expect(throws: BackupError.self) { try rig.reader() }?.description.contains("--history") == true)
+        let reader = try BackupStore(rig.store, only: own).reader(branch: parts[parts.count - 1].writer)
+        #expect(try rig.restoreAndRead(try RestorePoint(.newest, from: reader)) == all)
+    }
+
+    @Test func anInterruptedRestoreDownloadsOnlyWhatItLacks() throws {
+        let (copies, parts) = (SimulatedDisk(seed: 2), rig.bucket.names.filter { $0.contains("/parts/") })
+        var downloads: [String] = []
+        var isBroken = true
+        rig.store.beforeRequest = { operation, name throws(ObjectStoreError) in
+            #expect(operation == .get || operation == .list)
+            if isBroken, name == parts[5] { throw ObjectStoreError(.unreachable, "down") }
+            if parts.contains(name) { downloads.append(name) }
+        }
+        #expect(throws: ObjectStoreError.self) { try RestorePoint(.newest, from: try rig.reader(copies: copies)) }
+        isBroken = false
+        copies.flip(try copies.list("")[4].name, byte: 100, mask: 1)
+        let reader = try rig.reader(copies: copies)
+        let point = try RestorePoint(.newest, from: reader)
+        point.removeCopiesWhileReading()
+        #expect(try rig.restoreAndRead(point) == all)
+        #expect(downloads == Array(parts[...4] + parts[4...]), "only the torn copy is downloaded twice")
+        #expect(try copies.list("").isEmpty && reader.problems.isEmpty)
+    }
+}
