@@ -15,7 +15,7 @@ from kafka.cluster import ClusterMetadata
 from kafka.protocol.schemas import StructField
 
 from amqp_client import Client
-from buckets import any_bucket, bucket, moto, seaweedfs, signed_bucket  # noqa: F401
+from buckets import any_bucket, bucket, moto, program, seaweedfs, signed_bucket  # noqa: F401
 from clusters import delete_checked, fail_if_crashed, follower, kafka_ports
 from commands import run
 from nodes import REPOSITORY, Cluster, default_root, ephemeral_cluster, require_binary

@@ -97,7 +97,7 @@ def test_a_restored_cluster_has_everything_and_goes_on(single, new_cluster, scra
     before = listings(single)
     assert "alice" in before[0] and "17" in before[1]
     holdfast(single, "backup", "--to", scratch, "--admin", single.admin)
-    assert {path.stat().st_mode & 0o777 for path in scratch.iterdir()} == {0o600}
+    assert {path.stat().st_mode & 0o777 for path in scratch.rglob("*")} == {0o600, 0o700}
     producer.commit_transaction(30)
     write(single, 1)
     late_producer = producer_id(single)
@@ -130,7 +130,7 @@ def test_a_backup_continues_after_a_kill_and_after_the_loss_of_the_leader(three,
         return [node.log.read_text().count("backup begins") for node in three.nodes if node is not leader]
 
     def parts():
-        return {path: path.stat().st_mtime_ns for path in sorted(scratch.glob("*.entries"))}
+        return {path: path.stat().st_mtime_ns for path in sorted(scratch.glob("*/parts/*"))}
 
     command = [three.binary, "backup", "--to", scratch, "--admin", admin, "--bytes-per-second", "50000"]
     with subprocess.Popen(command, env=keyed_environment(three)) as slow:
@@ -167,18 +167,20 @@ def test_damaged_backups_and_used_directories_are_refused(single, scratch):
         holdfast(single, "verify", bad, code=1)
         return restore(single, bad, data, code=1)
 
-    for path in good.iterdir():
+    [manifest] = good.rglob("manifest")
+    for path in (path for path in good.rglob("*") if path.is_file()):
         content = path.read_bytes()
-        refusal(path.name, None)
+        assert "missing" in refusal(path.relative_to(good), None)
         for changed in (b"", content[:-1], content[:60] + bytes([content[60] ^ 1]) + content[61:]):
-            assert "damaged" in refusal(path.name, changed)
+            text = refusal(path.relative_to(good), changed)
+            assert "damaged" in text and str(path.relative_to(good)) in text
     future = b"HFBK" + struct.pack(">I", 77)
-    assert "version 77" in refusal("manifest", future + struct.pack(">I", crc32c(future)))
+    assert "version 77" in refusal(manifest.relative_to(good), future + struct.pack(">I", crc32c(future)))
     assert "old cluster" in restore(single, good, data, "--cluster-id", single.shape.cluster_id, code=2)
     first = cluster_id(restore(single, good, data))
     for used in (data, good):
         assert "empty directory" in restore(single, good, used, code=1)
-        assert "empty directory" in holdfast(single, "backup", "--to", used, "--admin", single.admin, code=1)
+    assert "empty directory" in holdfast(single, "backup", "--to", data, "--admin", single.admin, code=1)
     write(single, 1)
     holdfast(single, "backup", "--to", scratch / "later", "--admin", single.admin)
     assert cluster_id(restore(single, scratch / "later", scratch / "other")) != first

@@ -218,13 +218,6 @@ def test_the_checks_find_their_planted_defects(defect, words, new_cluster, bucke
             check_renewal(new_cluster, bucket, scratch, monkeypatch, "sts")
 
 
-@pytest.fixture(params=["built", pytest.param("packaged", marks=pytest.mark.long)])
-def program(request, monkeypatch):
-    """Makes the test run also with the static program, whose libcurl lacks some libraries."""
-    if request.param == "packaged":
-        monkeypatch.setenv("CLUSTER_HOLDFAST", str(request.getfixturevalue("packages").files / "usr/bin/holdfast"))
-
-
 def test_tls_needs_a_known_authority(program, new_cluster, any_bucket, scratch):
     make_certificates(scratch)
     with closing(Proxy(any_bucket.proxy.port, scratch)) as proxy:

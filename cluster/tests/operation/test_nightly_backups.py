@@ -1,12 +1,13 @@
 """holdfast backup --keep, its token, and the age of the last backup."""
 
+import os
 import re
 import subprocess
 
 import pytest
 
 from api_client import Api
-from backups import SMALL, restored
+from backups import SMALL, restore, restored
 from commands import holdfast
 from keys import key_file
 from nodes import wait_until
@@ -44,26 +45,43 @@ def test_a_week_of_backups(new_cluster, scratch):
     await_alarm(api, [])
     values += write(cluster, 1, 40_000)
     assert 40_000 < back_up(1)[0] < 50_000
-    first, second = sorted(folder.iterdir())
+    [history] = folder.iterdir()
 
+    def bases():
+        return sorted(int(path.parent.name.split("-")[0]) for path in history.glob("bases/*/manifest"))
+
+    _, second = bases()
+    until_second, parts = list(values), set(history.glob("parts/*"))
     values += write(cluster, 10, 30_000)
-    with subprocess.Popen([cluster.binary, *command, cluster.admin, "--bytes-per-second", "1024"]) as slow:
+    with subprocess.Popen([cluster.binary, *command, cluster.admin, "--bytes-per-second", "20000"]) as slow:
         try:
-            wait_until((folder / "unfinished" / "state").exists, 30, "the backup to begin")
+            wait_until(lambda: set(history.glob("parts/*")) > parts, 30, "the backup to begin")
             assert "another process" in holdfast(cluster, *command, cluster.admin, code=1)
         finally:
             slow.kill()
-    assert second.name in holdfast(cluster, "verify", first, folder)
+    assert history.name in holdfast(cluster, "verify", folder)
     assert back_up(2)[0] < 400_000
-    assert [path.name[:6] for path in sorted(folder.iterdir())] == ["000002", "000003"]
+    assert bases()[:-1] == [second]
+    assert f"restorable: entries {second} to {bases()[1]}," in holdfast(cluster, "backup", "list", folder)
+    assert read(restored(new_cluster, folder, 1, "--until-entry", second)) == until_second
 
-    damaged = max(second.glob("*.entries"), key=lambda path: path.stat().st_size)
+    damaged = max(history.glob("parts/*"), key=lambda path: path.stat().st_size)
     damaged.write_bytes(damaged.read_bytes().replace(b"vvvv", b"v#vv", 1))
     assert f"{damaged.name} is damaged" in back_up(0)[1]
+    holdfast(cluster, "verify", folder)
     new = restored(new_cluster, folder, 1)
     assert read(new) == values and age(new.leader()) == -1
-    assert "not of" in holdfast(new, "backup", "--to", folder, "--keep", 1, "--admin", new.admin, code=1)
-    assert len(list(folder.glob("0*"))) == 2
+
+    # The backups of another cluster displace none of these.
+    before = set(history.rglob("*"))
+    assert "begins the history" in holdfast(new, "backup", "--to", folder, "--keep", 1, "--admin", new.admin)
+    assert set(history.rglob("*")) == before and "--history" in restore(new, folder, scratch / "data", code=1)
+    prune = ("backup", "prune", history.name, "--from", folder)
+    assert "may still run" in holdfast(new, *prune, code=1)
+    for path in before:
+        os.utime(path, (0, path.stat().st_mtime - 25 * 3600))
+    holdfast(new, *prune)
+    assert not history.exists() and "restored" in restore(new, folder, scratch / "data")
 
     api("/backup/done", milliseconds=3 * 3_600_000)
     cluster.kill_all()

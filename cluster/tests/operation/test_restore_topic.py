@@ -13,6 +13,8 @@ from clusters import wait_applied
 from commands import allow, holdfast, tool
 from keys import admin_token, keyed_environment
 from nodes import wait_until
+from remoting import Connection
+from share_wire import ACCEPT, ShareMember
 from test_backup import ports, read
 from wire import batch, create_topic, produce_to_leader
 
@@ -83,6 +85,36 @@ def test_a_topic_gets_its_committed_records_and_its_settings(new_cluster, scratc
     assert Api(cluster.leader())("/topic", name="copy")["settings"] == compact
 
 
+def test_groups_continue_at_the_same_records(new_cluster, scratch):
+    cluster = new_cluster(nodes=1)
+    port = cluster.leader().kafka_port
+    create_topic([port], "t", 1)
+    assert produce_to_leader([port], "t", 0, batch([b"%d" % number for number in range(6)]))[0] == 0
+    groups = {"behind": 1, "between": 3, "done": 6}
+    for group, offset in groups.items():
+        holdfast(cluster, "group", "reset-offsets", group, "--topic", "t", "--to", offset, "--create", "--bootstrap",
+                 cluster.bootstrap)
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    [deletion] = admin.delete_records([TopicPartition("t", 0, 2)]).values()
+    deletion.result(30)
+    create_topic([port], "shared", 1)
+    holdfast(cluster, "produce", "--topic", "shared", "--bootstrap", cluster.bootstrap, given="0\n1\n2\n")
+    with ShareMember(port, "workers", "shared") as member:
+        member.configure(auto_offset_reset="earliest")
+        member.share_fetch(count=2)
+        assert member.acknowledge((0, 1, [ACCEPT])) == 0
+    holdfast(cluster, "backup", "--to", scratch, "--admin", cluster.admin)
+    admin.delete_topics(["t"])["t"].result(30)
+
+    assert "positions of groups: 3" in restore(cluster, scratch, "t")
+    assert read(cluster) == [b"2", b"3", b"4", b"5"]
+    with Connection(cluster.leader().rocketmq_port) as raw:
+        assert [raw.offset(group, "t").ok().number("offset") for group in groups] == [0, 1, 4]
+    restore(cluster, scratch, "shared", "--as", "copy")
+    with ShareMember(port, "workers", "copy", "other") as member:
+        assert wait_until(lambda: member.share_fetch().acquired, 30, "a record") == [(2, 2, 1)]
+
+
 def test_a_queue_gets_its_unacknowledged_messages(new_cluster, scratch):
     cluster = new_cluster(nodes=1)
     with Client(cluster.leader().amqp_port) as client:
@@ -137,6 +169,7 @@ def test_an_interrupted_restore_is_shown_and_continues_without_duplicates(new_cl
     api = Api(next(node for node in cluster.nodes if node is not cluster.leader()), admin_token(cluster))
     api("/restore/begin", 415)
     api("/restore/records", 415)
+    api("/restore/attach", 415)
     binary = {"Content-Type": "application/octet-stream"}
     assert api.exchange("POST", "/api/v1/restore/records", b"\0" * 13 + b"\xff" * 100_000, **binary)[0] == 400
 

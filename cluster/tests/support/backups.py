@@ -29,11 +29,16 @@ def cluster_id(output):
     return re.search(r"for node \d+ of cluster (\S+)", output)[1]
 
 
-def restored(new_cluster, backup, nodes, *flags):
+def restored(new_cluster, backup, nodes, *flags, serve_options=()):
+    """Later nodes get the last entry of the first one, because the backup may grow meanwhile."""
     def prepare(cluster):
+        point = ()
         for node in cluster.nodes:
             node.directory.mkdir()
-            cluster.shape.cluster_id = cluster_id(restore(cluster, backup, node.data, *flags, node=node.number))
+            output = restore(cluster, backup, node.data, *flags, *point, node=node.number)
+            point = re.search(r"(--until-entry) (\d+)", output).groups()
+            cluster.shape.cluster_id = cluster_id(output)
             cluster.shape.formatted.append(node.number)
 
-    return new_cluster(nodes=nodes, prepare=prepare, **SMALL)
+    return new_cluster(nodes=nodes, prepare=prepare, format_options=SEGMENTS,
+                       serve_options=(*SMALL["serve_options"], *serve_options))

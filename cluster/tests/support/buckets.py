@@ -1,7 +1,6 @@
 """S3 servers for the tests, and a proxy that makes a bucket fail."""
 
 import http.client
-import json
 import shutil
 import socket
 import ssl
@@ -10,15 +9,14 @@ import sys
 import threading
 import uuid
 from collections import namedtuple
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from nodes import REPOSITORY, wait_until
+from nodes import wait_until
+from seaweedfs import KEY_ID, SECRET, WEED, server_command, unused_ports
 
-KEY_ID, SECRET = "AKIAHOLDFASTTESTS", "secret/of+the/tests"
-WEED = REPOSITORY / ".build" / "seaweedfs" / "bin" / "weed"
 Request = namedtuple("Request", "method path headers")
 Answer = namedtuple("Answer", "status body headers", defaults=(b"", {}))
 
@@ -192,11 +190,6 @@ class Bucket:
             self.delete(name)
 
 
-def _unused_ports(count):
-    with ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
-
-
 @contextmanager
 def _running(command, port, folder):
     def listens():
@@ -220,7 +213,7 @@ def _running(command, port, folder):
 @pytest.fixture(scope="session")
 def moto(tmp_path_factory):
     """moto accepts any signature and any checksum. It also plays STS."""
-    port, = _unused_ports(1)
+    port, = unused_ports(1)
     with _running([sys.executable, "-m", "moto.server", f"-p{port}"], port, tmp_path_factory.mktemp("moto")) as server:
         yield server
 
@@ -231,19 +224,7 @@ def seaweedfs(tmp_path_factory):
     if not WEED.exists():
         pytest.skip(f"{WEED} is missing; cluster/test --all installs SeaweedFS if the machine has micromamba")
     folder = tmp_path_factory.mktemp("seaweedfs")
-    user = {"name": "tests", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}], "actions": ["Admin"]}
-    (folder / "users.json").write_text(json.dumps({"identities": [user]}))
-    names = [f"{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
-    ports = dict(zip(names, _unused_ports(len(names)), strict=True))
-    command = [WEED, "server", "-s3", "-dir=.", "-ip=127.0.0.1", "-s3.config=users.json", "-s3.port.iceberg=0",
-               "-master.telemetry=false", "-master.volumeSizeLimitMB=256", "-volume.max=1000",
-               "-volume.minFreeSpace=0", "-filer.localSocket=filer.socket", "-s3.localSocket=s3.socket",
-               *(f"-{name}={port}" for name, port in ports.items())]
-    with _running(command, ports["s3.port"], folder) as server:
-        # For 15 s after its start, SeaweedFS holds back some uploads. The first one into a second bucket is such.
-        for name in ("first", "second"):
-            server.client.create_bucket(Bucket=name)
-            server.client.put_object(Bucket=name, Key="large", Body=bytes(1 << 20))
+    with _running(*server_command(folder), folder) as server:
         yield server
 
 
@@ -264,3 +245,10 @@ def signed_bucket(seaweedfs, tmp_path):
 def any_bucket(request, tmp_path):
     with closing(Bucket(request.getfixturevalue(request.param), tmp_path)) as made:
         yield made
+
+
+@pytest.fixture(params=["built", pytest.param("packaged", marks=pytest.mark.long)])
+def program(request, monkeypatch):
+    """Makes the test run also with the static program, whose libcurl lacks some libraries."""
+    if request.param == "packaged":
+        monkeypatch.setenv("CLUSTER_HOLDFAST", str(request.getfixturevalue("packages").files / "usr/bin/holdfast"))

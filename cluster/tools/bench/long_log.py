@@ -76,7 +76,6 @@ class Backup:
                     seen[name] = self.write_and_back_up(cluster, name, count, folder)
             finally:
                 self.discard(cluster)
-            shutil.rmtree(min(folder.iterdir()))
             seen["restore_s"] = self.restore_and_read(folder, counts)
         finally:
             shutil.rmtree(folder, ignore_errors=True)
@@ -88,7 +87,7 @@ class Backup:
         self.run("producer", cluster.bootstrap, topic, count, RECORD_BYTES, "enable.idempotence=true",
                  "queue.buffering.max.kbytes=65536")
         began = time.monotonic()
-        output = holdfast(cluster, "backup", "--to", folder, "--keep", 2, "--admin", cluster.admin,
+        output = holdfast(cluster, "backup", "--to", folder, "--keep", 1, "--admin", cluster.admin,
                           "--key-file", node.data / "cluster.key")
         seconds, copied = time.monotonic() - began, int(re.search(r"copied (\d+) bytes", output)[1])
         self.note(f"  the {topic} backup copied {copied:,} bytes in {seconds:.1f} s")

@@ -17,6 +17,7 @@ from pathlib import Path
 from arguments import positive as at_least_one, positive_number as positive, whole
 from bench import logins
 from bench.against import Against
+from bench.bucket import Bucket
 from bench.comparison import compare
 from bench.costs import Costs, resident_megabytes
 from bench.dedup import Dedup
@@ -76,8 +77,8 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Backup, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours, OpenPages, Outage,
-            Policies, Remedies, RocketMQ, ShareGroups, SwiftClient, TLS):
+class Bench(Backup, Bucket, Costs, Dedup, Delayed, FanOut, FetchSessions, Limits, LongLog, Mixed, Neighbours,
+            OpenPages, Outage, Policies, Remedies, RocketMQ, ShareGroups, SwiftClient, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
@@ -417,7 +418,7 @@ def parse(arguments):
                         help="duration of the section sustained (default 60, quick 5); shortest delay of the section "
                              "delayed (default 45, quick 8)")
     parser.add_argument("--gigabytes", type=positive,
-                        help="GB that the sections memory, restart, spool, backup and unacked write "
+                        help="GB that the sections memory, restart, spool, backup, bucket and unacked write "
                              "(default 2, quick 0.2)")
     parser.add_argument("--entries", type=whole,
                         help="log entries of the section long-log (default 20000000, quick 1000000)")

@@ -148,6 +148,9 @@ SECTIONS = {
     "backup": Section(
         "a full backup, an incremental one after 100 MB more, and a restore with all records verified",
         lambda arguments: stored(arguments.gigabytes + 0.1, nodes=3 if arguments.keep else 2)),
+    "bucket": Section(
+        "continuous backup: the leader's processor time and memory at 20 MB/s, and a restore beside a plain download",
+        lambda arguments: max(stored(0.7, nodes=4), stored(arguments.gigabytes, nodes=2) + 0.3)),
     "long-log": Section(
         "one node with millions of small entries in its log: restart and memory",
         lambda arguments: stored(arguments.entries * 300 / 1e9, nodes=1)),

@@ -95,7 +95,9 @@ package struct BackupWriter {
     }
 
     private mutating func chooseHistory(for manifest: BackupManifest) {
-        let first = manifest.cluster.high ^ manifest.cluster.low &* 0x9E37_79B9_7F4A_7C15
+        // The factor moves similar cluster ids far apart.
+        let factor: UInt64 = 0x9E37_79B9_7F4A_7C15
+        let first = ((manifest.cluster.high &* factor) ^ manifest.cluster.low) &* factor
         let own = backups.histories.filter { $0.history.rawValue &- first < Self.generations }
         guard let listing = own.max(by: { $0.history.rawValue &- first < $1.history.rawValue &- first }) else {
             return beginHistory(HistoryID(first), of: manifest.cluster)

@@ -31,8 +31,12 @@ struct BackedUpCluster {
         values = (0..<12).map { "\($0)" + String(repeating: filling, count: 2_000) }
         cluster = try SimulatedCluster(count: 1, seed: 1, settings: settings)
         writer = try Writer(cluster)
+        let replica = try #require(cluster.member(1).node?.replica)
+        // The clock is confirmed first, so that each later entry has a record.
+        let isConfirmed = cluster.run(until: { replica.broker.unconfirmedSince == nil })
+        try #require(isConfirmed)
         try writer.produce(values)
-        replica = try #require(cluster.member(1).node?.replica)
+        self.replica = replica
         store = WaitingBucket(SimulatedBucket(seed: 2, clock: cluster.clock))
     }
 

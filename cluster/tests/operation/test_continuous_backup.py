@@ -1,0 +1,320 @@
+"""The continuous backup to a bucket, and restores from it."""
+
+import itertools
+import re
+import shutil
+import threading
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from datetime import datetime
+
+import confluent_kafka
+import pytest
+
+import remoting
+from amqp_client import Client, bodies
+from api_client import Api
+from backups import SMALL, restore, restored
+from buckets import Bucket, Proxy
+from clusters import kafka_ports, metric
+from commands import holdfast
+from keys import admin_token
+from nodes import wait_until
+from test_backup import read, transactional, write
+from wire import batch, create_topic, produce_to_leader
+
+pytestmark = pytest.mark.slow
+
+QUICK = "--backup-upload-interval-ms=50"
+# The names that each client of `Load` writes. A transaction writes the same value to both.
+TARGETS = {"kafka": ("paid", "billed"), "amqp": ("left", "right"), "rocketmq": ("sent",)}
+
+
+def start(new_cluster, bucket, *options, nodes=1):
+    """Returns a cluster with the topic t, whose first base is stored."""
+    cluster = new_cluster(nodes=nodes, format_options=SMALL["format_options"],
+                          serve_options=(*SMALL["serve_options"], *bucket.serve_options, *options))
+    create_topic(kafka_ports(cluster), "t", 1)
+    await_upload(cluster)
+    return cluster
+
+
+def state(cluster):
+    return cluster.leader().status()["continuousBackup"]
+
+
+def await_upload(cluster):
+    """Waits until the bucket has all earlier changes. The backup's own entries cause no upload, so it adds a change."""
+    index = cluster.leader().status()["applied"]
+    create_topic(kafka_ports(cluster), uuid.uuid4().hex, 1)
+    wait_until(lambda: (backup := state(cluster))["bases"] and backup["mark"] >= index, 120, "the upload")
+
+
+def wipe(cluster):
+    cluster.kill_all()
+    for node in cluster.nodes:
+        shutil.rmtree(node.data)
+
+
+class Load:
+    """A client of each protocol. `acked[protocol]` has the time of each acknowledgement; value N is the Nth."""
+
+    def __init__(self, cluster, pause=0.02):
+        self.cluster, self.leader, self.pause = cluster, cluster.leader(), pause
+        self.acked = {name: [] for name in TARGETS}
+        self.ending = threading.Event()
+        for topic in (*TARGETS["kafka"], *TARGETS["rocketmq"]):
+            create_topic(kafka_ports(cluster), topic, 1)
+        self.pool = ThreadPoolExecutor(len(TARGETS))
+        self.clients = [self.pool.submit(getattr(self, name)) for name in TARGETS]
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.ending.set()
+        self.pool.shutdown()
+
+    def check(self):
+        """Raises the error of a client that has failed. Returns the times of the first and last acks of each."""
+        for client in self.clients:
+            if client.done():
+                client.result()
+        return [(times[0], times[-1]) for times in self.acked.values()] if all(self.acked.values()) else []
+
+    def wait(self, seconds):
+        """Waits until each client has had acknowledgements for that long."""
+        wait_until(lambda: (spans := self.check()) and all(last - first >= seconds for first, last in spans), 120,
+                   "acknowledgements")
+
+    def values(self, name):
+        for number in itertools.count():
+            if self.ending.wait(self.pause):
+                return
+            yield b"%d" % number
+            self.acked[name].append(time.monotonic())
+
+    def kafka(self):
+        producer = transactional(self.cluster)
+        producer.list_topics("billed", 30)
+        for value in self.values("kafka"):
+            producer.begin_transaction()
+            for topic in TARGETS["kafka"]:
+                producer.produce(topic, value)
+            while not self.is_committed(producer):
+                if not self.cluster.running():
+                    return
+
+    @staticmethod
+    def is_committed(producer):
+        try:
+            producer.commit_transaction(0.5)
+        except confluent_kafka.KafkaException as error:
+            if error.args[0].code() != confluent_kafka.KafkaError._TIMED_OUT:
+                raise
+            return False
+        return True
+
+    def amqp(self):
+        with Client(self.leader.amqp_port) as client:
+            channel = client.connection.channel()
+            for queue in TARGETS["amqp"]:
+                channel.queue_declare(queue, durable=True)
+            channel.tx_select()
+            for value in self.values("amqp"):
+                for queue in TARGETS["amqp"]:
+                    channel.basic_publish("", queue, value)
+                channel.tx_commit()
+
+    def rocketmq(self):
+        with remoting.Connection(self.leader.rocketmq_port) as connection:
+            for value in self.values("rocketmq"):
+                connection.send("sent", value).ok()
+
+    def check_restored(self, cluster, until):
+        """The cluster has all that was acknowledged before `until`, without gaps, and only whole transactions."""
+        # This aborts an open transaction.
+        transactional(cluster)
+        for name, targets in TARGETS.items():
+            found = [read(cluster, target) for target in targets]
+            assert found == [[b"%d" % number for number in range(len(found[0]))]] * len(targets), name
+            assert len(found[0]) >= sum(moment < until for moment in self.acked[name]) > 0, name
+
+
+@pytest.mark.slow(seconds=15)
+def test_the_loss_of_all_disks_costs_at_most_three_seconds(program, any_bucket, new_cluster):
+    cluster = start(new_cluster, any_bucket, nodes=3)
+    with Load(cluster) as load:
+        load.wait(5)
+        lost_at = time.monotonic()
+        wipe(cluster)
+    assert "complete and verified" in holdfast(cluster, "verify", any_bucket.url, *any_bucket.flags)
+    new = restored(new_cluster, any_bucket.url, 3, *any_bucket.flags)
+    load.check_restored(new, until=lost_at - 3)
+    assert not [path for node in new.nodes for path in node.data.glob("download")]
+
+
+def test_a_purged_queue_and_a_deleted_topic_come_back(new_cluster, bucket, scratch):
+    cluster = start(new_cluster, bucket, QUICK)
+    source = (bucket.url, *bucket.flags)
+
+    def restore_topic(name, *flags, code=0):
+        return holdfast(cluster, "restore-topic", name, "--from", *source, "--admin", cluster.admin, "--download-dir",
+                        scratch / "download", *flags, code=code)
+
+    values = write(cluster, 3)
+    with Client(cluster.leader().amqp_port) as client:
+        exchange = client.exchange("topic", auto_delete=True)
+        queue = client.bound_queue(exchange, "job.#")
+        client.publish(queue, b"acked")
+        client.channel.basic_ack(client.take(queue).tag)
+        client.publish(queue, b"one", b"two")
+        await_upload(cluster)
+        quiet_since = time.time()
+        wait_until(lambda: time.time() > quiet_since + 1.1, 30, "a second to pass")
+        client.channel.queue_purge(queue)
+        client.publish(queue, b"after the purge")
+        client.channel.queue_delete(queue)
+        Api(cluster.leader(), admin_token(cluster))("/topic/delete", name="t")
+        await_upload(cluster)
+
+        listing = holdfast(cluster, "backup", "list", *source)
+        rows = re.findall(r"^(\S+Z) +\d+ +(\w+ \w+) +(\S+) +(\d+)$", listing, re.MULTILINE)
+        assert [row[1:3] for row in rows] == [("queue purged", queue), ("queue deleted", queue), ("topic deleted", "t")]
+        assert "--until-entry" in restore_topic(queue, code=1)
+        before = int(datetime.fromisoformat(rows[0][0]).timestamp() * 1000) - 1000
+        assert "restored bindings: 1" in restore_topic(queue, "--until", f"@{before}")
+        client.publish("job.new", b"new", exchange=exchange)
+        assert bodies(client.drain(queue)) == [b"one", b"two", b"new"]
+        restore_topic(queue, "--until-entry", rows[1][3], "--as", "copy")
+        client.publish("job.new", b"only for the original", exchange=exchange)
+        assert bodies(client.drain("copy")) == [b"after the purge"]
+    restore_topic("t", "--until-entry", rows[2][3])
+    assert read(cluster) == values and not (scratch / "download").exists()
+    new = restored(new_cluster, bucket.url, 1, *bucket.flags, "--until", f"@{before}")
+    assert (read(new), read(new, queue)[-2:]) == (values, [b"one", b"two"])
+
+
+@pytest.mark.parametrize("seconds, nodes, options", [
+    pytest.param(2, 1, (QUICK, "--backup-alarm-age-ms=1000"), id="short", marks=pytest.mark.slow(seconds=15)),
+    pytest.param(600, 3, (), id="ten minutes",
+                 marks=[pytest.mark.long, pytest.mark.slow(seconds=660), pytest.mark.timeout(1200)])])
+def test_clients_notice_nothing_while_the_bucket_fails(new_cluster, moto, tmp_path, seconds, nodes, options):
+    def await_alarm(cluster, is_raised):
+        Api(cluster.leader()).until(
+            lambda found: ("backup-behind" in [one["code"] for one in found["alarms"]]) == is_raised, "/overview")
+
+    with ExitStack() as stack:
+        buckets = down, slow, refusing = [stack.enter_context(closing(Bucket(moto, tmp_path))) for _ in range(3)]
+        clusters = [start(new_cluster, bucket, *options, nodes=nodes) for bucket in buckets]
+        terms = [cluster.leader().status()["term"] for cluster in clusters]
+        down.proxy.down()
+        slow.proxy.slow(3600)
+        refusing.proxy.refuse()
+        loads = [stack.enter_context(Load(cluster, pause=0.1)) for cluster in clusters]
+        for cluster, load in zip(clusters, loads, strict=True):
+            load.wait(1)
+            wait_until(lambda load=load: load.check() and metric(load.leader, "holdfast_backup_age_seconds") >= seconds,
+                       seconds + 120, "the backup to fall behind")
+            await_alarm(cluster, True)
+        for bucket, load in zip(buckets, loads, strict=True):
+            load.wait(seconds - 10)
+            bucket.proxy.heal()
+        healed_at = time.monotonic()
+        for cluster, load in zip(clusters, loads, strict=True):
+            await_upload(cluster)
+            await_alarm(cluster, False)
+            load.ending.set()
+            for client in load.clients:
+                client.result()
+        assert [cluster.leader().status()["term"] for cluster in clusters] == terms
+        for bucket, cluster, load in zip(buckets, clusters, loads, strict=True):
+            wipe(cluster)
+            load.check_restored(restored(new_cluster, bucket.url, 1, *bucket.flags), until=healed_at)
+
+
+def test_damaged_and_missing_objects_are_named(new_cluster, bucket, scratch):
+    cluster = start(new_cluster, bucket, QUICK)
+    for value in (b"first", b"victim", b"last"):
+        assert produce_to_leader(kafka_ports(cluster), "t", 0, batch([value]))[0] == 0
+        await_upload(cluster)
+    wipe(cluster)
+    objects = {name: bucket.read(name) for name in bucket.names()}
+    [part] = [name for name, content in objects.items() if b"victim" in content]
+
+    def refusals():
+        return [holdfast(cluster, "verify", bucket.url, *bucket.flags, code=1),
+                restore(cluster, bucket.url, scratch / "data", *bucket.flags, code=1)]
+
+    for name in (name for name in objects if "/bases/" in name):
+        bucket.write(name, objects[name][:-1] + bytes([objects[name][-1] ^ 1]))
+        assert all(name in text for text in refusals())
+        bucket.delete(name)
+        assert all(name in text for text in refusals())
+        bucket.write(name, objects[name])
+    bucket.write(part, objects[part].replace(b"victim", b"v#ctim"))
+    verified, refused = refusals()
+    assert part in verified and part in refused and "lost: offset 1 of topic t" in refused
+
+    # The next run continues with the downloads of the refused one, and downloads the repaired part again.
+    bucket.write(part, objects[part])
+    bucket.proxy.requests.clear()
+    restore(cluster, bucket.url, scratch / "data", *bucket.flags)
+    assert [one.path.split("/")[-1] for one in bucket.proxy.requests if "/parts/" in one.path] == [part.split("/")[-1]]
+    shutil.rmtree(scratch / "data")
+
+    bucket.delete(part)
+    first = int(part.split("/")[-1].split("-")[0])
+    assert all(re.search(rf"missing: the object with entr(y|ies) {first} ", text) for text in refusals())
+    assert f"missing: entries {first} to" in holdfast(cluster, "backup", "list", bucket.url, *bucket.flags)
+    assert read(restored(new_cluster, bucket.url, 1, *bucket.flags, "--until-entry", first - 1)) == [b"first"]
+
+
+def test_a_drill_cannot_harm_the_real_cluster(new_cluster, bucket, scratch):
+    real = start(new_cluster, bucket, QUICK)
+    values = write(real, 2)
+    await_upload(real)
+    history = state(real)["history"]
+    with closing(Proxy(bucket.proxy.port)) as proxy:
+        flags = (f"--object-store-endpoint={proxy.url}", f"--object-store-key-file={bucket.key_file}")
+        options = (f"--object-store={bucket.url}", *flags, QUICK, "--backup-base-interval-ms=100",
+                   "--backup-keep-ms=100")
+        drill = restored(new_cluster, bucket.url, 1, *flags, serve_options=options)
+        wait_until(lambda: write(drill, 1, 5) and any(one.method == "DELETE" for one in proxy.requests), 60, "a sweep")
+        own = state(drill)["history"]
+        drill.kill_all()
+        assert own != history and all(f"/{own}/" in one.path for one in proxy.requests if one.method != "GET")
+    values += write(real, 1)
+    await_upload(real)
+    assert state(real)["history"] == history
+    assert "--history" in restore(real, bucket.url, scratch / "data", *bucket.flags, code=1)
+    assert "may still run" in holdfast(real, "backup", "prune", history, "--from", bucket.url, *bucket.flags, code=1)
+    assert read(restored(new_cluster, bucket.url, 1, *bucket.flags, "--history", history)) == values
+
+
+@pytest.mark.slow(seconds=10)
+def test_the_bucket_stops_growing_under_steady_load(new_cluster, bucket):
+    """Each round lasts until the next base. So a slow machine keeps fewer rounds in the bucket, and never more."""
+    cluster = start(new_cluster, bucket, QUICK, "--backup-base-interval-ms=200", "--backup-keep-ms=200")
+    written = peak = 0
+
+    def bases():
+        return cluster.leader().log.read_text().count("has stored a base")
+
+    with Client(cluster.leader().amqp_port) as client:
+        queue = client.queue()
+        while written <= 3 * peak:
+            assert written < 30_000_000, f"the bucket has grown to {peak} bytes"
+            known = bases()
+            client.publish(queue, *[b"v" * 50_000] * 6)
+            written += sum(map(len, bodies(client.drain(queue))))
+            wait_until(lambda known=known: bases() > known, 60, "the next base")
+            peak = max(peak, written if written < 1_000_000 else sum(bucket.sizes().values()))
+        client.publish(queue, b"last")
+    await_upload(cluster)
+    wipe(cluster)
+    holdfast(cluster, "verify", bucket.url, *bucket.flags)
+    with Client(restored(new_cluster, bucket.url, 1, *bucket.flags).leader().amqp_port) as client:
+        assert bodies(client.drain(queue)) == [b"last"]
