@@ -8,7 +8,10 @@ extension Command {
     /// All commands, in the order in which `holdfast help` lists them.
     static let all: [Command] =
         [dev, format, serve] + clientCommands
-        + [completion, verify, spool, spoolStatus, backup, backupList, backupPrune, restore, restoreTopic, recover, skipEntry]
+        + [
+            completion, verify, spool, spoolStatus, backup, backupList, backupPrune, restore, restoreTopic, recover,
+            skipEntry,
+        ]
         + [version, token, newKey, help]
 }
 

@@ -39,7 +39,8 @@ package struct BackupWriter {
     /// Returns the entries that the store lacks for `manifest`, ascending.
     package mutating func begin(_ manifest: BackupManifest) throws -> [Range<UInt64>] {
         if let target, target.cluster != manifest.cluster {
-            throw BackupError("the nodes belong to the clusters \(target.cluster) and \(manifest.cluster); check --admin")
+            throw BackupError(
+                "the nodes belong to the clusters \(target.cluster) and \(manifest.cluster); check --admin")
         }
         if target == nil { chooseHistory(for: manifest) }
         var missing = OffsetRanges()
@@ -52,7 +53,7 @@ package struct BackupWriter {
 
     /// Stores consecutive entries as one part. `pieces` are their encoding, and `timeMs` is the last one's timestamp.
     package mutating func store(_ entries: Range<UInt64>, timeMs: Int64, _ pieces: [ByteSlice]) throws {
-        guard let target else { preconditionFailure("BackupWriter: a part comes before the manifest") }
+        guard let target else { fatalError("BackupWriter: a part comes before the manifest") }
         counter += 1
         let part = PartName(
             first: entries.lowerBound, last: entries.upperBound - 1, timeMs: Self.clamped(timeMs), stored: 0..<0,
@@ -64,7 +65,7 @@ package struct BackupWriter {
     /// Stores the state, reads it and all entries again, and only then stores the manifest. Then removes all but the
     /// newest `count` bases. Returns false if stored entries are wrong: the caller must begin again.
     package mutating func finish(_ manifest: BackupManifest, state: ByteSlice, keeping count: Int) throws -> Bool {
-        guard let (_, history, writer) = target else { preconditionFailure("BackupWriter: no backup has begun") }
+        guard let (_, history, writer) = target else { fatalError("BackupWriter: no backup has begun") }
         guard try hasEntries(of: manifest, in: history) else { return false }
         counter += 1
         let base = BackupBase(

@@ -114,7 +114,9 @@ struct RepairedLog {
                 guard found.isIntact else { throw NotIntactError() }
                 guard entry.index > snapshotIndex else { return }
                 try Self.adoptLevel(of: entry, in: &replay.state)
-                if entry.kind.isCommand { _ = try observing(entry) { try apply(entry, in: &replay, isAfterLoss: false) } }
+                if entry.kind.isCommand {
+                    _ = try observing(entry) { try apply(entry, in: &replay, isAfterLoss: false) }
+                }
             }
         } catch is NotIntactError {
             return false

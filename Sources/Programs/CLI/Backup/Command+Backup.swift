@@ -25,7 +25,9 @@ extension Command {
             """
     ) { arguments throws(CommandError) in
         let path = try arguments.text("to")
-        if BackupSource.isBucket(path) { throw .usage("--to is a directory; for a bucket, set object-store on the nodes") }
+        if BackupSource.isBucket(path) {
+            throw .usage("--to is a directory; for a bucket, set object-store on the nodes")
+        }
         let rate =
             arguments.has("bytes-per-second")
             ? try arguments.integer("bytes-per-second", in: 1024...(1 << 40)) : nil

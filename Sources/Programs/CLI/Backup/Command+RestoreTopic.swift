@@ -46,7 +46,9 @@ extension Command {
             }
         } catch {
             // `rmdir` removes only an empty directory.
-            if copies != nil, rmdir(folder) != 0 { Console.error("note: \(folder) keeps the downloads for the next run") }
+            if copies != nil, rmdir(folder) != 0 {
+                Console.error("note: \(folder) keeps the downloads for the next run")
+            }
             throw error
         }
         if copies != nil { rmdir(folder) }
@@ -61,7 +63,8 @@ extension Command {
         }
         let state = point.image.state
         let topic = try findTopic(arguments, in: state)
-        Console.error("restoring from \(point.text); to continue an interrupted run, add --until-entry \(point.last.index)")
+        Console.error(
+            "restoring from \(point.text); to continue an interrupted run, add --until-entry \(point.last.index)")
         Progress.show("finding the records")
         var sources = [try BackupTopic(topic, at: point)]
         if state.waitingCount(for: topic.number) > 0,

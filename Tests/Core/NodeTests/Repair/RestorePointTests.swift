@@ -35,7 +35,8 @@ import Testing
         let parts = try rig.parts()
         let last = parts[parts.count - 1]
         let merged = PartName(
-            first: parts[0].first, last: last.last, timeMs: last.timeMs, stored: 0..<0, writer: last.writer, counter: 99)
+            first: parts[0].first, last: last.last, timeMs: last.timeMs, stored: 0..<0, writer: last.writer, counter: 99
+        )
         let name = try rig.name(.part(merged))
         try rig.store.put(name, try parts.compactMap { rig.bucket.contents(try rig.name(.part($0))) })
         return name
@@ -78,7 +79,8 @@ import Testing
         let parts = try rig.parts()
         let last = parts[parts.count - 1]
         let marked = PartName(
-            first: late, last: late, timeMs: last.timeMs, stored: parts[0].first..<late, writer: last.writer, counter: 99)
+            first: late, last: late, timeMs: last.timeMs, stored: parts[0].first..<late, writer: last.writer,
+            counter: 99)
         let bytes = rig.bucket.contents(try rig.name(.part(last)))
         rig.bucket.write(try rig.name(.part(marked)), try #require(bytes))
         rig.bucket.remove(try rig.name(ofPart: late - 1))

@@ -51,7 +51,7 @@ struct BackedUpCluster {
         try answer { replica.backups.begin(session, of: ClusterID(high: id, low: 2), including: index, $0) }
     }
 
-    /// Copies what session 1 offers and the store lacks, each entry into a part of its own. Returns whether that was all.
+    /// Copies what session 1 offers and the store lacks, each entry as a part. Returns whether the backup is done.
     func copy(_ manifest: BackupManifest, with files: inout BackupWriter, keeping count: Int = .max) throws -> Bool {
         let state = try replica.backups.state(1, from: 0).get()
         for index in try files.begin(manifest).joined() {

@@ -34,8 +34,8 @@ package final class BackupReader {
     private let branch: WriterID?
     private var objects: [StoredObject]
     /// Names of the missing and damaged objects that the catalog leaves out.
-    private var excluded: Set<String> = []
-    private var knownProblems: Set<String> = []
+    private var excluded: Set<ByteString> = []
+    private var knownProblems: Set<ByteString> = []
 
     init(_ downloads: Downloads, _ history: HistoryID, objects: [StoredObject], branch: WriterID?) {
         self.downloads = downloads
@@ -51,7 +51,7 @@ package final class BackupReader {
     func name(_ object: BackupObject) -> String { object.name(in: catalog.history) }
 
     func report(_ problem: String) {
-        if knownProblems.insert(problem).inserted { problems.append(problem) }
+        if knownProblems.insert(ByteString(problem)).inserted { problems.append(problem) }
     }
 
     func reportMissing(_ entries: ClosedRange<UInt64>) {
@@ -63,7 +63,7 @@ package final class BackupReader {
     /// Takes back the problems after the first `count`.
     func keepProblems(_ count: Int) {
         problems.removeLast(problems.count - count)
-        knownProblems = Set(problems)
+        knownProblems = Set(problems.map { ByteString($0) })
     }
 
     func listAgain() throws {
@@ -74,12 +74,12 @@ package final class BackupReader {
 
     /// Leaves an object out of the catalog.
     func exclude(_ name: String) {
-        excluded.insert(name)
+        excluded.insert(ByteString(name))
         catalog = catalog(without: excluded)
     }
 
-    private func catalog(without names: Set<String>) -> BackupCatalog {
-        BackupCatalog(BackupListing(catalog.history, objects.filter { !names.contains($0.name) }), branch: branch)
+    private func catalog(without names: Set<ByteString>) -> BackupCatalog {
+        BackupCatalog(BackupListing(catalog.history, objects.filter { !names.contains(ByteString($0.name)) }), branch: branch)
     }
 
     // MARK: Bases
@@ -145,7 +145,8 @@ package final class BackupReader {
             }
             while next < end {
                 try body(SalvagedEntry(withoutHeaderAt: next, term: term))
-                (chain, term) = next == anchor.index ? (anchor.chain, anchor.term) : (nil, term)
+                chain = next == anchor.index ? anchor.chain : nil
+                if next == anchor.index { term = anchor.term }
                 next += 1
             }
         }
@@ -167,7 +168,9 @@ package final class BackupReader {
                     entry.index != anchor.index || entry.chain == anchor.chain
                 else { throw ForeignEntryError(index: entry.index, object: name(.part(piece.part.name))) }
                 try body(found)
-                (next, chain, term) = (entry.index + 1, entry.chain, entry.term)
+                next = entry.index + 1
+                chain = entry.chain
+                term = entry.term
             }
         }
         if unread <= last { reportMissing(unread...last) }
@@ -182,7 +185,7 @@ package final class BackupReader {
         let object = name(.part(part))
         let names = upcoming.lazy.map { [self] in name(.part($0.part.name)) }
         guard let bytes = try downloads.read(object, before: names, isKept: true) else {
-            excluded.insert(object)
+            excluded.insert(ByteString(object))
             try listAgain()
             return nil
         }
@@ -197,7 +200,7 @@ package final class BackupReader {
         if damagedParts.contains(part) { return found }
         damagedParts.append(part)
         report("damaged: the object \(object)")
-        let others = catalog(without: excluded.union([object])).pieces(of: piece.entries)
+        let others = catalog(without: excluded.union([ByteString(object)])).pieces(of: piece.entries)
         guard others.reduce(0, { $0 + $1.entries.count }) == piece.entries.count else { return found }
         exclude(object)
         return nil

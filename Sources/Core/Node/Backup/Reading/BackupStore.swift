@@ -71,7 +71,8 @@ package struct BackupStore {
         let branches = BackupCatalog(histories[0]).branches
         if branch.map({ !branches.map(\.writer).contains($0) }) ?? (branches.count > 1) {
             let choices = branches.map { "\($0.writer.text) (to entry \($0.last))" }.joined(separator: ", ")
-            let reason = branch == nil ? "clones of one cluster have written to this history" : "there is no such branch"
+            let reason =
+                branch == nil ? "clones of one cluster have written to this history" : "there is no such branch"
             throw BackupError("\(reason). Choose one with --branch: \(choices)")
         }
         return try reader(of: histories[0].history, branch: branch, copies: copies)

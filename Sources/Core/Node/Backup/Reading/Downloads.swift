@@ -15,13 +15,13 @@ final class Downloads {
     var isLastReading = false
     private let disk: (any Disk)?
     /// File names of the copies. The value is true if an earlier run has made the copy.
-    private var copies: [String: Bool] = [:]
+    private var copies: [ByteString: Bool] = [:]
     private var open: [(name: String, wait: WaitingStore.Download)] = []
 
     init(_ store: any WaitingStore, copies disk: (any Disk)?) throws {
         self.store = store
         self.disk = disk
-        for file in try disk?.list("") ?? [] where Self.isCopy(file.name) { copies[file.name] = true }
+        for file in try disk?.list("") ?? [] where Self.isCopy(file.name) { copies[ByteString(file.name)] = true }
     }
 
     /// Returns an object; nil if it does not exist. `upcoming` are the objects that will be read next.
@@ -30,7 +30,7 @@ final class Downloads {
         open = wanted.map { name in open.first { $0.name == name } ?? (name, store.startDownload(name)) }
         let file = Self.file(of: name)
         if let disk, copies[file] != nil {
-            let handle = try disk.open(file, .readOnly)
+            let handle = try disk.open(file.description, .readOnly)
             defer { disk.close(handle) }
             let bytes = try disk.read(handle, offset: 0, count: Int(try disk.size(handle)))
             if isLastReading { try remove(file) }
@@ -43,7 +43,7 @@ final class Downloads {
             return nil
         }
         if let disk, isKept, !isLastReading {
-            let handle = try disk.open(file, .createNew)
+            let handle = try disk.open(file.description, .createNew)
             defer { disk.close(handle) }
             try disk.write(handle, offset: 0, [bytes])
             copies[file] = false
@@ -63,13 +63,15 @@ final class Downloads {
         for file in copies.keys.sorted() { try remove(file) }
     }
 
-    private func remove(_ file: String) throws {
-        try disk?.removeIfPresent(file)
+    private func remove(_ file: ByteString) throws {
+        try disk?.removeIfPresent(file.description)
         copies[file] = nil
     }
 
-    private static func file(of name: String) -> String { String(name.map { $0 == "/" ? "." : $0 }) + suffix }
+    private static func file(of name: String) -> ByteString { ByteString(name + suffix).replacing("/", with: ".") }
 
     /// Whether a file has the name of a copy. The directory may have other files.
-    private static func isCopy(_ file: String) -> Bool { file.hasSuffix(suffix) && file.dropFirst(16).hasPrefix(".parts.") }
+    private static func isCopy(_ file: String) -> Bool {
+        file.hasSuffix(suffix) && file.dropFirst(16).hasPrefix(".parts.")
+    }
 }

@@ -72,7 +72,7 @@ package final class RestorePoint {
         return ClusterID(high: cluster.high ^ last.chain, low: cluster.low &+ UInt64(checksum) &+ 1)
     }
 
-    /// Lets the next reading of the entries remove each downloaded part, so that the disk needs space for only one copy.
+    /// Lets the next reading of the entries remove each downloaded part, so that the disk holds each entry once.
     package func removeCopiesWhileReading() { reader.downloads.isLastReading = true }
 
     /// Reads an entry from `image.first` to `last`.
@@ -106,7 +106,8 @@ package final class RestorePoint {
         }
         let ranges = reader.catalog.ranges.map { Int64($0.entries.lowerBound)..<Int64($0.entries.upperBound) + 1 }
         let named = ranges.isEmpty ? "no entry" : LogDamage.words(ranges, singular: "entry", plural: "entries")
-        throw BackupError("the backup lacks that point; it can restore \(named). 'holdfast backup list' shows the times")
+        throw BackupError(
+            "the backup lacks that point; it can restore \(named). 'holdfast backup list' shows the times")
     }
 
     /// Reads the base that ends at `baseLast`. If that is damaged, an earlier base with all entries up to it will do.
