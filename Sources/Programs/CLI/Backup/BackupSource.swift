@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastCLICore
+import HoldfastLogStore
 import HoldfastNode
 import HoldfastObjectStorage
 import HoldfastPorts
@@ -66,6 +67,13 @@ struct BackupSource {
             if let shortfall = point.shortfall { Console.error("warning: \(shortfall)") }
             return (point, reader)
         }
+    }
+
+    /// The branches of a history that the flags allow; only nil if the history has no fork.
+    func branches(of listing: BackupListing) -> [WriterID?] {
+        let all: [WriterID?] = BackupCatalog(listing).branches.map(\.writer)
+        if branch != nil { return [branch] }
+        return all.count > 1 ? all : [nil]
     }
 
     /// Shows the progress of `reader` while `body` runs. Then names the damaged and missing objects.

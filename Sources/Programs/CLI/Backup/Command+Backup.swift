@@ -25,7 +25,9 @@ extension Command {
             """
     ) { arguments throws(CommandError) in
         let path = try arguments.text("to")
-        if BackupSource.isBucket(path) { throw .usage("--to is a directory; for a bucket, set object-store on the nodes") }
+        if BackupSource.isBucket(path) {
+            throw .usage("--to is a directory; for a bucket, set object-store on the nodes")
+        }
         let rate =
             arguments.has("bytes-per-second")
             ? try arguments.integer("bytes-per-second", in: 1024...(1 << 40)) : nil
@@ -51,7 +53,7 @@ extension Command {
 
     /// Verifies the backups at `path` and prints the result. Returns false if `path` is no bucket and holds no backup.
     static func verifyBackup(_ path: String, _ arguments: Arguments) throws(CommandError) -> Bool {
-        guard try BackupSource.isBucket(path) || holdsBackup(path) else { return false }
+        if !BackupSource.isBucket(path), try !holdsBackup(path) { return false }
         let source = try BackupSource(path, arguments)
         guard source.target == .newest else {
             let (point, reader) = try source.read()
@@ -63,8 +65,7 @@ extension Command {
         let complete = source.backups.histories.filter { $0.bases.contains { $0.manifestSize != nil } }
         var isDamaged = false
         for listing in complete.isEmpty ? source.backups.histories : complete {
-            let branches = BackupCatalog(listing).branches.map(\.writer)
-            for branch in source.branch.map({ [$0] }) ?? (branches.count > 1 ? branches : [nil]) {
+            for branch in source.branches(of: listing) {
                 let isIntact = try namingErrors(with: path) { try verify(listing.history, branch, of: source) }
                 isDamaged = isDamaged || !isIntact
             }

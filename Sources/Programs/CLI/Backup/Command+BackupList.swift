@@ -26,8 +26,7 @@ extension Command {
             var text =
                 "history \(listing.history.text): \(listing.count) objects, \(size), "
                 + "last written \(TimeText.iso(listing.modifiedMs))\n"
-            let branches = BackupCatalog(listing).branches.map(\.writer)
-            for branch in branches.count > 1 ? branches : [nil] {
+            for branch in source.branches(of: listing) {
                 if let branch { text += "branch \(branch.text):\n" }
                 text += try namingErrors(with: source.location) {
                     let reader = try source.backups.reader(of: listing.history, branch: branch)

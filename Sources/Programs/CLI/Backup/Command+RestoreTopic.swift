@@ -38,7 +38,7 @@ extension Command {
         let backup = try BackupSource(try arguments.text("from"), arguments)
         let folder = try arguments.text("download-dir")
         let copies = try namingErrors(with: folder) { backup.isBucket ? try SystemDisk(root: folder) : nil }
-        do {
+        do throws(CommandError) {
             try namingErrors(with: backup.location) {
                 let (point, reader) = try backup.read(copies: copies)
                 try restoreTopic(at: point, from: backup.location, &run, arguments)
@@ -46,7 +46,9 @@ extension Command {
             }
         } catch {
             // `rmdir` removes only an empty directory.
-            if copies != nil, rmdir(folder) != 0 { Console.error("note: \(folder) keeps the downloads for the next run") }
+            if copies != nil, rmdir(folder) != 0 {
+                Console.error("note: \(folder) keeps the downloads for the next run")
+            }
             throw error
         }
         if copies != nil { rmdir(folder) }
@@ -61,7 +63,8 @@ extension Command {
         }
         let state = point.image.state
         let topic = try findTopic(arguments, in: state)
-        Console.error("restoring from \(point.text); to continue an interrupted run, add --until-entry \(point.last.index)")
+        Console.error(
+            "restoring from \(point.text); to continue an interrupted run, add --until-entry \(point.last.index)")
         Progress.show("finding the records")
         var sources = [try BackupTopic(topic, at: point)]
         if state.waitingCount(for: topic.number) > 0,
