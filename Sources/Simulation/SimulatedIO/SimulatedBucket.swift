@@ -69,7 +69,8 @@ package final class SimulatedBucket {
     /// Copies the objects to a new bucket without faults.
     package func duplicate(seed: UInt64) -> SimulatedBucket {
         let copy = SimulatedBucket(seed: seed, clock: clock)
-        (copy.names, copy.objects, copy.pageSize) = (names, objects, pageSize)
+        copy.names = names
+        copy.objects = objects
         return copy
     }
 

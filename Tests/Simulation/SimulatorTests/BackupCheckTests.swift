@@ -36,7 +36,8 @@ final class BackupCheckTests {
             after: 0, index: index, term: 1, kind: .command, timestamp: Int64(index) * 1_000,
             payload: [command.encode()])
         var changes = BrokerChanges()
-        _ = try state.apply(index: index, term: 1, timestamp: entry.timestamp, payload: entry.payload[0], changes: &changes)
+        _ = try state.apply(
+            index: index, term: 1, timestamp: entry.timestamp, payload: entry.payload[0], changes: &changes)
         check.onApplied(entry, state: state, oldest: 1, at: 0)
     }
 
@@ -126,6 +127,13 @@ final class BackupCheckTests {
         #expect(wrong == nil)
         put([part(1, 1)], "y")
         expect(wrong, "O4: the name")
+    }
+
+    @Test func aRestoreMustEndAtItsTarget() {
+        let targets: [RestorePoint.Target] = [.newest, .entry(2), .time(2_500), .time(9_000)]
+        let log = check.sites[0].log
+        let ends = targets.map { target in (1...4 as ClosedRange<UInt64>).filter { log.isReached(target, at: $0, storedThrough: 3) } }
+        #expect(ends == [[3, 4], [2], [2], [3, 4]])
     }
 
     @Test func anUnflushedEntryIsRejected() {

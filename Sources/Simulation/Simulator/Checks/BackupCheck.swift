@@ -5,7 +5,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastSimulatedIO
 
-/// Checks the continuous backups of all clusters that share a bucket. `Check/Simulator.md` explains the rules O1 to O6.
+/// Checks the continuous backups of all clusters that share a bucket. `Check/Simulator.md` explains the rules.
 final class BackupCheck {
     /// What is known about one cluster.
     struct Site {
@@ -128,17 +128,19 @@ final class BackupCheck {
         try BackupStore(WaitingBucket(bucket), only: history).reader()
     }
 
-    /// Restores a site at one of the entries that its log calls restorable, or at the newest one. Returns the entry;
+    /// Restores a site at an entry or a time that its log calls restorable, or at the newest entry. Returns the entry;
     /// nil if there is no base yet, or after a violation.
     @discardableResult func restore(_ site: Int, isNewest: Bool, using random: inout SimulationRandom) -> UInt64? {
         guard let history = sites[site].history, let newest = history.bases.last else { return nil }
         let kept = isNewest ? newest : random.pick(history.bases)
         let end = kept.end ?? history.mark
         let entry = isNewest ? end : random.between(kept.base.last...end)
+        let time = sites[site].log.entry(entry)?.timestamp ?? 0
+        let target: RestorePoint.Target = isNewest ? .newest : random.pick([.entry(entry), .time(time)])
         do {
-            let point = try restore(isNewest ? .newest : .entry(entry), from: try reader(of: history.id))
-            if isNewest ? point.last.index >= entry : point.last.index == entry { return point.last.index }
-            onViolation("O2: the restore for entry \(entry) ends at entry \(point.last.index)")
+            let last = try restore(target, from: try reader(of: history.id)).last.index
+            if sites[site].log.isReached(target, at: last, storedThrough: end) { return last }
+            onViolation("O2: the restore for the target \(target) ends at entry \(last)")
         } catch let error as ViolationError {
             onViolation(error.description)
         } catch {

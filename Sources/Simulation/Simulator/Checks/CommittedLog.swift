@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
+import HoldfastNode
 
 /// All entries that one cluster has applied. It knows the cluster's state at each of them, and so checks restores (O1).
 struct CommittedLog {
@@ -49,6 +50,17 @@ struct CommittedLog {
         }
         guard next == index + 1 else {
             throw ViolationError("O1: the restore at entry \(index) has the entries before \(next), and not that one")
+        }
+    }
+
+    /// Whether a restore for `target` may end at the entry `index`. The bucket has all entries through `end`.
+    func isReached(_ target: RestorePoint.Target, at index: UInt64, storedThrough end: UInt64) -> Bool {
+        switch target {
+        case .newest: return index >= end
+        case .entry(let wanted): return index == wanted
+        case .time(let time):
+            let command = records.last { $0.entry.index <= index && $0.entry.kind.isCommand }?.entry
+            return command?.timestamp ?? time <= time && (index >= end || entry(index + 1)?.timestamp ?? time > time)
         }
     }
 

@@ -87,7 +87,8 @@ extension BucketRun {
         let point = try restoreWhole(from: try check.reader(of: try history(of: 0).id))
         guard point.last.index + 1 == hole, point.shortfall != nil else {
             let said = point.shortfall == nil ? "without" : "with"
-            throw ViolationError("O1: entry \(hole ?? 0) is missing; a restore ends at \(point.last.index), \(said) a note")
+            throw ViolationError(
+                "O1: entry \(hole ?? 0) is missing; a restore ends at \(point.last.index), \(said) a note")
         }
         try addSite(from: point)
         try pass(.seconds(1))
@@ -169,7 +170,8 @@ extension BucketRun {
             try pass(.milliseconds(200))
             sizes.append(bucket.usedBytes)
         }
-        let (early, late) = (sizes[10..<35].reduce(0, max), sizes[135...].reduce(0, max))
+        let early = sizes[10..<35].reduce(0, max)
+        let late = sizes[135...].reduce(0, max)
         if late > 2 * early { throw ViolationError("O6: under steady load, the bucket grows from \(early) to \(late)") }
     }
 
