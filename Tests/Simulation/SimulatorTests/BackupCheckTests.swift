@@ -132,7 +132,9 @@ final class BackupCheckTests {
     @Test func aRestoreMustEndAtItsTarget() {
         let targets: [RestorePoint.Target] = [.newest, .entry(2), .time(2_500), .time(9_000)]
         let log = check.sites[0].log
-        let ends = targets.map { target in (1...4 as ClosedRange<UInt64>).filter { log.isReached(target, at: $0, storedThrough: 3) } }
+        let ends = targets.map { target in
+            (1...4 as ClosedRange<UInt64>).filter { log.isReached(target, at: $0, storedThrough: 3) }
+        }
         #expect(ends == [[3, 4], [2], [2], [3, 4]])
     }
 
