@@ -66,14 +66,6 @@ package final class SimulatedBucket {
     /// Returns the connection of a new process.
     package func connect(sender: Int = 0) -> SimulatedObjectStore { SimulatedObjectStore(self, sender: sender) }
 
-    /// Copies the objects to a new bucket without faults.
-    package func duplicate(seed: UInt64) -> SimulatedBucket {
-        let copy = SimulatedBucket(seed: seed, clock: clock)
-        copy.names = names
-        copy.objects = objects
-        return copy
-    }
-
     /// Whether all requests so far have taken effect or failed.
     package var isIdle: Bool { underWay.isEmpty }
 
