@@ -101,6 +101,15 @@ import Testing
         #expect(reader.problems == [] && rig.bucket.contents(small[0]) == nil)
     }
 
+    @Test func aPartThatArrivesDuringTheListIsNoDamage() throws {
+        let name = try rig.name(ofPart: late - 1)
+        let bytes = try #require(rig.bucket.contents(name))
+        rig.bucket.remove(name)
+        let reader = try rig.reader()
+        rig.bucket.write(name, bytes)
+        #expect(try RestorePoint(.newest, from: reader).image.damage.isEmpty && reader.problems.isEmpty)
+    }
+
     @Test(arguments: ["part", "manifest", "state"]) func aDamagedObjectWithASecondCopyIsOnlyNamed(kind: String) throws {
         let name = kind == "part" ? try merge() : lateBase[kind == "manifest" ? 0 : 1]
         try rig.flip(name, byte: 60)

@@ -79,7 +79,8 @@ package final class BackupReader {
     }
 
     private func catalog(without names: Set<ByteString>) -> BackupCatalog {
-        BackupCatalog(BackupListing(catalog.history, objects.filter { !names.contains(ByteString($0.name)) }), branch: branch)
+        BackupCatalog(
+            BackupListing(catalog.history, objects.filter { !names.contains(ByteString($0.name)) }), branch: branch)
     }
 
     // MARK: Bases

@@ -143,7 +143,10 @@ package final class RestorePoint {
 }
 
 extension BackupReader {
-    func requireBase() throws(BackupError) {
+    /// Throws unless the history has a base. Lists again first if parts seem lost: a part may arrive after its page of
+    /// the list was read, and before a later page that depends on it.
+    func requireBase() throws {
+        if catalog.holes.contains(where: { $0.kind == .damage }) { try listAgain() }
         guard catalog.bases.isEmpty else { return }
         let missing = listing.bases.last.map { " (\(name(.manifest($0.name))) is missing)" } ?? ""
         throw BackupError(
