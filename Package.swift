@@ -49,7 +49,9 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "AdminCore", dependencies: ["GatewayCore", "SystemIO"]),
         .target(
             name: "Configuration",
-            dependencies: ["KafkaGateway", "AMQPGateway", "RocketMQGateway", "ClientSockets", "AdminCore"]),
+            dependencies: [
+                "KafkaGateway", "AMQPGateway", "RocketMQGateway", "ClientSockets", "AdminCore", "ObjectStorage",
+            ]),
         .target(name: "Listeners", dependencies: ["Configuration"]),
         .target(name: "Monitoring", dependencies: ["Founding", "Listeners"]),
         .target(name: "Definitions", dependencies: ["Monitoring"]),
@@ -61,12 +63,14 @@ let modules: KeyValuePairs<String, [Target]> = [
     ],
     "System": [
         .target(name: "SystemIO", dependencies: ["Ports", "Digests", "CSystem"]),
+        .target(name: "ObjectStorage", dependencies: ["SystemIO", "CCurl"]),
         .target(name: "CSystem"),
         .target(name: "CPosix"),
         .target(name: "CChecksum"),
         .target(name: "CPageAccess", dependencies: ["WebPage"]),
         .systemLibrary(
             name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
+        .systemLibrary(name: "CCurl", providers: [.apt(["libcurl4-openssl-dev"])]),
         .systemLibrary(name: "CNghttp2", providers: [.apt(["libnghttp2-dev"])]),
         .systemLibrary(name: "CPcre2", providers: [.apt(["libpcre2-dev"])]),
         .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"]), .brew(["zlib"])]),
@@ -108,6 +112,7 @@ let tests: [Target] = [
     .testTarget(name: "RocketMQWireTests", dependencies: ["Digests", "RocketMQWire"]),
     .testTarget(name: "RocketMQGatewayTests", dependencies: ["Simulator", "TestSupport"]),
     .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "TestSupport"]),
+    .testTarget(name: "ObjectStorageTests", dependencies: ["ObjectStorage"]),
     .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "TestSupport"]),
     .testTarget(name: "CLITests", dependencies: ["CLI"]),
     .testTarget(name: "SimulatorTests", dependencies: ["Simulator", "TestSupport"], exclude: ["Plans"]),
@@ -221,6 +226,10 @@ for target in package.targets where target.type != .system {
     ]
     if !isTestBuild, !target.isTest, !administration.contains(target.name), target.name != "HoldfastClient" {
         target.swiftSettings?.append(.unsafeFlags(speedFlags, .when(platforms: [.linux], configuration: .release)))
+    }
+    // No message passes administration, so packages optimise it for size.
+    if !isLocalBuild, administration.contains(target.name) || target.name == "ObjectStorage" {
+        target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(platforms: [.linux], configuration: .release)))
     }
     // A program with its own copy of Swift's runtime starts faster. Tests cannot have one.
     if isLocalBuild, target.type == .executable { target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] }

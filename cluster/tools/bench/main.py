@@ -16,6 +16,7 @@ from pathlib import Path
 from arguments import positive as at_least_one, positive_number as positive, whole
 from bench import logins
 from bench.against import Against
+from bench.bucket import Bucket
 from bench.comparison import HEADING, compare
 from bench.costs import Costs, resident_megabytes
 from bench.dedup import Dedup
@@ -79,7 +80,7 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Backup, Costs, Dedup, Delayed, EndToEnd, FanOut, FetchSessions, LeaderCost, Limits, LongLog, Mixed,
+class Bench(Backup, Bucket, Costs, Dedup, Delayed, EndToEnd, FanOut, FetchSessions, LeaderCost, Limits, LongLog, Mixed,
             Neighbours, OpenPages, Outage, Policies, Priorities, Readme, Remedies, RocketMQ, ShareGroups, SwiftClient,
             TLS):
     def __init__(self, arguments, binary=None):
@@ -412,7 +413,7 @@ def parse(arguments):
                         help="duration of the section sustained (default 60, quick 5); shortest delay of the section "
                              "delayed (default 45, quick 8)")
     parser.add_argument("--gigabytes", type=positive,
-                        help="GB that the sections memory, restart, spool, backup and unacked write "
+                        help="GB that the sections memory, restart, spool, backup, bucket and unacked write "
                              "(default 2, quick 0.2)")
     parser.add_argument("--entries", type=whole,
                         help="log entries of the section long-log (default 20000000, quick 1000000)")
