@@ -201,9 +201,8 @@ let edited = Set(words(of: "CLUSTER_EDITED"))
 // These small modules work byte by byte. Without optimisation, `swift test` would take three times as long.
 let alwaysOptimised = ["Bytes", "SimulatedIO", "TidyTests"]
 // Swift checks each access to a property for overlap, which takes a fifth of a node's instructions. Tests and simulator
-// run with these checks. Other release builds leave them out, and inline small functions of other modules.
+// run with these checks. Other release builds leave them out wherever messages pass.
 let isTestBuild = Context.environment["CLUSTER_TEST_BUILD"] != nil
-let speedFlags = ["-enforce-exclusivity=unchecked", "-cross-module-optimization"]
 
 func compilerFlags(of target: Target) -> [String] {
     // The compiler checks its own intermediate code after each stage. That takes a third of its time.
@@ -218,6 +217,8 @@ func compilerFlags(of target: Target) -> [String] {
         ? flags + ["-Onone"] : flags
 }
 
+let inLinuxReleases = BuildSettingCondition.when(platforms: [.linux], configuration: .release)
+
 for target in package.targets where target.type != .system {
     // A file sees the members of a type only if it imports their module. So the imports show all that a file uses.
     target.swiftSettings = [
@@ -225,11 +226,11 @@ for target in package.targets where target.type != .system {
         .unsafeFlags(compilerFlags(of: target), .when(platforms: [.linux])),
     ]
     if !isTestBuild, !target.isTest, !administration.contains(target.name), target.name != "HoldfastClient" {
-        target.swiftSettings?.append(.unsafeFlags(speedFlags, .when(platforms: [.linux], configuration: .release)))
+        target.swiftSettings?.append(.unsafeFlags(["-enforce-exclusivity=unchecked"], inLinuxReleases))
     }
     // No message passes administration, so packages optimise it for size.
     if !isLocalBuild, administration.contains(target.name) || target.name == "ObjectStorage" {
-        target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(platforms: [.linux], configuration: .release)))
+        target.swiftSettings?.append(.unsafeFlags(["-Osize"], inLinuxReleases))
     }
     // A program with its own copy of Swift's runtime starts faster. Tests cannot have one.
     if isLocalBuild, target.type == .executable { target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] }

@@ -86,6 +86,12 @@
         return result
     }
 
+    /// Like `finish`, but the writer uses the memory again if no slice refers to it at the next write.
+    @inlinable package mutating func finishKeepingMemory() -> ByteSlice {
+        defer { count = 0 }
+        return ByteSlice(storage: storage, lower: 0, count: count)
+    }
+
     /// Makes sure that the memory has room for `extra` more bytes, and that nothing else refers to it.
     @inlinable package mutating func reserve(_ extra: Int) {
         if storage.capacity &- count < extra || !isKnownUniquelyReferenced(&storage) { reallocate(extra) }

@@ -14,7 +14,7 @@ extension FrameError: CustomStringConvertible {
 /// Splits a byte stream from a Kafka client or a node into frames. A frame begins with its length: 4 bytes, big-endian.
 /// Small frames are slices of a shared receive buffer. A larger frame gets its own memory. This memory grows with the
 /// bytes that have arrived, because the announced length may be false.
-package struct FrameAssembler {
+@usableFromInline package struct FrameAssembler {
     /// Maximum length of a frame, in bytes. The owner may raise it after the sender has proved its identity.
     package var maximumFrame: Int
     /// Whether a large frame gets all its memory at once, which saves copies. Only for the responses to a client.
@@ -22,8 +22,8 @@ package struct FrameAssembler {
     private let bufferSize: Int
     private var storage: ByteStorage
     /// Unconsumed bytes are `head ..< tail` of `storage`.
-    private var head = 0
-    private var tail = 0
+    @usableFromInline var head = 0
+    @usableFromInline var tail = 0
 
     package init(maximumFrame: Int, bufferSize: Int = 128 * 1024) {
         guard maximumFrame > 0 && bufferSize >= 64 else { fatalError("FrameAssembler: \(maximumFrame), \(bufferSize)") }
@@ -32,7 +32,7 @@ package struct FrameAssembler {
         storage = ByteStorage(capacity: bufferSize)
     }
 
-    package var bufferedBytes: Int { tail - head }
+    @inlinable package var bufferedBytes: Int { tail - head }
 
     /// Memory for the next read from the socket; never empty.
     package mutating func writableBuffer() -> UnsafeMutableRawBufferPointer {

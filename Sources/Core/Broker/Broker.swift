@@ -40,6 +40,7 @@ extension Broker {
     package var unconfirmedSince: Int64? { state.unconfirmedSince }
     package var configs: ConfigTable { _read { yield state.configs } }
     package var quotas: QuotaTable { _read { yield state.quotas } }
+    package var quotasChangedAt: UInt64 { state.quotas.changedAt }
     package var acls: AclTable { _read { yield state.access.acls } }
     package var users: ScramUsers { _read { yield state.access.users } }
     var directory: TopicDirectory { _read { yield state.directory } }

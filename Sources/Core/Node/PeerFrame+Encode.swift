@@ -7,7 +7,7 @@ import HoldfastRaft
 extension PeerFrame {
     /// Encodes the frame as pieces, to be sent one after the other. Large payloads are not copied.
     func encode(group: GroupID) -> [ByteSlice] {
-        var writer = FrameWriter()
+        var writer = FrameWriter(expecting: expectedPayloadBytes)
         writer.bytes.uint8(kind.rawValue)
         writer.bytes.uint32(group.rawValue)
         switch self {
@@ -62,6 +62,10 @@ extension PeerFrame {
             writer.bytes.uint8(report.isLow ? 1 : 0)
         }
         return writer.finish()
+    }
+
+    private var expectedPayloadBytes: Int {
+        if case .raft(_, let entries) = self { entries.first?.payloadLength ?? 0 } else { 0 }
     }
 
     private var kind: PeerFrameKind {
@@ -183,8 +187,13 @@ extension PeerFrame {
 struct FrameWriter {
     private static let referenceThreshold = 16 * 1024
 
-    var bytes = ByteWriter(capacity: 256)
+    var bytes: ByteWriter
     private var pieces: [ByteSlice] = []
+
+    /// Reserves memory for the fields of a frame, and for a payload of `payloadBytes` if that will be copied.
+    init(expecting payloadBytes: Int = 0) {
+        bytes = ByteWriter(capacity: 256 + (payloadBytes < Self.referenceThreshold ? payloadBytes : 0))
+    }
 
     mutating func position(_ position: Position) {
         bytes.uint64(position.index)

@@ -25,9 +25,9 @@ package final class Rights {
     package private(set) lazy var account = isNode ? nil : authorizer.node.replica.ledger.account(of: client.principal)
     private var cache: [Query: Bool] = [:]
     /// Log index of the last rule change when `cache` was filled. After a newer change, `cache` is emptied.
-    @exclusivity(unchecked) private var changedAt: UInt64 = 0
+    private var changedAt: UInt64 = 0
     /// Whether the current request has logged a refusal; nil if each operation is a request of its own.
-    @exclusivity(unchecked) package var hasLoggedRefusal: Bool?
+    package var hasLoggedRefusal: Bool?
 
     init(_ authorizer: Authorizer, of client: ClientIdentity, link: (any Throttled)?) {
         self.authorizer = authorizer

@@ -19,7 +19,7 @@ package final class GatewayHub {
     package let authorizer: Authorizer
     /// Whether `requiresImport` still keeps clients waiting. Without its bindings, a message would be confirmed and
     /// dropped. Without its queues, a client could create a topic with such a name.
-    @exclusivity(unchecked) package private(set) var awaitsImport: Bool
+    package private(set) var awaitsImport: Bool
     package let metrics = GatewayMetrics()
     package private(set) var gateways: [any Gateway] = []
 
@@ -27,11 +27,11 @@ package final class GatewayHub {
     private(set) var openedLinks: UInt64 = 0
     private var limits = ClientLimits()
     /// Size of the responses that clients have not read yet, in bytes. Requests that wait for a response count, too.
-    @exclusivity(unchecked) package internal(set) var unreadBytes = 0
+    package internal(set) var unreadBytes = 0
     /// Number of times that a link's responses have made `ClientLink.isOutputMemoryLow` true.
     package internal(set) var lowOutputMemoryCount = 0
     let waiting = LinkQueues()
-    @exclusivity(unchecked) private(set) var stalls: StallDetector
+    private(set) var stalls: StallDetector
     package let scans = ClientScans()
     /// Links whose clients have not logged in yet.
     var awaitingLogin = FairConnectionLimiter<ClientLink>(limit: .max)

@@ -22,15 +22,15 @@ package enum AppendResult {
 package final class Leader {
     package let term: UInt64
     /// False once the term is over.
-    @exclusivity(unchecked) package private(set) var isActive = true
+    package private(set) var isActive = true
     /// Assigns offsets to records, and tracks the changes that are not applied yet.
     package private(set) var admission: Admission
     /// Service that runs the queues. Nil once the term is over.
-    @exclusivity(unchecked) package private(set) var queueService: (any QueueService)?
+    package private(set) var queueService: (any QueueService)?
 
     let dedupClock: DedupClock
     private var waiters = WaiterQueue()
-    @exclusivity(unchecked) private var proposals = PendingProposals()
+    private var proposals = PendingProposals()
     /// Claims of the commands that are not applied yet, in log order.
     private var reservations = Deque<(index: UInt64, claims: [Reservation])>()
     private var scheduler: WriteScheduler
@@ -353,8 +353,9 @@ package final class Leader {
         while let first = reservations.first, first.index <= entry.index {
             for claim in reservations.removeFirst().claims { claim.release() }
         }
+        let outcome = CommitOutcome.applied(result ?? .produced(rejected: []))
         while let waiter = waiters.next(through: entry.index) {
-            waiter.target.onCommitOutcome(ticket: waiter.ticket, .applied(result ?? .produced(rejected: [])))
+            waiter.target.onCommitOutcome(ticket: waiter.ticket, outcome)
         }
     }
 

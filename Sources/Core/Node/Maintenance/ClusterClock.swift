@@ -24,7 +24,7 @@ package final class ClusterClock {
     /// The cluster time, relative to the monotonic clock. Nil until a majority of the voters' clocks is known.
     private var offsets: ClosedRange<ClockOffset>? { didSet { last = nil } }
     /// The last result of `plausibleMilliseconds`, with its inputs. They change only once in a turn of the event loop.
-    @exclusivity(unchecked) private var last: (own: Int64, now: Instant, time: ClosedRange<Int64>)?
+    private var last: (own: Int64, now: Instant, time: ClosedRange<Int64>)?
     /// Offset of this node's clock at the last `update`.
     private var lastOwnOffset = ClockOffset.zero
 

@@ -22,7 +22,7 @@ package final class DiskShares {
     /// Free space above `minimumFreeBytes`, in bytes; only known if `isShort`.
     package private(set) var freeBytes = 0
     /// Whether some owner is above its share. Otherwise nothing is blocked.
-    @exclusivity(unchecked) package private(set) var isExceeded = false
+    package private(set) var isExceeded = false
     /// Owners above twice their share. None of their topics and queues gets new messages.
     package private(set) var blockedOwners: Set<Principal> = []
     /// Users who may add no delayed or half messages: `blockedOwners`, and those who have many such messages.

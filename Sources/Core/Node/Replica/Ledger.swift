@@ -10,13 +10,13 @@ package final class Ledger {
         unowned let account: LedgerAccount
     }
 
-    @exclusivity(unchecked) package var limits: ResourceLimits
+    package var limits: ResourceLimits
     private let machine: StateMachine
-    @exclusivity(unchecked) private var local = Resource.allCases.map { _ in Tally<Principal>() }
+    private var local = Resource.allCases.map { _ in Tally<Principal>() }
     /// Accounts that somebody holds. An account removes itself.
     var accounts: [Principal: Entry] = [:]
     /// Sum of all accounts, for each resource.
-    @exclusivity(unchecked) var accountTotals = Resource.allCases.map { _ in 0 }
+    var accountTotals = Resource.allCases.map { _ in 0 }
 
     init(_ limits: ResourceLimits, _ machine: StateMachine) {
         self.limits = limits

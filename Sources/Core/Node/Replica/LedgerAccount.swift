@@ -4,7 +4,7 @@ import HoldfastBroker
 /// a change needs no lookup. Accounts do not see the replicated tables. A holder frees all that it adds.
 package final class LedgerAccount {
     package let owner: Principal
-    @exclusivity(unchecked) var amounts = Resource.allCases.map { _ in 0 }
+    var amounts = Resource.allCases.map { _ in 0 }
     private let ledger: Ledger
 
     init(_ owner: Principal, in ledger: Ledger) {

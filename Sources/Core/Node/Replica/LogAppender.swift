@@ -9,11 +9,11 @@ final class LogAppender {
     private static let entryOverhead = 512
 
     /// Memory for the entries that wait for this node's disk, in bytes.
-    @exclusivity(unchecked) private(set) var unflushedBytes = 0
+    private(set) var unflushedBytes = 0
     /// Size of all entries that this node has written since its start, in bytes.
-    @exclusivity(unchecked) private(set) var writtenBytes = 0
+    private(set) var writtenBytes = 0
     /// Largest timestamp of an entry so far, in milliseconds since 1970. New entries never get a smaller one.
-    @exclusivity(unchecked) private(set) var lastTimestamp: Int64
+    private(set) var lastTimestamp: Int64
     /// Whether the last entries of the log are written, but no sync for them was submitted yet.
     private var needsSync = false
 

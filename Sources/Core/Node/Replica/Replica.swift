@@ -13,7 +13,7 @@ package final class Replica {
 
     /// This node's leadership. Nil unless this node leads, has applied the first entry of its term, and knows
     /// the cluster time.
-    @exclusivity(unchecked) package private(set) var leader: Leader?
+    package private(set) var leader: Leader?
     /// Reads the records of partitions.
     package let reader: PartitionReader
     package let membership: MembershipManager

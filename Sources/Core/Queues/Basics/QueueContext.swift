@@ -14,8 +14,8 @@ final class QueueContext {
     let settings: NodeSettings
     private let clock: any Clock
     /// False once leadership has ended. The queues then refuse requests, and ignore all other calls.
-    @exclusivity(unchecked) private(set) var isOpen = true
-    @exclusivity(unchecked) var budget: WorkBudget
+    private(set) var isOpen = true
+    var budget: WorkBudget
 
     init(replica: Replica, leader: Leader, environment: QueueEnvironment) {
         self.replica = replica

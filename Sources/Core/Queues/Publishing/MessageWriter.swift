@@ -99,10 +99,8 @@ final class MessageWriter {
         }
         if copies.headers.isEmpty {
             swap(&copies.headers, &spareHeaders)
-            // The writer takes new memory if a slice still refers to the old.
-            envelope.count = 0
             publication.message.writeEnvelope(to: &envelope)
-            let value = ByteSlice(storage: envelope.storage, lower: 0, count: envelope.count)
+            let value = envelope.finishKeepingMemory()
             copies.headers.append(RecordHeader(name: QueueMessage.envelopeHeader, value: value))
             if let history = publication.history {
                 copies.headers.append(RecordHeader(name: QueueMessage.historyHeader, value: history))

@@ -24,13 +24,13 @@ struct MessageCount: Equatable {
 final class LeaderQueue {
     let id: QueueID
     let declaration: QueueDeclaration
-    @exclusivity(unchecked) private(set) var policy: AppliedPolicy
+    private(set) var policy: AppliedPolicy
     /// Connection to which the queue is exclusive; nil if all clients may use it.
     let owner: QueueClient?
     /// User whose rights and quota apply to the queue's dead letters: the user who declared the queue last.
     var user: ByteString
     /// `QueueState.marks`, including those that are not applied yet.
-    @exclusivity(unchecked) var marks: QueueState.Marks = []
+    var marks: QueueState.Marks = []
     var restored = RestoredMessages()
     var isDeleted = false
 
@@ -40,7 +40,7 @@ final class LeaderQueue {
     /// Messages that will become dead letters; see `backlog(for:)`.
     var backlogs: [DeadLetterBacklog] = []
     /// Published messages that are not applied yet.
-    @exclusivity(unchecked) var uncommitted = MessageCount()
+    var uncommitted = MessageCount()
     /// Size of the bodies that this leader has committed from offset `start` on, and that `messages.measured` lacks.
     /// Nil without a byte limit, and if all are measured.
     var unmeasured: (start: Int64, bytes: Int64)?
@@ -53,17 +53,17 @@ final class LeaderQueue {
     /// `QueueState.timing`, including changes that are not applied yet.
     var timing: QueueTiming
     /// Value of `messages.end` when the limits were paused after a change of leader; nil if they apply.
-    @exclusivity(unchecked) var pausedAtOffset: Int64?
+    var pausedAtOffset: Int64?
     var surplus = Surplus()
     /// End of the messages from earlier leaders, and the version of the policies at the election. Nil once the messages
     /// over the length limit have become a surplus.
-    @exclusivity(unchecked) var inherited: (end: Int64, policyVersion: UInt64)?
+    var inherited: (end: Int64, policyVersion: UInt64)?
 
     var consumers: ConsumerRing
     var waiters = QueueWaiters()
-    @exclusivity(unchecked) var traffic = QueueTraffic()
+    var traffic = QueueTraffic()
     /// Index of this queue's part in the `PendingQueueUpdate`; nil if it has none.
-    @exclusivity(unchecked) var pendingPart: Int?
+    var pendingPart: Int?
     /// `lastAt` is the time of the last use, for `x-expires`. The queue is not deleted automatically before
     /// `keptUntil`.
     var usage: (lastAt: Instant, keptUntil: Instant)
@@ -77,7 +77,7 @@ final class LeaderQueue {
     var expiry = ExpiryState()
     var alarm = AlarmState()
     var schedule = ScheduleState()
-    @exclusivity(unchecked) var waiting = WaitingListState()
+    var waiting = WaitingListState()
 
     init(
         id: QueueID, _ declaration: QueueDeclaration, owner: QueueClient?, _ messages: ReadyMessages,

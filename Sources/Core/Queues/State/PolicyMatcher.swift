@@ -31,7 +31,7 @@ final class PolicyMatcher {
     private var listOfHost: [ByteString: List] = [:]
     private var alternates: [QueueName: ByteString?] = [:]
     /// Value of `VirtualHostTable.policiesChangedAt` for which the caches hold.
-    @exclusivity(unchecked) private(set) var version: UInt64
+    private(set) var version: UInt64
     /// Highest `min-insync-replicas` of all policies; nil if none has that key.
     private(set) var highestMinimumCopies: Int?
 

@@ -19,10 +19,10 @@ final class QueueRegistry {
     private let firstPolicyVersion: UInt64
 
     /// Queues that are in use in this term.
-    @exclusivity(unchecked) private(set) var loaded: [QueueID: LeaderQueue] = [:]
+    private(set) var loaded: [QueueID: LeaderQueue] = [:]
     private var queueOfName: [QueueName: LeaderQueue] = [:]
     /// Cache of the queue that was last found by name. Consecutive messages usually go to the same queue.
-    @exclusivity(unchecked) private var recent: LeaderQueue?
+    private var recent: LeaderQueue?
     /// Topics that this leader has not looked at under the current policies. Some may have background work.
     private var unexamined: ArraySlice<UInt32>
     /// Topics that applied entries have changed since the last turn.

@@ -38,8 +38,8 @@ package final class KafkaGateway: Gateway {
     package var portDirectory = "null"
 
     /// Empty request whose memory the next Produce request uses.
-    @exclusivity(unchecked) var spareProduce = ProduceRequest()
-    @exclusivity(unchecked) package internal(set) var metrics = KafkaMetrics()
+    var spareProduce = ProduceRequest()
+    package internal(set) var metrics = KafkaMetrics()
     package let traffic = TopicTraffic()
 
     package init(_ hub: GatewayHub, settings: KafkaSettings) {

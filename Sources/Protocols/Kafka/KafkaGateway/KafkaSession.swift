@@ -13,15 +13,16 @@ package final class KafkaSession: ClientSession {
     package let link: ClientLink
     let replica: Replica
     var responses = ResponseQueue()
+    private var spareOutput: OutputBuffer?
     let writes: WriteTracker
     private let flow = WriteFlow()
     /// Name and internal id of the last topic produced to. Comparing the name is cheaper than a lookup.
-    @exclusivity(unchecked) var topicCache: (name: ByteSlice, number: UInt32)?
+    var topicCache: (name: ByteSlice, number: UInt32)?
     /// Grant for the last topic produced to.
-    @exclusivity(unchecked) var writeGrant: Grant?
+    var writeGrant: Grant?
     var gaps = SequenceGaps()
     /// Result of validating the records of the next produce request; nil if no check is needed or it is still running.
-    @exclusivity(unchecked) var recordCheck: RecordCheck?
+    var recordCheck: RecordCheck?
     let watches = WatchSet()
     var fetchSession: FetchSession?
     /// Share session that this connection has opened last.
@@ -151,6 +152,7 @@ package final class KafkaSession: ClientSession {
 
     /// Holds a request that reads state which earlier requests may still change. Returns false for other requests.
     private func holdForEarlierRequests(_ header: KafkaRequestHeader, frame: ByteSlice) -> Bool {
+        if responses.isEmpty { return false }
         let awaited = header.apiKey.reads
         if changes.parts(responses).isDisjoint(with: awaited) { return false }
         heldFor = awaited
@@ -321,8 +323,10 @@ package final class KafkaSession: ClientSession {
 
     package func sendReady() {
         guard !responses.isEmpty else { return }
-        var output = OutputBuffer()
+        // A failed send may close the link, which calls this function again.
+        var output = spareOutput.take() ?? OutputBuffer()
         responses.takeSendable(into: &output, mayAcknowledge)
-        if !output.isEmpty { link.send(output.finish()) }
+        output.send(by: link)
+        spareOutput = consume output
     }
 }

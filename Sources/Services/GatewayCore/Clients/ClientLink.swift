@@ -18,24 +18,24 @@ package final class ClientLink {
     package private(set) var client: ClientIdentity
     package private(set) lazy var rights = makeRights()
     /// Account of the client's user.
-    @exclusivity(unchecked) package private(set) var account: LedgerAccount
+    package private(set) var account: LedgerAccount
     /// State of the login; nil if the client has logged in or need not log in.
-    @exclusivity(unchecked) var login: Login?
-    @exclusivity(unchecked) var usage = QuotaUsage()
+    var login: Login?
+    var usage = QuotaUsage()
     /// Time until which a quota keeps the link from reading; `zero` if the link is not throttled.
-    @exclusivity(unchecked) var mutedUntil = Instant.zero
+    var mutedUntil = Instant.zero
     /// Whether the held frames wait for `mutedUntil`.
     var holdsForQuota = false
-    @exclusivity(unchecked) package private(set) var isClosed = false
-    @exclusivity(unchecked) var activity: ClientActivity
-    @exclusivity(unchecked) package var summary: ClientSummary
+    package private(set) var isClosed = false
+    var activity: ClientActivity
+    package var summary: ClientSummary
     package let openedAt: Instant
     /// Size of the responses that the session and the connection hold, in bytes, when they were last counted.
-    @exclusivity(unchecked) private(set) var unreadBytes = 0
+    private(set) var unreadBytes = 0
 
     /// Whether the link stops reading while the log is congested. Sessions with their own backpressure set this to
     /// false.
-    @exclusivity(unchecked) package var pausesWhenCongested = true
+    package var pausesWhenCongested = true
     /// Whether the idle timeout is off, because the protocol has its own way to find dead clients.
     package var mayBeSilent = false
     /// Whether the session wants an `onSent` call once the connection's queue is empty, because it has more to send.
@@ -46,17 +46,17 @@ package final class ClientLink {
     /// stays open briefly, so that the response can still be sent.
     package var hasChangedUsers = false
 
-    @exclusivity(unchecked) private var connection: (any ClientConnection)?
-    @exclusivity(unchecked) private var session: (any ClientSession)?
+    private var connection: (any ClientConnection)?
+    private var session: (any ClientSession)?
     /// Whether the connection was told to close. Frames that it still delivers are dropped.
-    @exclusivity(unchecked) private var isClosing = false
-    @exclusivity(unchecked) private var isDirty = false
-    @exclusivity(unchecked) package private(set) var isPaused = false
+    private var isClosing = false
+    private var isDirty = false
+    package private(set) var isPaused = false
     /// Beginning of the present pause. A wait for a quota counts only if the client has hung up meanwhile.
-    @exclusivity(unchecked) var pausedSince = Instant.zero
-    @exclusivity(unchecked) private var oldInput: OldInput?
+    var pausedSince = Instant.zero
+    private var oldInput: OldInput?
     /// Frames that wait until a leader is known, or until earlier requests of this client have completed.
-    @exclusivity(unchecked) private var held: [ByteSlice] = []
+    private var held: [ByteSlice] = []
     /// Size of the frame that waits for another thread or for its turn to write, in bytes; 0 if none does.
     private var offloadedBytes = 0 {
         didSet {

@@ -36,7 +36,7 @@ package final class Acknowledgements {
     private var copyWaiters: [CopyWaiter] = []
     /// Acknowledgements that a spool (a store-and-forward node) holds back until its cluster has the records; nil on
     /// all other nodes.
-    @exclusivity(unchecked) package var hold: AcknowledgementHold?
+    package var hold: AcknowledgementHold?
 
     package init(replica: Replica, clock: any Clock, turns: Turns) {
         self.replica = replica

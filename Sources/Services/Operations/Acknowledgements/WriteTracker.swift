@@ -26,22 +26,22 @@ package protocol WriteTrackerDelegate: AnyObject {
 package final class WriteTracker: CommitWaiter {
     /// Whether the latest write belongs to a transaction. A spool cannot forward the records of an open transaction. So
     /// it acknowledges such writes without delay, and holds only the acknowledgement of the transaction's end.
-    @exclusivity(unchecked) package var isTransactional = false
+    package var isTransactional = false
 
     private(set) var delegate: (any WriteTrackerDelegate)?
     /// Whether the tracker is in `Acknowledgements.trackers`.
-    @exclusivity(unchecked) var isListed = false
+    var isListed = false
     /// Whether the tracker is in `Acknowledgements.awaitingFlush`.
-    @exclusivity(unchecked) var isListedForFlush = false
+    var isListedForFlush = false
 
     private let acknowledgements: Acknowledgements
     private let replica: Replica
     /// Log index up to which writes have a known outcome and may be acknowledged. It can be below
     /// `replica.appliedIndex`, because the delegate must first learn whether any batches were rejected when their entry
     /// was applied.
-    @exclusivity(unchecked) private var releasedIndex: UInt64 = 0
+    private var releasedIndex: UInt64 = 0
     /// Last log index for which the leader calls `onCommitOutcome`, or has already called it; 0 if there is none.
-    @exclusivity(unchecked) private var awaitedIndex: UInt64 = 0
+    private var awaitedIndex: UInt64 = 0
 
     package init(_ acknowledgements: Acknowledgements) {
         self.acknowledgements = acknowledgements

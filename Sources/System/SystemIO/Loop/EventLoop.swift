@@ -10,9 +10,9 @@ import HoldfastPorts
 /// 4. Call the `onTurnEnd` hooks.
 /// 5. Write the queued output of all connections.
 package final class EventLoop: Clock {
-    @exclusivity(unchecked) package private(set) var now: Instant
-    @exclusivity(unchecked) package private(set) var inputTime: Instant
-    @exclusivity(unchecked) package private(set) var wallMilliseconds: Int64
+    package private(set) var now: Instant
+    package private(set) var inputTime: Instant
+    package private(set) var wallMilliseconds: Int64
     package private(set) var turns: UInt64 = 0
     /// Durations of the turns, without the wait for events.
     package let turnTimes = LogLinearHistogram()

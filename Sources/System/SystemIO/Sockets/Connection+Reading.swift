@@ -41,7 +41,7 @@ extension Connection {
             if settings.isPeer, state == .open, assembler.bufferedBytes > 0 { handler?.connectionReceivedPart(self) }
             budget -= count
             // One buffer of a client's requests is enough for a turn. The disks write them while the next are read.
-            if settings.yieldsWhenBusy, assembler.largeFrame == nil { return }
+            if settings.yieldsWhenBusy, assembler.bufferedBytes == 0 || assembler.largeFrame == nil { return }
             // A short read means that the socket is empty, so another call is unnecessary.
             if state != .open || isReadingPaused || isPostponed || count < buffer.count { return }
         }
@@ -116,7 +116,7 @@ extension Connection {
 
     /// Whether the next frame may be received: false while a large frame waits for memory from `receiveMemory`.
     private func mayReceiveFrame() -> Bool {
-        guard let receiveMemory, let length = assembler.largeFrame else { return true }
+        guard assembler.bufferedBytes > 0, let receiveMemory, let length = assembler.largeFrame else { return true }
         if largeFrame == .none {
             largeFrame = receiveMemory.claim(length, for: self) ? .arriving : .waiting
             if largeFrame == .waiting { updateInterest() }

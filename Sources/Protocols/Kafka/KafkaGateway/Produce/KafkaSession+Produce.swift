@@ -61,6 +61,7 @@ extension KafkaSession {
     /// into nil. The name stays empty if the topic is unknown, or if the client may not see it.
     func complete(_ request: inout ProduceRequest) {
         if request.transactionalId?.isEmpty == true { request.transactionalId = nil }
+        if let cached = topicCache?.number, !view.hasTopic(cached) { topicCache = nil }
         guard request.topics.first?.id != nil else { return }
         request.nameTopics { id in
             guard let number = view.topicNumber(id: TopicID(id)) else { return .empty }
@@ -71,10 +72,9 @@ extension KafkaSession {
         }
     }
 
+    /// Call `complete` first, which forgets a deleted topic.
     func topicNumber(_ name: ByteSlice) -> UInt32? {
-        if let cached = topicCache, cached.name == name, view.hasTopic(cached.number) {
-            return cached.number
-        }
+        if let cached = topicCache, cached.name == name { return cached.number }
         guard name.count <= QueueName.maximumTopicLength,
             let number = view.topicNumber(named: ByteString(name))
         else { return nil }

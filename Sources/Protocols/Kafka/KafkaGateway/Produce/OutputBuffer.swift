@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastNode
 
 /// Collects bytes to send to a client. Small responses are copied into one buffer, which is cheaper than many pieces.
@@ -10,8 +11,6 @@ struct OutputBuffer {
 
     private var writer = ByteWriter(capacity: 0)
     private var pieces: [StoredBytes] = []
-
-    var isEmpty: Bool { pieces.isEmpty && writer.count == 0 }
 
     mutating func append(_ slice: ByteSlice) {
         guard slice.count >= Self.referenceThreshold else { return writer.bytes(slice) }
@@ -31,13 +30,17 @@ struct OutputBuffer {
         pieces.append(piece)
     }
 
-    mutating func finish() -> [StoredBytes] {
+    /// Sends the collected bytes. The buffer keeps the memory of a single small response for the next one.
+    mutating func send(by link: ClientLink) {
         flushWriter()
-        defer { pieces = [] }
-        return pieces
+        if pieces.isEmpty { return }
+        link.send(pieces)
+        if pieces.count == 1 { pieces.removeLast() } else { pieces = [] }
     }
 
     private mutating func flushWriter() {
-        if writer.count > 0 { pieces.append(.memory(writer.finish())) }
+        guard writer.count > 0 else { return }
+        let isSmall = writer.storage.capacity <= 2 * Self.resultBytes
+        pieces.append(.memory(isSmall ? writer.finishKeepingMemory() : writer.finish()))
     }
 }

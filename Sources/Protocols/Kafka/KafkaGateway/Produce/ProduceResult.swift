@@ -121,8 +121,10 @@ struct ProduceResult {
 
 extension ProduceResponse.Partition {
     init(_ appended: ProduceResult.Appended) {
-        self.init(
-            index: appended.partition, baseOffset: appended.baseOffset, logAppendTimeMs: appended.logAppendTime,
-            logStartOffset: appended.logStartOffset)
+        self.init()
+        index = appended.partition
+        baseOffset = appended.baseOffset
+        logAppendTimeMs = appended.logAppendTime
+        logStartOffset = appended.logStartOffset
     }
 }

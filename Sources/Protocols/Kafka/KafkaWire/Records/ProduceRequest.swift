@@ -32,8 +32,11 @@ package struct ProduceRequest: KafkaRequestBody {
 
     /// Removes all topics and partitions. Their memory is kept if it is small.
     package mutating func removeAll() {
-        topics.removeAll(keepingCapacity: topics.count <= 16)
-        partitions.removeAll(keepingCapacity: partitions.count <= 16)
+        if topics.count > 16 { topics = [] }
+        if partitions.count > 16 { partitions = [] }
+        // `Array.removeAll` destroys its elements with generic code, which takes three times as long.
+        while !topics.isEmpty { topics.removeLast() }
+        while !partitions.isEmpty { partitions.removeLast() }
     }
 
     /// Sets the name of each topic that is given by id. `name` looks up the name for an id.
