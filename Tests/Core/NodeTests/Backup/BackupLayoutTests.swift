@@ -73,6 +73,17 @@ import Testing
         #expect(sweep.garbage == [part(2...5), part(2...3)])
     }
 
+    @Test func aStateWhoseManifestMayStillArriveStaysUntilTheNextBase() {
+        let (old, unfinished, new) = (base(5, 4), base(5, 6), base(5, 8))
+        let found = listing([.state(unfinished, offset: 0)])
+        let next = WriterID(index: 2_000, token: 1)
+        func garbage(_ kept: BackupBase) -> [BackupObject] {
+            BackupSweep(found, keeping: [KeptBase(kept)], from: 5, mark: 8, writer: next).garbage
+        }
+        #expect(garbage(old) == [])
+        #expect(garbage(new) == [.state(unfinished, offset: 0)])
+    }
+
     @Test func aMissingPieceOfAStateIsNamed() {
         let kept = base(5, 4)
         let found = listing([.manifest(kept)])

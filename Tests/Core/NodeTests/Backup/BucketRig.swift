@@ -14,7 +14,7 @@ struct BucketRig {
     let bucket: SimulatedBucket
     let writer: Writer
 
-    init(baseInterval: Duration = .hours(1)) throws {
+    init(baseInterval: Duration = .hours(1), sweepObjects: Int = .max) throws {
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 * 1024
         settings.cacheBytes = 4 * 1024
@@ -25,6 +25,7 @@ struct BucketRig {
         settings.backup.keepTime = baseInterval * 2
         settings.backup.alarmAge = .seconds(1)
         settings.backup.partBytes = 8 * 1024
+        settings.backup.sweepObjects = sweepObjects
         cluster = try SimulatedCluster(count: 3, seed: 1, settings: settings, hasBucket: true)
         bucket = try #require(cluster.bucket)
         writer = try Writer(cluster)

@@ -244,6 +244,54 @@ import Testing
         #expect(try rig.restoredOffsets() == [5])
     }
 
+    @Test func aStateOfEntriesThatAPowerFailureTookBackIsNoClone() throws {
+        let rig = try BucketRig(baseInterval: .seconds(1))
+        let before = try rig.history()
+        let last = try rig.leader().appliedIndex + 10
+        let lost = BackupBase(first: last, last: last, timeMs: 1, stateLength: 9, writer: before.writer, counter: 999)
+        for member in rig.cluster.members { rig.cluster.crash(member, losesPower: true) }
+        let name = BackupObject.state(lost, offset: 0).name(in: before.id)
+        rig.bucket.write(name, BackupObject.placeholder)
+        for member in rig.cluster.members { try rig.cluster.start(member) }
+        rig.cluster.run(milliseconds: 3_000)
+        try rig.produce(12)
+        rig.cluster.run(milliseconds: 3_000)
+        #expect(try rig.history().id == before.id)
+        #expect(rig.bucket.contents(name) == nil)
+    }
+
+    @Test func aBaseWithATimeInTheFutureExpires() throws {
+        let rig = try BucketRig(baseInterval: .seconds(1))
+        let first = try #require(try rig.history().bases.last)
+        let wrong = KeptBase(first.base, madeAtMs: first.madeAtMs + 1_000_000_000, format: first.format)
+        _ = try rig.leader().leader?.propose(.backups(.history(.addBase(wrong))), waiter: rig.writer, ticket: 1)
+        rig.cluster.run(milliseconds: 50)
+        try #require(try rig.history().bases.contains(wrong))
+        for _ in 0..<8 {
+            try rig.produce(1)
+            rig.cluster.run(milliseconds: 1_000)
+        }
+        #expect(try !rig.history().bases.contains(wrong))
+        #expect(try rig.restoredOffsets() == [8])
+    }
+
+    @Test func aHistoryWithTooManyObjectsShrinksAgain() throws {
+        let rig = try BucketRig(baseInterval: .seconds(1), sweepObjects: 45)
+        let id = try rig.history().id
+        rig.bucket.pageSize = 5
+        try rig.produce(300)
+        rig.cluster.run(milliseconds: 1_500)
+        #expect(try rig.leader().continuousBackup?.sweepFailure?.kind == .refused)
+        try rig.writer.recreateTopic()
+        for _ in 0..<8 {
+            try rig.produce(1)
+            rig.cluster.run(milliseconds: 1_000)
+        }
+        #expect(rig.bucket.names.count < 45)
+        #expect(try rig.leader().continuousBackup?.sweepFailure == nil && rig.history().id == id)
+        #expect(try rig.restoredOffsets() == [8])
+    }
+
     @Test func aBaseBeginsNoEarlierThanTheFloor() throws {
         let rig = try BucketRig()
         try rig.produce(3)

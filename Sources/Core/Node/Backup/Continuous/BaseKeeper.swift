@@ -6,9 +6,6 @@ import HoldfastPorts
 /// Makes bases, lets them expire, and sweeps the history. It does one thing at a time, so a sweep never meets a base
 /// that is being stored.
 final class BaseKeeper {
-    /// Maximum number of objects that a sweep takes into memory.
-    private static let maximumObjects = 2_000_000
-
     private var isBusy = false
     /// A base whose state is stored, and whose manifest waits for the mark.
     private var waiting: (kept: KeptBase, manifest: BackupManifest)?
@@ -96,7 +93,8 @@ final class BaseKeeper {
     private func expire() {
         isBusy = true
         let cutoff = replica.clusterClock.agreedMilliseconds - settings.keepTime.wholeMilliseconds
-        let old = task.history.bases.prefix { $0.madeAtMs <= cutoff }
+        // A base with a time in the future has it from a wrong clock. It expires with the bases after it.
+        let old = task.history.bases.filter { $0.madeAtMs <= nowMs }.prefix { $0.madeAtMs <= cutoff }
         guard old.count > 1, let kept = old.last else { return list(task.history, after: nil, pages: [], count: 0) }
         task.log(.expire(before: kept.base.last)) { [unowned self] in
             list(task.history, after: nil, pages: [], count: 0)
@@ -105,11 +103,7 @@ final class BaseKeeper {
 
     /// Lists the history. `state` is from before the first page, so the list has all objects that `state` needs.
     private func list(_ state: BackupHistory, after: String?, pages: [BackupListing], count: Int) {
-        guard count <= Self.maximumObjects else {
-            let text =
-                "the history has more than \(Self.maximumObjects) objects; use a new prefix, and keep fewer hours"
-            return endSweep(ObjectStoreError(.refused, text))
-        }
+        guard count < settings.sweepObjects else { return plan(state, pages, isWhole: false) }
         requests.list(state.id.prefix, after: after, giveUp: giveUp) { [unowned self] page in
             inBackground({ BackupListing(state.id, page.objects) }) { [unowned self] listed in
                 guard page.isTruncated, let last = page.objects.last else { return plan(state, pages + [listed]) }
@@ -118,7 +112,8 @@ final class BaseKeeper {
         }
     }
 
-    private func plan(_ state: BackupHistory, _ pages: [BackupListing]) {
+    /// Without `isWhole`, the list has the bases and the oldest parts. That shows garbage, but no damage.
+    private func plan(_ state: BackupHistory, _ pages: [BackupListing], isWhole: Bool = true) {
         let first = replica.storage.log.firstIndex
         let partBytes = settings.partBytes
         inBackground({ () -> (sweep: BackupSweep, merges: [ClosedRange<UInt64>])? in
@@ -129,12 +124,18 @@ final class BaseKeeper {
             return (sweep, sweep.merges(from: first, partBytes: partBytes))
         }) { [unowned self] plan in
             guard let (sweep, merges) = plan else { return task.beginHistory(reason: .clone) }
-            if let damage = sweep.damage { context.report(.backup(.missing(damage))) }
-            backup.missing = sweep.isNewestDamaged ? nil : sweep.damage
-            if sweep.isNewestDamaged { return task.beginHistory(reason: .damage) }
+            if isWhole {
+                if let damage = sweep.damage { context.report(.backup(.missing(damage))) }
+                backup.missing = sweep.isNewestDamaged ? nil : sweep.damage
+                if sweep.isNewestDamaged { return task.beginHistory(reason: .damage) }
+            }
             let deleted = sweep.manifests.count + sweep.garbage.count
             delete(sweep.manifests[...]) { [unowned self] in
-                delete(sweep.garbage[...]) { [unowned self] in merge(merges[...], deleted: deleted, merged: 0) }
+                delete(sweep.garbage[...]) { [unowned self] in
+                    if isWhole { return merge(merges[...], deleted: deleted, merged: 0) }
+                    let text = "the history has more than \(settings.sweepObjects) objects; lower backup-keep-hours"
+                    endSweep(ObjectStoreError(.refused, text))
+                }
             }
         }
     }

@@ -95,6 +95,7 @@ package struct BackupListing: Sendable {
     ///
     /// The other cluster has a writer that `state` does not know, or its leader still uploads as a writer that `state`
     /// has replaced. A deposed leader also finds an unknown writer, but it cannot log its conclusion.
+    /// A state without a manifest may be ahead of the log: a power failure can take back its relaxed entries.
     package func hasForeignObjects(for state: BackupHistory) -> Bool {
         let known = state.writers
         func isForeign(_ writer: WriterID, last: UInt64) -> Bool {
@@ -103,7 +104,7 @@ package struct BackupListing: Sendable {
             return slot + 1 < known.count && last >= known[slot + 1].index
         }
         return writers.contains { isForeign($0.id, last: 0) }
-            || bases.contains { isForeign($0.name.writer, last: $0.name.last) }
+            || bases.contains { isForeign($0.name.writer, last: $0.manifestSize == nil ? 0 : $0.name.last) }
             || parts.contains { isForeign($0.name.writer, last: $0.name.last) }
     }
 }

@@ -33,6 +33,10 @@ package struct BackupSweep: Sendable {
         }
         let names = Set(bases.map(\.base))
         for base in listing.bases where !names.contains(base.name) {
+            // The manifest of an earlier writer's last base may still be on its way. It must not arrive without a state.
+            if base.manifestSize == nil, base.name.writer < writer, base.name.last > bases.last?.base.last ?? .max {
+                continue
+            }
             if base.manifestSize != nil { manifests.append(.manifest(base.name)) }
             garbage += base.pieces.map { .state(base.name, offset: $0.lowerBound) }
         }
