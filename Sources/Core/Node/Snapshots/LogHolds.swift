@@ -62,14 +62,14 @@ final class LogHolds {
 
     /// The hold of the entries after the mark; nil without a bucket. Each node has it, because each may lead next.
     ///
-    /// The hold shrinks well before it could stop a producer. Two segments remain, so that a working upload does not
-    /// get gaps on a small disk.
+    /// The hold ends well before it could stop a producer. It leaves a tenth of its room, because live records may have
+    /// to move before anything is deleted. Two segments remain, so that a working upload gets no gaps on a small disk.
     private func holdForBucket(damaged: UInt64) -> (start: UInt64, limit: UInt64)? {
         guard let shares = bucketShares, let mark = machine.broker.backups.history?.mark else { return nil }
         let segment = context.settings.log.segmentBytes
         let free = diskSpace.lastReading?.space.free ?? .max
         let isTight = free < max(2 * diskSpace.watermark, 4 * segment) || shares.isShareUsedUp
-        return (max(mark + 1, storage.log.firstIndex, damaged + 1), isTight ? 2 * segment : .max)
+        return (max(mark + 1, storage.log.firstIndex, damaged + 1), isTight ? 2 * segment : 9 * min(free, 1 << 60))
     }
 
     /// First entry that a follower holds; nil if it holds none. While space is short, a follower that is behind holds

@@ -14,12 +14,12 @@ struct BucketRig {
     let bucket: SimulatedBucket
     let writer: Writer
 
-    init(baseInterval: Duration = .hours(1), sweepObjects: Int = .max) throws {
+    init(baseInterval: Duration = .hours(1), sweepObjects: Int = .max, minimumFreeBytes: UInt64 = 1 << 20) throws {
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 * 1024
         settings.cacheBytes = 4 * 1024
         settings.rewriteCheckInterval = .milliseconds(100)
-        settings.minimumFreeBytes = 1 << 20
+        settings.minimumFreeBytes = minimumFreeBytes
         settings.backup.uploadInterval = .milliseconds(100)
         settings.backup.baseInterval = baseInterval
         settings.backup.keepTime = baseInterval * 2

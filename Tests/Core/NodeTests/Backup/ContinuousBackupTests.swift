@@ -154,6 +154,21 @@ import Testing
         #expect(try rig.leader().continuousBackup?.age == .zero)
     }
 
+    @Test func aLargeHoldEndsLongBeforeTheDiskIsLow() throws {
+        let rig = try BucketRig(minimumFreeBytes: 16 << 10)
+        let mark = try rig.history().mark
+        rig.bucket.faults.outage = .unreachable
+        try rig.produce(900)
+        try rig.writer.recreateTopic()
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(rig.replicas.allSatisfy { $0.log.firstIndex <= mark + 1 })
+        for member in rig.cluster.members { member.disk.reportedFreeBytes = 160 << 10 }
+        try #require(rig.replicas.allSatisfy { 2 * $0.diskSpace.watermark < 160 << 10 })
+        rig.cluster.run(milliseconds: 3_000)
+        #expect(rig.replicas.allSatisfy { $0.log.firstIndex > mark + 1 })
+        #expect(try rig.history().lastBreak == .gap)
+    }
+
     @Test func aRestoredOrEmptyClusterHasItsOwnHistory() throws {
         let rig = try BucketRig(baseInterval: .seconds(1))
         let id = try rig.history().id

@@ -33,7 +33,7 @@ package struct BackupSweep: Sendable {
         }
         let names = Set(bases.map(\.base))
         for base in listing.bases where !names.contains(base.name) {
-            // The manifest of an earlier writer's last base may still be on its way. It must not arrive without a state.
+            // The manifest of an earlier writer's last base may still arrive. It must find its state.
             if base.manifestSize == nil, base.name.writer < writer, base.name.last > bases.last?.base.last ?? .max {
                 continue
             }
