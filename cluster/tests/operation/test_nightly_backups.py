@@ -76,6 +76,10 @@ def test_a_week_of_backups(new_cluster, scratch):
     before = set(history.rglob("*"))
     assert "begins the history" in holdfast(new, "backup", "--to", folder, "--keep", 1, "--admin", new.admin)
     assert set(history.rglob("*")) == before and "--history" in restore(new, folder, scratch / "data", code=1)
+    for manifest in history.glob("bases/*/manifest"):
+        manifest.unlink()
+        before.remove(manifest)
+    assert f"history {history.name} has no complete base" in holdfast(new, "verify", folder)
     prune = ("backup", "prune", history.name, "--from", folder)
     assert "may still run" in holdfast(new, *prune, code=1)
     for path in before:

@@ -62,7 +62,11 @@ extension Command {
             return true
         }
         // A history without a base is no damage, unless there is nothing else: its cluster has just begun it.
-        let complete = source.backups.histories.filter { $0.bases.contains { $0.manifestSize != nil } }
+        func hasBase(_ listing: BackupListing) -> Bool { listing.bases.contains { $0.manifestSize != nil } }
+        let complete = source.backups.histories.filter(hasBase)
+        for listing in source.backups.histories where !complete.isEmpty && !hasBase(listing) {
+            Console.error("warning: history \(listing.history.text) has no complete base, so it cannot be restored")
+        }
         var isDamaged = false
         for listing in complete.isEmpty ? source.backups.histories : complete {
             for branch in source.branches(of: listing) {

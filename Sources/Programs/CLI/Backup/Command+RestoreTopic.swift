@@ -37,7 +37,9 @@ extension Command {
         var run = RestoreRun(nodes: try AdminNodes(arguments), bytesPerSecond: rate)
         let backup = try BackupSource(try arguments.text("from"), arguments)
         let folder = try arguments.text("download-dir")
-        let copies = try namingErrors(with: folder) { backup.isBucket ? try SystemDisk(root: folder) : nil }
+        let copies = try namingErrors(with: "--download-dir \(folder)") {
+            backup.isBucket ? try SystemDisk(root: folder) : nil
+        }
         do throws(CommandError) {
             try namingErrors(with: backup.location) {
                 let (point, reader) = try backup.read(copies: copies)
@@ -64,7 +66,7 @@ extension Command {
         let state = point.image.state
         let topic = try findTopic(arguments, in: state)
         Console.error(
-            "restoring from \(point.text); to continue an interrupted run, add --until-entry \(point.last.index)")
+            "restoring from \(point.text); to continue an interrupted run, use --until-entry \(point.last.index)")
         Progress.show("finding the records")
         var sources = [try BackupTopic(topic, at: point)]
         if state.waitingCount(for: topic.number) > 0,

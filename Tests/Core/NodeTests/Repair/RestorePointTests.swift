@@ -42,6 +42,59 @@ import Testing
         return name
     }
 
+    /// Stores the late base under a name with another first entry. Its manifest agrees only if `isConsistent`.
+    private func moveFirstEntryOfLateBase(to first: UInt64, isConsistent: Bool) throws {
+        let reader = try rig.reader()
+        let base = try #require(reader.catalog.bases.last)
+        let old = try #require(try reader.read(base)).manifest
+        let state = try #require(rig.bucket.contents(lateBase[1]))
+        removeLateBase()
+        let name = BackupBase(
+            first: first, last: late, timeMs: base.name.timeMs, stateLength: old.stateLength, writer: base.name.writer,
+            counter: 99)
+        let manifest = BackupManifest(
+            cluster: old.cluster, first: isConsistent ? first : old.first, last: old.last, stateLength: old.stateLength,
+            stateChecksum: old.stateChecksum, configuration: old.configuration)
+        rig.bucket.write(try rig.name(.state(name, offset: 0)), state)
+        rig.bucket.write(try rig.name(.manifest(name)), manifest.encoded())
+    }
+
+    @Test func restoresWhoseLogsBeginAtDifferentEntriesGetDifferentClusterIDs() throws {
+        let before = try rig.point()
+        try moveFirstEntryOfLateBase(to: late, isConsistent: true)
+        let after = try rig.point()
+        try #require(after.last == before.last && after.image.first > before.image.first)
+        #expect(after.newCluster(inputs: "") != before.newCluster(inputs: ""))
+    }
+
+    @Test func aBaseWhoseNameLeavesOutLiveEntriesIsDamaged() throws {
+        try moveFirstEntryOfLateBase(to: late, isConsistent: false)
+        let reader = try rig.reader()
+        #expect(try rig.restoreAndRead(try RestorePoint(.newest, from: reader)) == all)
+        #expect(reader.problems.map { $0.hasSuffix("describes another base") } == [true])
+    }
+
+    @Test func theMarkOfALaterLeaderShowsThatTheNewestPartsAreLost() throws {
+        removeLateBase()
+        let writer = BackupObject.writer(WriterID(index: late + 1, token: 1), after: late)
+        rig.bucket.write(try rig.name(writer), BackupObject.placeholder)
+        #expect(try rig.point().shortfall == nil)
+        rig.bucket.remove(try rig.name(ofPart: late))
+        #expect(try rig.point().shortfall?.contains("had entries up to \(late) ") == true)
+        #expect(try rig.point(.entry(late - 1)).shortfall == nil)
+    }
+
+    @Test func filesOfOthersBelongToNoHistory() throws {
+        let own = rig.bucket.names
+        let history = try BackupStore(rig.store).histories[0].history
+        for name in ["0123456789abcdef/photo", history.prefix + "notes", "other/" + lateBase[0]] {
+            rig.bucket.write(name, BackupObject.placeholder)
+        }
+        let backups = try BackupStore(rig.store)
+        #expect(backups.histories.map(\.history) == [history])
+        #expect(backups.names(in: history).sorted() == own.sorted())
+    }
+
     @Test(arguments: 0...4) func eachEntryAndEachTimeIsRestored(step: Int) throws {
         let index = early + UInt64(step)
         #expect(try rig.restoreAndRead(try rig.point(.entry(index))) == Array(all.prefix(12 + step)))

@@ -100,7 +100,9 @@ package final class BackupReader {
             report("damaged: the object \(object) (\(error))")
             return nil
         }
-        guard manifest.last.index == base.name.last, manifest.stateLength == base.name.stateLength else {
+        guard manifest.first == base.name.first, manifest.last.index == base.name.last,
+            manifest.stateLength == base.name.stateLength
+        else {
             report("damaged: the object \(object) describes another base")
             return nil
         }

@@ -31,9 +31,10 @@ package struct BackupStore {
     package init(_ store: any WaitingStore, only history: HistoryID? = nil) throws {
         self.store = store
         for object in try store.list(prefix: history?.prefix ?? "") {
-            if let id = HistoryID(ofObject: object.name) {
+            // A folder of somebody else may look like a history. Its files must never be deleted.
+            if let id = HistoryID(ofObject: object.name), BackupObject(name: object.name, in: id) != nil {
                 objects[id, default: []].append(object)
-            } else if Self.oldManifests.contains(object.name.split(separator: "/").last ?? "") {
+            } else if Self.isOldManifest(object.name) {
                 throw BackupError(
                     "'\(object.name)' belongs to a backup that this build cannot read. Another build of Holdfast wrote "
                         + "it, and it is unchanged. Restore it with that build, and write new backups to an empty "
@@ -46,6 +47,12 @@ package struct BackupStore {
         if let history, histories.isEmpty {
             throw BackupError("there is no history \(history.text); 'holdfast backup list' shows the histories")
         }
+    }
+
+    /// A deeper manifest belongs to a backup in today's layout, below a longer prefix.
+    private static func isOldManifest(_ name: String) -> Bool {
+        let path = name.split(separator: "/")
+        return path.count <= 2 && oldManifests.contains(path.last ?? "")
     }
 
     /// Whether a directory holds backups, complete or not.

@@ -17,7 +17,7 @@ package final class RestorePoint {
     /// Id of the cluster that has written the history.
     package let cluster: ClusterID
     package let last: LogPoint
-    /// Says why the point is earlier than the target and than some stored entries; nil if it is not.
+    /// Says why the point is earlier than the target and than some known entries; nil if it is not.
     package let shortfall: String?
 
     private let reader: BackupReader
@@ -55,20 +55,15 @@ package final class RestorePoint {
         cluster = manifest.cluster
         self.last = last
         self.anchor = anchor
-        let stored = reader.catalog.pieces.last?.entries.upperBound ?? 0
-        let hole = reader.catalog.holes.contains { $0.entries.contains(end.entry + 1) }
-        let isWhole = isReached || !hole || stored <= end.entry
-        shortfall =
-            isWhole
-            ? nil
-            : "the restore ends at entry \(end.entry), because entry \(end.entry + 1) was never stored. "
-                + "Later entries up to \(stored) are left out"
+        shortfall = isReached ? nil : Self.shortfall(at: end.entry, reader)
     }
 
     /// Id for a cluster that is restored here. `inputs` are the other things that must be equal on all its nodes. Nodes
     /// that restore a growing history at different entries get different ids, and refuse each other.
+    ///
+    /// The first entry counts, too. Two bases may give different ones, and the new checksum chain begins there.
     package func newCluster(inputs: String) -> ClusterID {
-        let checksum = CRC32C.checksum(ByteSlice(utf8: "\(last.index) \(inputs)"))
+        let checksum = CRC32C.checksum(ByteSlice(utf8: "\(image.first) \(last.index) \(inputs)"))
         return ClusterID(high: cluster.high ^ last.chain, low: cluster.low &+ UInt64(checksum) &+ 1)
     }
 
@@ -87,6 +82,21 @@ package final class RestorePoint {
             recent.append(found.entry)
         }
         return recent[0]
+    }
+
+    private static func shortfall(at end: UInt64, _ reader: BackupReader) -> String? {
+        let catalog = reader.catalog
+        let stored = catalog.pieces.last?.entries.upperBound ?? 0
+        if stored > end {
+            guard catalog.holes.contains(where: { $0.entries.contains(end + 1) }) else { return nil }
+            return "the restore ends at entry \(end), because entry \(end + 1) was never stored. "
+                + "Later entries up to \(stored) are left out"
+        }
+        // No later part tells that the newest parts are lost. But the object of each leader has the mark.
+        guard catalog.branches.count <= 1, let mark = reader.listing.writers.map(\.after).max(), mark > end
+        else { return nil }
+        return "the restore ends at entry \(end), because the objects with the later entries are missing. "
+            + "The cluster had entries up to \(mark) at least"
     }
 
     /// The last entry of the newest base that fits the target, and the last entry that the target may need.
