@@ -188,7 +188,7 @@ def test_a_purged_queue_and_a_deleted_topic_come_back(new_cluster, bucket, scrat
         assert "restored bindings: 1" in restore_topic(queue, "--until", f"@{before}")
         client.publish("job.new", b"new", exchange=exchange)
         assert bodies(client.drain(queue)) == [b"one", b"two", b"new"]
-        restore_topic(queue, "--until-entry", rows[1][3], "--as", "copy")
+        assert "gets no bindings" in restore_topic(queue, "--until-entry", rows[1][3], "--as", "copy")
         client.publish("job.new", b"only for the original", exchange=exchange)
         assert bodies(client.drain("copy")) == [b"after the purge"]
     restore_topic("t", "--until-entry", rows[2][3])
