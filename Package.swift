@@ -102,7 +102,7 @@ let tests: [Target] = [
     .testTarget(name: "CompressionTests", dependencies: ["Compression"]),
     .testTarget(name: "BrokerTests", dependencies: ["Broker", "TestSupport"]),
     .testTarget(name: "LogStoreTests", dependencies: ["SystemIO", "SimulatedIO"]),
-    .testTarget(name: "NodeTests", dependencies: ["Simulator", "TestSupport"]),
+    .testTarget(name: "NodeTests", dependencies: ["ObjectStorage", "Simulator", "TestSupport"]),
     .testTarget(name: "QueueSessionsTests", dependencies: ["QueueSessions", "TestSupport"]),
     .testTarget(name: "KafkaWireTests", dependencies: ["KafkaWire", "TestSupport"]),
     .testTarget(name: "GatewayCoreTests", dependencies: ["Simulator", "TestSupport"]),

@@ -32,6 +32,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     /// Free bytes that `space` reports, whatever is written; nil for the true number.
     package var reportedFreeBytes: UInt64?
     package var faults: [Fault] = []
+    /// Whether `rename` may move a file to another directory. A node must not do that.
+    package var allowsMoves = false
     /// Open files that are being sent to clients, so they must not be overwritten: `renumber` returns nil for them.
     package var filesBeingSent: Set<DiskFile> = []
     /// Countdown to a power failure, in calls that change the disk. With 1, the power fails during the next such call;
@@ -298,7 +300,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     package func rename(_ from: String, to: String) throws(DiskError) {
         let isLast = try beginChange("rename", from)
         guard tree.exists(from) else { throw failure("rename", from, 2, "No such file or directory") }
-        guard SimulatedDiskTree.parent(from) == SimulatedDiskTree.parent(to) else {
+        guard allowsMoves || SimulatedDiskTree.parent(from) == SimulatedDiskTree.parent(to) else {
             throw failure("rename", from, 18, "Invalid cross-device link")
         }
         tree.rename(from, to: to)

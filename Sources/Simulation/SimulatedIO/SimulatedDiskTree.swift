@@ -106,7 +106,10 @@ struct SimulatedDiskTree {
     /// Renames a file, or a synced directory that holds only files.
     mutating func rename(_ from: String, to: String) {
         guard let file = current.files[from] else { return change(.renameDirectory(from: from, to: to)) }
-        change(.rename(from: from, to: to, file))
+        if Self.parent(from) == Self.parent(to) { return change(.rename(from: from, to: to, file)) }
+        // Each of the two directories needs its own sync.
+        change(.link(to, file))
+        change(.unlink(from))
     }
 
     private mutating func change(_ change: Change) {

@@ -30,16 +30,16 @@ final class DirectoryWorker: ObjectWorker {
     }
 }
 
-private struct ObjectDirectory {
+struct ObjectDirectory {
     /// Beginning of the name of a file that is being written. Such files are in the root.
     private static let partial = ".partial-"
 
-    let disk: SystemDisk
+    let disk: any ObjectDisk
     private var hasRemovedLeftovers = false
     /// The names after the last page. Without them, each page would read the whole tree again.
     private var unlisted: (prefix: String, after: String?, names: ArraySlice<String>)?
 
-    init(disk: SystemDisk) { self.disk = disk }
+    init(disk: any ObjectDisk) { self.disk = disk }
 
     mutating func perform(_ request: ObjectRequest) throws(DiskError) -> ObjectAnswer {
         switch request {
@@ -71,7 +71,7 @@ private struct ObjectDirectory {
         do {
             try disk.write(file, offset: 0, pieces)
             try disk.sync(file)
-            for parent in parents.dropFirst() { try disk.createDirectory(parent) }
+            for parent in parents.dropFirst() { try createIfMissing(parent) }
             try disk.rename(temporary, to: name)
         } catch {
             try disk.removeIfPresent(temporary)
@@ -81,11 +81,20 @@ private struct ObjectDirectory {
         for parent in parents.reversed() { try disk.syncDirectory(parent) }
     }
 
+    private func createIfMissing(_ directory: String) throws(DiskError) {
+        do {
+            try disk.createDirectory(directory)
+        } catch {
+            guard error.alreadyExists else { throw error }
+        }
+    }
+
     /// Removes the partial files of processes that have crashed. A younger file may belong to one that runs.
     private mutating func removeLeftovers() throws(DiskError) {
         let limit = SystemClock.wallMilliseconds - Duration.hours(1).wholeMilliseconds
         for entry in try disk.list("") where entry.name.hasPrefix(Self.partial) {
-            if let file = try object(entry.name), file.modifiedMs < limit { try disk.removeIfPresent(entry.name) }
+            guard let file = try disk.object(entry.name), file.modifiedMs < limit else { continue }
+            try disk.removeIfPresent(entry.name)
         }
         hasRemovedLeftovers = true
     }
@@ -107,7 +116,7 @@ private struct ObjectDirectory {
     private func remove(_ name: String) throws(DiskError) {
         try disk.removeIfPresent(name)
         for parent in parents(of: name).reversed() {
-            if !parent.isEmpty, rmdir(disk.root + "/" + parent) == 0 || errno == ENOENT { continue }
+            if !parent.isEmpty, disk.removeIfEmpty(parent) { continue }
             return try disk.syncDirectory(parent)
         }
     }
@@ -123,7 +132,7 @@ private struct ObjectDirectory {
         }
         var objects: [StoredObject] = []
         while objects.count < ObjectPage.maximumCount, let name = rest.popFirst() {
-            if let object = try object(name) { objects.append(object) }
+            if let object = try disk.object(name) { objects.append(object) }
         }
         unlisted = rest.isEmpty ? nil : (prefix, objects.last?.name, rest)
         return ObjectPage(objects: objects, isTruncated: !rest.isEmpty)
@@ -147,11 +156,22 @@ private struct ObjectDirectory {
         }
         return found
     }
+}
 
+/// A disk with the two further calls that an `ObjectDirectory` needs.
+protocol ObjectDisk: Disk {
     /// Nil if the file has been removed.
-    private func object(_ name: String) throws(DiskError) -> StoredObject? {
+    func object(_ name: String) throws(DiskError) -> StoredObject?
+    /// Removes a directory if it is empty. Returns whether it is gone.
+    func removeIfEmpty(_ directory: String) -> Bool
+}
+
+extension SystemDisk: ObjectDisk {
+    func removeIfEmpty(_ directory: String) -> Bool { rmdir(root + "/" + directory) == 0 || errno == ENOENT }
+
+    func object(_ name: String) throws(DiskError) -> StoredObject? {
         var status = stat()
-        guard stat(disk.root + "/" + name, &status) == 0 else {
+        guard stat(root + "/" + name, &status) == 0 else {
             let number = errno
             if number == ENOENT { return nil }
             throw DiskError(operation: "size", path: name, errno: number, reason: SystemError("", errno: number).reason)

@@ -206,6 +206,17 @@ struct BackupRunTests {
         #expect(BucketRun(schedule, seed: 1).run() == nil)
     }
 
+    @Test func aClusterThatStoresNothingWhileTheBucketIsSilentIsRejected() throws {
+        let run = BucketRun(.longOutage, seed: 1)
+        let site = try run.addSite()
+        defer { run.lose(site) }
+        run.bucket.faults.isSilent = true
+        try run.awaitRecords(20, at: site)
+        site.isWriting = false
+        let error = #expect(throws: ViolationError.self) { try run.awaitRecords(20, at: site) }
+        expect(error?.description, "O5: ")
+    }
+
     @Test func clientsAreServedAndRestoredWhileTheBucketFails() {
         let choices =
             "machines = 3; faults = kill-one; frequent-faults =; features = amqp kafka; workloads = backup; "

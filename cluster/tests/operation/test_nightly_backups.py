@@ -84,7 +84,9 @@ def test_a_week_of_backups(new_cluster, scratch):
     assert "may still run" in holdfast(new, *prune, code=1)
     for path in before:
         os.utime(path, (0, path.stat().st_mtime - 25 * 3600))
+    assert f"history {history.name} has no complete base" in holdfast(new, "verify", folder, code=1)
     holdfast(new, *prune)
+    assert "there is no branch 9-9" in holdfast(new, "verify", folder, "--branch", "9-9", code=1)
     assert not history.exists() and "restored" in restore(new, folder, scratch / "data")
 
     api("/backup/done", milliseconds=3 * 3_600_000)

@@ -1,7 +1,11 @@
 """holdfast restore-topic."""
 
 import subprocess
+import threading
 import uuid
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
@@ -201,3 +205,67 @@ def test_an_interrupted_restore_is_shown_and_continues_without_duplicates(new_cl
     assert "a client has written" in restore(cluster, scratch, "t", "--as", "mixed", code=1)
     api("/restore/end", name="mixed")
     unfinished(0)
+
+
+@contextmanager
+def gate(cluster, allows_attachment):
+    """An address that leads to the cluster's only admin port. It asks before it passes a binding or a position on."""
+    class Handler(BaseHTTPRequestHandler):
+        def forward(self):
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            status, answer = 400, b"{}"
+            if not self.path.endswith("/attach") or allows_attachment():
+                with closing(HTTPConnection(cluster.admin)) as node:
+                    node.request(self.command, self.path, body or None, dict(self.headers))
+                    response = node.getresponse()
+                    status, answer = response.status, response.read()
+            self.send_response(status)
+            self.send_header("Content-Length", len(answer))
+            self.end_headers()
+            self.wfile.write(answer)
+
+        do_GET = do_POST = forward
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield f"127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+def test_a_restore_continues_after_a_client_has_used_its_first_binding(new_cluster, scratch):
+    cluster = new_cluster(nodes=1)
+    with Client(cluster.leader().amqp_port) as client:
+        queue = client.bound_queue("amq.topic", "a")
+        client.channel.queue_bind(queue, "amq.topic", "b")
+        client.publish(queue, b"old")
+        holdfast(cluster, "backup", "--to", scratch, "--admin", cluster.admin)
+        client.channel.queue_delete(queue)
+        answers = iter([True, False])
+        with gate(cluster, lambda: next(answers)) as address:
+            holdfast(cluster, "restore-topic", queue, "--from", scratch, "--admin", address, code=1)
+        for key in "ab":
+            client.publish(key, b"between", exchange="amq.topic")
+        assert "restored bindings: 2" in restore(cluster, scratch, queue)
+        for key in "ab":
+            client.publish(key, b"after", exchange="amq.topic")
+        assert bodies(client.drain(queue)) == [b"old", b"between", b"after", b"after"]
+
+
+def test_a_group_that_reads_during_the_restore_is_named_and_not_counted(new_cluster, scratch):
+    cluster = new_cluster(nodes=1)
+    create_topic(ports(cluster), "t", 1)
+    assert produce_to_leader(ports(cluster), "t", 0, batch([b"0", b"1", b"2"]))[0] == 0
+
+    def move(group, topic, offset):
+        holdfast(cluster, "group", "reset-offsets", group, "--topic", topic, "--to", offset, "--create", "--bootstrap",
+                 cluster.bootstrap)
+        return True
+
+    move("busy", "t", 1)
+    move("idle", "t", 1)
+    holdfast(cluster, "backup", "--to", scratch, "--admin", cluster.admin)
+    with gate(cluster, lambda: move("busy", "copy", 3)) as address:
+        output = holdfast(cluster, "restore-topic", "t", "--as", "copy", "--from", scratch, "--admin", address)
+    assert "positions of groups: 1" in output and "'busy' has read meanwhile" in output and "'idle'" not in output

@@ -75,6 +75,11 @@ package struct RestoreProgress: Equatable, Sendable {
     package var before: Int64 = 0
     package var after: Int64 = 0
 
+    /// Whether all `after` records are restored, so that clients may write. It is stored as a `before` of -1.
+    package var hasAllRecords: Bool { before < 0 }
+
+    package mutating func finishRecords() { before = -1 }
+
     package init(topic: UInt32, source: UInt32, isCopy: Bool = false) {
         self.isCopy = isCopy
         self.topic = topic

@@ -155,11 +155,19 @@ package final class RestoreResource: AdminHandler {
         let attachment: RestoreAttachment = try decode(parameters.body)
         let topic = attachment.topic
         try changeQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
-            guard progress(of: topic) != nil, broker.hasTopic(topic) else { throw Self.ended }
+            guard var progress = progress(of: topic), broker.hasTopic(topic) else { throw Self.ended }
+            let rights = try caller.nodeRights(in: hub)
             var commands: [Command] = []
             switch attachment.content {
             case .binding(let binding, let exchange):
-                return try bind(topic, to: exchange, as: binding, manager, respond)
+                if progress.hasAllRecords { return try bind(topic, to: exchange, as: binding, manager, respond) }
+                // The first binding lets clients write. Their messages must not stop a later run of the command.
+                progress.finishRecords()
+                return propose([.backups(.saveRestore(progress))], rights, respond) { [self] in
+                    respondToErrors(respond) { () throws(AdminError) in 
+ try bind(topic, to: exchange, as: binding, manager, respond)
+ }
+                }
             case .offsets(let group, let offsets):
                 let present = broker.offsets(ofGroup: group)
                 let missing = offsets.map {
@@ -172,7 +180,25 @@ package final class RestoreResource: AdminHandler {
             case .subscription(let group, let kind, let offsets):
                 commands = [.subscriptions(.start(group: group, topic: topic, kind, offsets: offsets, resets: false))]
             }
-            propose(commands[...], try caller.nodeRights(in: hub), respond) { respond(Document([]).response) }
+            propose(commands[...], rights, respond) { [self] in
+                respond((["keepsOwnPosition": keepsOwnPosition(attachment)] as Document).response)
+            }
+        }
+    }
+
+    /// Whether the group of an attachment has another position than the attachment gives it.
+    private func keepsOwnPosition(_ attachment: RestoreAttachment) -> Bool {
+        switch attachment.content {
+        case .binding: return false
+        case .offsets(let group, let offsets):
+            let present = broker.offsets(ofGroup: group)
+            return offsets.contains {
+                let key = PartitionKey(topic: attachment.topic, partition: $0.key.partition)
+                return present.offset(of: key)?.offset != $0.offset
+            }
+        case .subscription(let group, _, let offsets):
+            guard let present = broker.subscriptions.find(group: group, topic: attachment.topic) else { return true }
+            return zip(UInt32(0)..., offsets).contains { !present.hasPosition($0) || present[$0].firstUnsettled != $1 }
         }
     }
 
@@ -233,6 +259,7 @@ package final class RestoreResource: AdminHandler {
     /// Returns the progress, and the number of restored records. Throws if the topic has other records, too.
     private func verifiedProgress(of topic: UInt32) throws(AdminError) -> (RestoreProgress, position: Int64) {
         guard let progress = progress(of: topic), let name = broker.name(ofTopic: topic) else { throw Self.ended }
+        if progress.hasAllRecords { return (progress, progress.after) }
         let position = recordCount(of: topic) { broker.partition($0)?.endOffset }
         guard position == progress.before || position == progress.after else {
             let message = "a client has written to '\(name)' during its restore; restore it again with --as NAME"

@@ -7,8 +7,8 @@ import HoldfastObjectStorage
 import HoldfastPorts
 
 extension BlockingObjectStore: WaitingStore {
-    package func startDownload(_ name: String) -> Download {
-        let pending = startGet(name)
+    package func startDownload(_ name: String, count: Int) -> Download {
+        let pending = startGet(name, count: count)
         return { try pending.wait() }
     }
 }
@@ -72,7 +72,7 @@ struct BackupSource {
     /// The branches of a history that the flags allow; only nil if the history has no fork.
     func branches(of listing: BackupListing) -> [WriterID?] {
         let all: [WriterID?] = BackupCatalog(listing).branches.map(\.writer)
-        if branch != nil { return [branch] }
+        if branch != nil, all.contains(branch) { return [branch] }
         return all.count > 1 ? all : [nil]
     }
 

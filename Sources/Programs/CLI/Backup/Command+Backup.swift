@@ -61,13 +61,21 @@ extension Command {
             try Output.printAll("\(path): verified cluster \(point.cluster) at \(point.text)\n")
             return true
         }
-        // A history without a base is no damage, unless there is nothing else: its cluster has just begun it.
+        let branches = source.backups.histories.flatMap { BackupCatalog($0).branches.map(\.writer) }
+        if let branch = source.branch, !branches.contains(branch) {
+            throw .failed("\(path): there is no branch \(branch.text); 'holdfast backup list' shows the branches")
+        }
         func hasBase(_ listing: BackupListing) -> Bool { listing.bases.contains { $0.manifestSize != nil } }
         let complete = source.backups.histories.filter(hasBase)
-        for listing in source.backups.histories where !complete.isEmpty && !hasBase(listing) {
-            Console.error("warning: history \(listing.history.text) has no complete base, so it cannot be restored")
-        }
         var isDamaged = false
+        for listing in source.backups.histories where !complete.isEmpty && !hasBase(listing) {
+            // The first base of a large cluster may take hours.
+            let dayAgo = SystemClock.wallMilliseconds - Duration.hours(24).wholeMilliseconds
+            let isNew = source.backups.firstWrittenMs(of: listing.history) > dayAgo
+            let problem = "history \(listing.history.text) has no complete base, so it cannot be restored"
+            Console.error(isNew ? "warning: \(problem) yet" : "missing: \(problem); 'holdfast backup prune' removes it")
+            isDamaged = isDamaged || !isNew
+        }
         for listing in complete.isEmpty ? source.backups.histories : complete {
             for branch in source.branches(of: listing) {
                 let isIntact = try namingErrors(with: path) { try verify(listing.history, branch, of: source) }

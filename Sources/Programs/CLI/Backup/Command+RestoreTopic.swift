@@ -83,8 +83,12 @@ extension Command {
         let what = plan.queue == nil ? "records into topic" : "messages into queue"
         var text = "restored \(count) \(what) \(plan.name) from \(location)\n"
         if !bindings.isEmpty { text += "restored bindings: \(bindings.count)\n" }
-        if !positions.groups.isEmpty { text += "restored positions of groups: \(positions.groups.count)\n" }
+        let groupCount = positions.groups.count - run.movedGroups.count
+        if !positions.groups.isEmpty { text += "restored positions of groups: \(groupCount)\n" }
         try Output.printAll(text)
+        for group in run.movedGroups.sorted() {
+            Console.error("warning: group '\(group.description.printable)' has read meanwhile, and keeps its position")
+        }
         if plan.isCopy, let name = plan.queue?.name.name {
             let unbound = plan.isRenamed ? "gets no bindings, and " : ""
             Console.error("note: a copy \(unbound)uses no dead-letter exchange; its dead letters go to 'dlq.\(name)'")

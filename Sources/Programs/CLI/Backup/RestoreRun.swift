@@ -16,6 +16,8 @@ struct RestoreRun {
     private(set) var preferred = 0
     /// Whether that node has checked the caller. It accepts a large body only from a caller that it knows.
     private(set) var isKnown = false
+    /// Groups that have read meanwhile, and keep their own positions.
+    private(set) var movedGroups: Set<ByteString> = []
 
     /// Copies the sources one after another, and then adds `bindings` and the `positions` in the first source. Returns
     /// the number of restored records, including those of earlier runs.
@@ -60,7 +62,13 @@ struct RestoreRun {
         try flush()
         // Bindings come last, because they let clients write.
         for content in positions.attachments + bindings {
-            _ = try post("attach", encoded(RestoreAttachment(topic: start.topic, content)), type: "octet-stream")
+            let body = encoded(RestoreAttachment(topic: start.topic, content))
+            let answer = try JSONValue(parsing: try post("attach", body, type: "octet-stream").text)
+            switch content {
+            case .offsets(let group, _), .subscription(let group, _, _):
+                if answer["keepsOwnPosition"] == .bool(true) { movedGroups.insert(group) }
+            case .binding: break
+            }
         }
         _ = try post("end", ByteSlice(utf8: JSONValue.object([("name", .name(plan.name))]).encoded), type: "json")
         return position

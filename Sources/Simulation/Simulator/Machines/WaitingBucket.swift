@@ -8,6 +8,8 @@ package final class WaitingBucket: WaitingStore {
     package let bucket: SimulatedBucket
     /// Runs before each request, with the name of its object or its prefix. It may change the bucket, or throw.
     package var beforeRequest: (SimulatedBucket.Operation, String) throws(ObjectStoreError) -> Void = { _, _ in }
+    /// Gets the maximum number of bytes of each download that begins.
+    package var onDownload: (Int) -> Void = { _ in }
 
     package init(_ bucket: SimulatedBucket) { self.bucket = bucket }
 
@@ -18,11 +20,12 @@ package final class WaitingBucket: WaitingStore {
         }
     }
 
-    package func startDownload(_ name: String) -> Download {
-        { [self] in
+    package func startDownload(_ name: String, count: Int) -> Download {
+        onDownload(count)
+        return { [self] in
             try beforeRequest(.get, name)
             guard let bytes = bucket.contents(name) else { throw ObjectStoreError(.notFound, "\(name) does not exist") }
-            return bytes
+            return bytes.slice(0, min(count, bytes.count))
         }
     }
 

@@ -78,10 +78,21 @@ import Testing
         removeLateBase()
         let writer = BackupObject.writer(WriterID(index: late + 1, token: 1), after: late)
         rig.bucket.write(try rig.name(writer), BackupObject.placeholder)
-        #expect(try rig.point().shortfall == nil)
+        #expect(try rig.point().shortfall == nil && rig.problems() == [])
         rig.bucket.remove(try rig.name(ofPart: late))
+        #expect(try rig.problems().map { $0.contains("the entries \(late) to \(late) ") } == [true])
         #expect(try rig.point().shortfall?.contains("had entries up to \(late) ") == true)
         #expect(try rig.point(.entry(late - 1)).shortfall == nil)
+    }
+
+    @Test func aLargeObjectIsDownloadedWholeOnlyWhenItIsNeeded() throws {
+        let limit = Downloads.windowObjectBytes
+        let large = ByteSlice([UInt8](repeating: 1, count: limit + 1))
+        for name in ["a", "b", "c"] { rig.bucket.write(name, large) }
+        var counts: [Int] = []
+        rig.store.onDownload = { counts.append($0) }
+        let size = try Downloads(rig.store, copies: nil).read("a", before: ["b", "c"])?.count
+        #expect(size == limit + 1 && counts == [limit, limit, limit, .max])
     }
 
     @Test func filesOfOthersBelongToNoHistory() throws {

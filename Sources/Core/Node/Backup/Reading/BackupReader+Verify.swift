@@ -30,6 +30,7 @@ extension BackupReader {
             try listAgain()
             if listing.base(base.name)?.manifestSize == nil { keepProblems(known) }
         }
+        try checkNewestParts()
         try checkOtherParts()
         _ = try removals(limit: .max)
         if let history = newest?.state?.backups.history, history.id == catalog.history { try checkBases(of: history) }
@@ -61,6 +62,17 @@ extension BackupReader {
             isIntact = false
         }
         return isIntact ? (state, end) : (nil, nil)
+    }
+
+    private func checkNewestParts() throws {
+        func end() -> UInt64 {
+            max(catalog.pieces.last?.entries.upperBound ?? 0, catalog.bases.last.map { reach(of: $0.name) } ?? 0)
+        }
+        guard let mark = mark(beyond: end()) else { return }
+        // The parts may have arrived during the list.
+        try listAgain()
+        guard mark > end() else { return }
+        report("missing: the objects with the entries \(end() + 1) to \(mark) in \(catalog.history.partsPrefix)")
     }
 
     /// Checks the parts that no restore would read today, such as those that a larger part covers.

@@ -9,8 +9,8 @@ package protocol WaitingStore: AnyObject {
 
     /// All objects whose names begin with `prefix`, sorted by name.
     func list(prefix: String) throws(ObjectStoreError) -> [StoredObject]
-    /// Begins to read an object. The download goes on while the caller works.
-    func startDownload(_ name: String) -> Download
+    /// Begins to read at most `count` bytes of an object. The download goes on while the caller works.
+    func startDownload(_ name: String, count: Int) -> Download
     func put(_ name: String, _ pieces: [ByteSlice]) throws(ObjectStoreError)
     func delete(_ name: String) throws(ObjectStoreError)
 }
@@ -88,6 +88,9 @@ package struct BackupStore {
     package func reader(of history: HistoryID, branch: WriterID?, copies: (any Disk)? = nil) throws -> BackupReader {
         BackupReader(try Downloads(store, copies: copies), history, objects: objects[history] ?? [], branch: branch)
     }
+
+    /// Time of a history's oldest object by the store's clock, in milliseconds since 1970.
+    package func firstWrittenMs(of history: HistoryID) -> Int64 { objects[history]?.map(\.modifiedMs).min() ?? 0 }
 
     /// Names of all objects of a history. The manifests come first, because they must be deleted first.
     package func names(in history: HistoryID) -> [String] {

@@ -8,6 +8,9 @@ import HoldfastPorts
 final class Downloads {
     /// Maximum number of objects that are being downloaded, or wait in memory.
     private static let window = 8
+    /// Maximum number of bytes of each such object. A larger one is downloaded again when it is needed, so only one
+    /// large object is in memory. The sizes in a list cannot replace this limit: a store may lie.
+    static let windowObjectBytes = 2 * BackupSettings().partBytes
     private static let suffix = ".part"
 
     let store: any WaitingStore
@@ -27,7 +30,9 @@ final class Downloads {
     /// Returns an object; nil if it does not exist. `upcoming` are the objects that will be read next.
     func read(_ name: String, before upcoming: some Swift.Sequence<String>, isKept: Bool = false) throws -> ByteSlice? {
         let wanted = ([name] + upcoming.prefix(Self.window - 1)).filter { copies[Self.file(of: $0)] == nil }
-        open = wanted.map { name in open.first { $0.name == name } ?? (name, store.startDownload(name)) }
+        open = wanted.map { name in
+            open.first { $0.name == name } ?? (name, store.startDownload(name, count: Self.windowObjectBytes))
+        }
         let file = Self.file(of: name)
         if let disk, copies[file] != nil {
             let handle = try disk.open(file.description, .readOnly)
@@ -36,9 +41,10 @@ final class Downloads {
             if isLastReading { try remove(file) }
             return bytes
         }
-        let bytes: ByteSlice
+        var bytes: ByteSlice
         do {
             bytes = try open.removeFirst().wait()
+            if bytes.count >= Self.windowObjectBytes { bytes = try store.startDownload(name, count: .max)() }
         } catch let error as ObjectStoreError where error.kind == .notFound {
             return nil
         }

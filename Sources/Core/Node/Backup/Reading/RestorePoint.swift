@@ -92,9 +92,7 @@ package final class RestorePoint {
             return "the restore ends at entry \(end), because entry \(end + 1) was never stored. "
                 + "Later entries up to \(stored) are left out"
         }
-        // No later part tells that the newest parts are lost. But the object of each leader has the mark.
-        guard catalog.branches.count <= 1, let mark = reader.listing.writers.map(\.after).max(), mark > end
-        else { return nil }
+        guard let mark = reader.mark(beyond: end) else { return nil }
         return "the restore ends at entry \(end), because the objects with the later entries are missing. "
             + "The cluster had entries up to \(mark) at least"
     }
@@ -162,6 +160,11 @@ extension BackupReader {
         throw BackupError(
             "the backup is incomplete: history \(catalog.history.text) has no complete base\(missing). If 'holdfast "
                 + "backup' was interrupted, run it again")
+    }
+
+    /// The highest mark in the objects of the leaders, if it is after `end`. Only it shows lost newest parts.
+    func mark(beyond end: UInt64) -> UInt64? {
+        catalog.branches.count <= 1 ? listing.writers.map(\.after).filter { $0 > end }.max() : nil
     }
 
     /// The last entry of the run that follows `base`. Entries that were stored and are lost do not end the run: a
