@@ -142,7 +142,7 @@ struct ObjectDirectory {
     private func names(in directory: String, prefix: ByteString) throws(DiskError) -> [ByteString] {
         let entries: [DirectoryEntry]
         do {
-            entries = try disk.list(directory)
+            entries = try disk.list(String(decoding: directory.utf8.dropLast(), as: UTF8.self))
         } catch {
             guard error.isMissing, !directory.isEmpty else { throw error }
             return []

@@ -164,9 +164,9 @@ package final class RestoreResource: AdminHandler {
                 // The first binding lets clients write. Their messages must not stop a later run of the command.
                 progress.finishRecords()
                 return propose([.backups(.saveRestore(progress))], rights, respond) { [self] in
-                    respondToErrors(respond) { () throws(AdminError) in 
- try bind(topic, to: exchange, as: binding, manager, respond)
- }
+                    respondToErrors(respond) { () throws(AdminError) in
+                        try bind(topic, to: exchange, as: binding, manager, respond)
+                    }
                 }
             case .offsets(let group, let offsets):
                 let present = broker.offsets(ofGroup: group)

@@ -1,8 +1,10 @@
 import Glibc
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastCLICore
 import HoldfastLogStore
 import HoldfastNode
+import HoldfastPorts
 import HoldfastSystemIO
 
 extension Command {

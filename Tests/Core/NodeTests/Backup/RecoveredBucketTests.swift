@@ -4,8 +4,9 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
 import Testing
+
+@testable import HoldfastSimulator
 
 @Suite struct RecoveredBucketTests {
     @Test func aRecoveredClusterBeginsItsOwnHistoryAndLeavesTheOldOneAlone() throws {

@@ -11,7 +11,14 @@ extension SimulatedDisk: ObjectDisk {
         contents(name).map { StoredObject(name: name, size: UInt64($0.count), modifiedMs: 0) }
     }
 
-    package func removeIfEmpty(_ directory: String) -> Bool { (try? remove(directory)) != nil }
+    package func removeIfEmpty(_ directory: String) -> Bool {
+        do {
+            try remove(directory)
+            return true
+        } catch {
+            return error.isMissing
+        }
+    }
 }
 
 /// The store of `holdfast backup --to DIR`, on a simulated disk.
