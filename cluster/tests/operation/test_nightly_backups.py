@@ -76,11 +76,17 @@ def test_a_week_of_backups(new_cluster, scratch):
     before = set(history.rglob("*"))
     assert "begins the history" in holdfast(new, "backup", "--to", folder, "--keep", 1, "--admin", new.admin)
     assert set(history.rglob("*")) == before and "--history" in restore(new, folder, scratch / "data", code=1)
+    for manifest in history.glob("bases/*/manifest"):
+        manifest.unlink()
+        before.remove(manifest)
+    assert f"history {history.name} has no complete base" in holdfast(new, "verify", folder)
     prune = ("backup", "prune", history.name, "--from", folder)
     assert "may still run" in holdfast(new, *prune, code=1)
     for path in before:
         os.utime(path, (0, path.stat().st_mtime - 25 * 3600))
+    assert f"history {history.name} has no complete base" in holdfast(new, "verify", folder, code=1)
     holdfast(new, *prune)
+    assert "there is no branch 9-9" in holdfast(new, "verify", folder, "--branch", "9-9", code=1)
     assert not history.exists() and "restored" in restore(new, folder, scratch / "data")
 
     api("/backup/done", milliseconds=3 * 3_600_000)
