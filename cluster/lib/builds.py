@@ -214,7 +214,8 @@ def copy_package(folder, changed=None):
 
     Files that have their content already are not written, so that the next build of the copy is incremental.
     """
-    paths = [REPOSITORY / "Package.swift", *REPOSITORY.glob("Sources/**/*"), *REPOSITORY.glob("Tests/**/*")]
+    paths = [REPOSITORY / "Package.swift", REPOSITORY / ".link-order", *REPOSITORY.glob("Sources/**/*"),
+             *REPOSITORY.glob("Tests/**/*")]
     wanted = {folder / path.relative_to(REPOSITORY): path.read_bytes() for path in paths if path.is_file()}
     wanted |= {folder / name: text.encode() for name, text in (changed or {}).items()}
     for path in [*folder.glob("Sources/**/*"), *folder.glob("Tests/**/*")]:

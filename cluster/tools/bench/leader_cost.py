@@ -22,6 +22,10 @@ class CountedNode(Node):
     """A node of the section `instructions`. Node 1 runs under callgrind, and leads. See also slow_clock.c."""
 
     @property
+    def is_counted(self):
+        return self.number == 1
+
+    @property
     def clock_file(self):
         return self.cluster.directory / "slow-from"
 
@@ -36,7 +40,7 @@ class CountedNode(Node):
     def serve_command(self):
         election = COUNTED_ELECTION_MS if self.number == 1 else OTHER_ELECTION_MS
         return ["env", f"LD_PRELOAD={default_root() / 'bench-programs' / 'slow_clock'}",
-                f"BENCH_SLOW_FROM={self.clock_file}", *(self.callgrind_command() if self.number == 1 else ()),
+                f"BENCH_SLOW_FROM={self.clock_file}", *(self.callgrind_command() if self.is_counted else ()),
                 *super().serve_command(), f"--election-ms={election}", f"--heartbeat-ms={HEARTBEAT_MS}"]
 
     def callgrind_command(self):

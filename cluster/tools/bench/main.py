@@ -26,6 +26,7 @@ from bench.fan_out import FanOut
 from bench.fetch_sessions import FetchSessions
 from bench.leader_cost import LeaderCost
 from bench.limits import Limits
+from bench.link_order import LinkOrder
 from bench.long_log import Backup, LongLog
 from bench.mixed import Mixed
 from bench.neighbours import Neighbours
@@ -80,9 +81,9 @@ def compile_programs(directory):
             raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
 
 
-class Bench(Backup, Bucket, Costs, Dedup, Delayed, EndToEnd, FanOut, FetchSessions, LeaderCost, Limits, LongLog, Mixed,
-            Neighbours, OpenPages, Outage, Policies, Priorities, Readme, Remedies, RocketMQ, ShareGroups, SwiftClient,
-            TLS):
+class Bench(Backup, Bucket, Costs, Dedup, Delayed, EndToEnd, FanOut, FetchSessions, LeaderCost, Limits, LinkOrder,
+            LongLog, Mixed, Neighbours, OpenPages, Outage, Policies, Priorities, Readme, Remedies, RocketMQ,
+            ShareGroups, SwiftClient, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
@@ -393,6 +394,8 @@ def parse(arguments):
                             "already; the others are installed into .build/ and started")
     other.add_argument("--readme", action="store_true",
                        help="measure the table of README.md in 5 runs, and rewrite it; --quick only prints it")
+    other.add_argument("--link-order", action="store_true",
+                       help="rewrite .link-order, the functions that the linker stores side by side")
     parser.add_argument("--logins", action="store_true",
                         help="turn authorization on; the clients log in as a user with access rules. Also with "
                              "--beside. Only in the sections " + ", ".join(LOGINS))
@@ -458,6 +461,8 @@ def main():
             return 0
         if arguments.readme:
             bench.write_readme()
+        elif arguments.link_order:
+            bench.write_link_order()
         elif arguments.against:
             against = Against(bench)
             bench.play(against, arguments.sections)

@@ -4,8 +4,6 @@
 // `fill` publishes messages with random priorities below LEVELS. `drain` fails if they arrive in a wrong order.
 #include "amqp.h"
 
-enum { PREFETCH = 1000 };
-
 static const char queue[] = "ranked";
 
 /// The first bytes of each body. The messages are due in the order of their ranks.

@@ -228,7 +228,7 @@ def method(owner, prefix, name):
 
 def needed_gigabytes(arguments):
     """Free disk space that the chosen sections need. Each deletes its data when it ends, except with --keep."""
-    if arguments.readme:
+    if arguments.readme or arguments.link_order:
         return stored(0.6) + RESERVE_GIGABYTES
     sizes = [SECTIONS[name].disk(arguments) for name in arguments.sections]
     return (sum if arguments.keep else max)(sizes) + RESERVE_GIGABYTES
