@@ -221,7 +221,10 @@ let inLinuxReleases = BuildSettingCondition.when(platforms: [.linux], configurat
 // The linker stores the functions that each message passes side by side. `cluster/bench --link-order` lists them.
 let linkOrder =
     ["-use-ld=lld"]
-    + ["-znostart-stop-gc", "--symbol-ordering-file=\(Context.packageDirectory)/.link-order", "--no-warn-symbol-ordering"]
+    + [
+        "-znostart-stop-gc", "--symbol-ordering-file=\(Context.packageDirectory)/.link-order",
+        "--no-warn-symbol-ordering",
+    ]
     .flatMap { ["-Xlinker", $0] }
 
 for target in package.targets where target.type != .system {
@@ -239,7 +242,9 @@ for target in package.targets where target.type != .system {
     }
     // A program with its own copy of Swift's runtime starts faster. Tests cannot have one.
     if isLocalBuild, target.type == .executable { target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] }
-    if !isTestBuild, target.name == "holdfast" { target.linkerSettings?.append(.unsafeFlags(linkOrder, inLinuxReleases)) }
+    if !isTestBuild, target.name == "holdfast" {
+        target.linkerSettings?.append(.unsafeFlags(linkOrder, inLinuxReleases))
+    }
 }
 
 // SwiftPM wants the names of all targets in an application's packages to differ, and swift-system has a CSystem, too.
