@@ -63,6 +63,9 @@ def test_a_week_of_backups(new_cluster, scratch):
     assert back_up(2)[0] < 400_000
     assert bases()[:-1] == [second]
     assert f"restorable: entries {second} to {bases()[1]}," in holdfast(cluster, "backup", "list", folder)
+    [listed] = json.loads(holdfast(cluster, "backup", "list", folder, "--json"))
+    ranges = [(each["firstEntry"], each["lastEntry"]) for each in listed["branches"][0]["restorable"]]
+    assert listed["history"] == history.name and (second, bases()[1]) in ranges
     assert read(restored(new_cluster, folder, 1, "--until-entry", second)) == until_second
 
     damaged = max(history.glob("parts/*"), key=lambda path: path.stat().st_size)

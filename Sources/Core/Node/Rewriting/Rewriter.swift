@@ -81,6 +81,9 @@ final class Rewriter: CommitWaiter {
         isThrottled = false
     }
 
+    /// Called when the continuous backup has proposed the entry at `index`.
+    func onBackupEntry(_ index: UInt64) { planner.onUpkeep(by: index) }
+
     private func scanForWork() {
         let now = replica.context.clock.now
         if scanner == nil {

@@ -8,7 +8,7 @@ import HoldfastLogStore
 /// - A move never ends in a segment that must stay: for an open transaction, a follower or a backup.
 /// - A move that is larger than the free space is made in steps. Each step frees the space for the next one.
 /// - Segments that have only moved batches stay until another entry is written. So an idle cluster stops writing,
-///   however wrong the estimates are.
+///   however wrong the estimates are. The continuous backup's entries do not count, because each move causes some.
 struct SpacePlanner {
     /// State of the log, as a scan has found it.
     struct Survey {
@@ -41,7 +41,7 @@ struct SpacePlanner {
     private var overhead = MoveOverhead()
     /// Last entry of the segments that the last move should empty.
     private var lastEnd: UInt64 = 0
-    /// The newest consecutive entries that only move batches.
+    /// The newest consecutive entries that only move batches, or belong to the continuous backup.
     private var movingEntries: Range<UInt64> = 0..<0
 
     init(livePercent: Int) { self.livePercent = livePercent }
@@ -62,15 +62,20 @@ struct SpacePlanner {
     /// Records an entry with moved batches. `emptyingBytes` is their size if they belong to the planned move.
     mutating func onMoved(by index: UInt64, batchBytes: Int, overheadBytes: Int, emptyingBytes: Int?) {
         overhead.add(entry: index, batchBytes: batchBytes, overheadBytes: overheadBytes)
-        movingEntries = (movingEntries.upperBound == index ? movingEntries.lowerBound : index)..<index + 1
+        onUpkeep(by: index)
         guard let emptyingBytes else { return }
         lastMove?.writtenBytes += Int64(emptyingBytes)
         lastMove?.lastIndex = index
     }
 
+    /// Records an entry that makes no batch obsolete: a move, or a command of the continuous backup.
+    mutating func onUpkeep(by index: UInt64) {
+        movingEntries = (movingEntries.upperBound == index ? movingEntries.lowerBound : index)..<index + 1
+    }
+
     /// Position of the segment through which emptying gains most; nil if it gains too little everywhere.
     private func goal(in log: Survey, from first: Int, overheadBytes: [Int64]) -> Int? {
-        let isIdle = movingEntries.upperBound == log.lastIndex + 1
+        let isIdle = movingEntries.upperBound > log.lastIndex
         var live = Int64(0)
         var allowed = Int64(0)
         var best: (position: Int, surplus: Int64)?

@@ -11,6 +11,7 @@ extension Command {
         flags: [
             Flag("from", "BACKUP", BackupSource.locationHelp, need: .required, isOperand: true),
             BackupSource.historyFlag, Flag("limit", "N", "show the newest N deletions and purges", default: "20"),
+            .json,
         ] + Flag.bucket,
         details: """
             Each cluster that has written to the backup has a history. To undo a deletion or a purge, give its
@@ -21,21 +22,31 @@ extension Command {
     ) { arguments throws(CommandError) in
         let limit = try arguments.integer("limit", in: 0...1_000_000)
         let source = try BackupSource(try arguments.text("from"), arguments)
+        var documents: [JSONValue] = []
         for listing in source.backups.histories.sorted(by: { $0.modifiedMs < $1.modifiedMs }) {
             let size = NumberText.bytes(Int64(clamping: listing.bytes))
             var text =
                 "history \(listing.history.text): \(listing.count) objects, \(size), "
                 + "last written \(TimeText.iso(listing.modifiedMs))\n"
+            var branches: [JSONValue] = []
             for branch in source.branches(of: listing) {
                 if let branch { text += "branch \(branch.text):\n" }
                 text += try namingErrors(with: source.location) {
                     let reader = try source.backups.reader(of: listing.history, branch: branch)
                     let removals = try source.watching(reader) { try reader.removals(limit: limit) }
+                    branches.append(document(of: reader.catalog, branch: branch, removals))
                     return restorableRanges(of: reader.catalog) + table(of: removals)
                 }
             }
-            try Output.printAll(text + "\n")
+            let members: [(String, JSONValue)] = [
+                ("history", .string(listing.history.text)), ("objects", .integer(Int64(clamping: listing.count))),
+                ("bytes", .integer(Int64(clamping: listing.bytes))), ("lastWrittenMs", .integer(listing.modifiedMs)),
+                ("branches", .array(branches)),
+            ]
+            documents.append(.object(members))
+            if !arguments.has("json") { try Output.printAll(text + "\n") }
         }
+        if arguments.has("json") { try Output.printAll(JSONValue.array(documents).encoded + "\n") }
         return 0
     }
 
@@ -78,29 +89,56 @@ extension Command {
                 + "from \(TimeText.iso($0.firstMs)) to \(TimeText.iso($0.lastMs))"
         }
         if lines.isEmpty { lines = ["restorable: nothing"] }
-        lines += catalog.holes.map { hole in
-            let reason =
-                switch hole.kind {
-                case .damage: "missing"
-                case .gap: "never stored"
-                case .unfinished: "not stored yet"
-                }
-            return "\(reason): entries \(hole.entries.lowerBound) to \(hole.entries.upperBound)"
-        }
+        lines += catalog.holes.map { "\(reason(for: $0)): entries \($0.entries.lowerBound) to \($0.entries.upperBound)" }
         lines += catalog.bases.compactMap(\.missing).map { "missing: the object \($0.name(in: catalog.history))" }
         return lines.map { $0 + "\n" }.joined()
+    }
+
+    private static func reason(for hole: BackupCatalog.Hole) -> String {
+        switch hole.kind {
+        case .damage: "missing"
+        case .gap: "never stored"
+        case .unfinished: "not stored yet"
+        }
+    }
+
+    private static func change(of removal: Removal) -> String {
+        switch removal.kind {
+        case .topicDeleted: "topic deleted"
+        case .queueDeleted: "queue deleted"
+        case .queuePurged: "queue purged"
+        case .recordsDeleted: "records deleted"
+        }
+    }
+
+    /// One branch of a history, for --json. `branch` is nil if the history has no fork.
+    private static func document(of catalog: BackupCatalog, branch: WriterID?, _ removals: [Removal]) -> JSONValue {
+        func entry(_ index: UInt64) -> JSONValue { .integer(Int64(clamping: index)) }
+        func object(_ members: [(String, JSONValue)]) -> JSONValue { .object(members) }
+        func span(_ entries: ClosedRange<UInt64>, _ more: [(String, JSONValue)]) -> JSONValue {
+            object([("firstEntry", entry(entries.lowerBound)), ("lastEntry", entry(entries.upperBound))] + more)
+        }
+        let ranges = catalog.ranges.map {
+            span($0.entries, [("firstMs", .integer($0.firstMs)), ("lastMs", .integer($0.lastMs))])
+        }
+        let holes = catalog.holes.map { span($0.entries, [("reason", .string(reason(for: $0)))]) }
+        let missing = catalog.bases.compactMap(\.missing).map { JSONValue.string($0.name(in: catalog.history)) }
+        let changes = removals.map {
+            object([
+                ("timeMs", .integer($0.timeMs)), ("entry", entry($0.entry)), ("change", .string(change(of: $0))),
+                ("name", .name($0.name)), ("untilEntry", entry(max($0.entry, 1) - 1)),
+            ])
+        }
+        return object([
+            ("branch", branch.map { .string($0.text) } ?? .null), ("restorable", .array(ranges)),
+            ("holes", .array(holes)), ("missingObjects", .array(missing)), ("removals", .array(changes)),
+        ])
     }
 
     private static func table(of removals: [Removal]) -> String {
         if removals.isEmpty { return "" }
         let rows = removals.map { removal in
-            let change =
-                switch removal.kind {
-                case .topicDeleted: "topic deleted"
-                case .queueDeleted: "queue deleted"
-                case .queuePurged: "queue purged"
-                case .recordsDeleted: "records deleted"
-                }
+            let change = Self.change(of: removal)
             let before = max(removal.entry, 1) - 1
             return [TimeText.iso(removal.timeMs), "\(removal.entry)", change, removal.name.description, "\(before)"]
         }

@@ -337,6 +337,16 @@ import Testing
         #expect(try rig.restoredOffsets() == [30])
     }
 
+    @Test func anEmptiedBucketGetsAWholeCopyBeforeTheNextSweep() throws {
+        let rig = try BucketRig()
+        try rig.produce(4)
+        rig.cluster.run(milliseconds: 1_000)
+        rig.bucket.names.forEach(rig.bucket.remove)
+        rig.cluster.run(milliseconds: 61_000)
+        #expect(try rig.history().lastBreak == .damage)
+        #expect(try rig.restoredOffsets() == [4])
+    }
+
     @Test func anotherBucketGetsAWholeCopy() throws {
         let rig = try BucketRig()
         try rig.produce(4)

@@ -214,7 +214,7 @@ import Testing
         }
         #expect(throws: ObjectStoreError.self) { try RestorePoint(.newest, from: try rig.reader(copies: copies)) }
         isBroken = false
-        copies.flip(try copies.list("")[4].name, byte: 100, mask: 1)
+        copies.damage(try copies.list("")[4].name) { $0.removeLast(10) }
         let reader = try rig.reader(copies: copies)
         let point = try RestorePoint(.newest, from: reader)
         point.removeCopiesWhileReading()

@@ -59,7 +59,8 @@ final class BackupTask: CommitWaiter {
         backup.setLeading(false)
     }
 
-    func tick() {
+    /// `onProposed` gets the index of each entry that the task adds to the log.
+    func tick(onProposed: (UInt64) -> Void) {
         while appliedCount > 0 {
             appliedCount -= 1
             sent.removeFirst()(())
@@ -71,7 +72,10 @@ final class BackupTask: CommitWaiter {
             let proposal = unsent.removeFirst()
             sent.append(proposal.then)
             let result = leader.propose(.backups(.history(proposal.command)), waiter: self, ticket: 0)
-            if case .appended = result { continue }
+            if case .appended(let index) = result {
+                onProposed(index)
+                continue
+            }
             if leader.isActive { unsent.insert(Proposal(command: proposal.command, then: sent.removeLast()), at: 0) }
             return
         }
@@ -133,14 +137,19 @@ final class BackupTask: CommitWaiter {
         let id = history.id
         check(id.writersPrefix, after: nil, isWhole: true) { [unowned self] in
             check(id.partsPrefix, after: id.name(beforePartsFrom: history.mark + 1), isWhole: false) { [unowned self] in
-                guard let newest = history.bases.last else { return then() }
-                let name = BackupObject.manifest(newest.base).name(in: id)
-                requests.list(name) { [unowned self] page in
-                    guard page.objects.isEmpty else { return then() }
-                    context.report(.backup(.missing("the object \(name)")))
-                    beginHistory(reason: .damage)
-                }
+                checkNewestBase(then: then)
             }
+        }
+    }
+
+    /// Calls `then`, unless the bucket lacks the manifest of the newest base. A new history begins in that case.
+    func checkNewestBase(giveUp: BackupRequests.GiveUp? = nil, then: @escaping () -> Void) {
+        guard let newest = history.bases.last else { return then() }
+        let name = BackupObject.manifest(newest.base).name(in: history.id)
+        requests.list(name, giveUp: giveUp) { [unowned self] page in
+            guard page.objects.isEmpty else { return then() }
+            context.report(.backup(.missing("the object \(name)")))
+            beginHistory(reason: .damage)
         }
     }
 

@@ -6,7 +6,11 @@ import HoldfastPorts
 /// Makes bases, lets them expire, and sweeps the history. It does one thing at a time, so a sweep never meets a base
 /// that is being stored.
 final class BaseKeeper {
+    /// Interval at which the leader looks for the newest base. An emptied bucket must not wait for the next sweep.
+    private static let checkInterval = Duration.minutes(1)
+
     private var isBusy = false
+    private var checkTick: Int
     /// A base whose state is stored, and whose manifest waits for the mark.
     private var waiting: (kept: KeptBase, manifest: BackupManifest)?
 
@@ -24,6 +28,7 @@ final class BaseKeeper {
         self.replica = replica
         requests = backup.requests
         context = replica.context
+        checkTick = replica.context.tick(in: Self.checkInterval)
     }
 
     /// Entry that the mark must reach before a base is complete; 0 if no base waits.
@@ -41,11 +46,22 @@ final class BaseKeeper {
             return makeBase()
         }
         if context.ticks >= backup.sweepTick { return expire() }
+        if context.ticks >= checkTick { return checkNewestBase() }
         let isOld = nowMs.distance(to: max(newest.madeAtMs, 0)).magnitude >= settings.baseInterval.wholeMilliseconds
         if isOld, history.lastChange(through: replica.appliedIndex) > newest.base.last { makeBase() }
     }
 
     // MARK: Bases
+
+    /// A failed check raises no alarm. The uploads and the sweeps do that.
+    private func checkNewestBase() {
+        isBusy = true
+        let end = { [unowned self] in
+            checkTick = context.tick(in: Self.checkInterval)
+            isBusy = false
+        }
+        task.checkNewestBase(giveUp: { _ in end() }, then: end)
+    }
 
     private func makeBase() {
         let history = task.history

@@ -69,7 +69,7 @@ final class LeaderTasks: CommitWaiter {
 
     func tick() {
         rewriter.tick()
-        backup?.tick()
+        backup?.tick(onProposed: rewriter.onBackupEntry)
         replica.consensus.drain()
         guard leader.isActive, replica.context.ticks % Self.ticksPerCheck == 0 else { return }
         let now = replica.context.clock.now
