@@ -251,6 +251,21 @@ import Testing
         #expect([plan(livePercent: 60), plan(livePercent: 60), plan(livePercent: 30)] == [nil, nil, 10])
     }
 
+    /// Each move made the continuous backup log a mark, and each mark allowed the next move.
+    @Test func theEntriesOfTheBackupCauseNoFurtherMove() {
+        var planner = SpacePlanner(livePercent: 25)
+        for index in UInt64(1)...10 {
+            planner.onMoved(by: index, batchBytes: 100, overheadBytes: 0, emptyingBytes: nil)
+        }
+        planner.onUpkeep(by: 11)
+        func plan(lastIndex: UInt64) -> UInt64? {
+            var log = survey(livePercents: [10])
+            log.lastIndex = lastIndex
+            return planner.planMove(log)
+        }
+        #expect([plan(lastIndex: 11), plan(lastIndex: 12)] == [nil, 10])
+    }
+
     @Test func aStepFitsTheRoom() {
         #expect(move([100, 100, 0]) == nil)
         for (room, end) in [(900_000, nil), (1_500_000, 10), (4_000_000, 30)] as [(Int64, UInt64?)] {

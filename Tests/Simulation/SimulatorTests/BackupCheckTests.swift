@@ -223,7 +223,9 @@ struct BackupRunTests {
             + "link-bandwidth = none; ending = none; fault-phase = 4000000; backup.down-in-recovery = yes; "
             + "backup.faults = bucket-slow; backup.upload-ms = 200; backup.base-ms = 1000"
         var coverage = Coverage()
-        var isCovered: Bool { coverage[.bucketSilent] > 0 && coverage[.baseStored] >= 3 && coverage[.backupRestored] >= 6 }
+        var isCovered: Bool {
+            coverage[.bucketSilent] > 0 && coverage[.baseStored] >= 3 && coverage[.backupRestored] >= 6
+        }
         // The counts depend on timing, so the test takes as many seeds as it needs.
         for seed in 1...12 as ClosedRange<UInt64> where !isCovered {
             let result = Simulation(plan: SimulationPlan(seed: seed, fixing: choices)).run()

@@ -1,5 +1,6 @@
 """holdfast backup --keep, its token, and the age of the last backup."""
 
+import json
 import os
 import re
 import subprocess

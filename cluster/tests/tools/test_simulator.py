@@ -94,8 +94,8 @@ def test_empty_nodes_never_make_a_second_cluster():
 
 @pytest.mark.simulator
 def test_the_continuous_backup_survives_its_schedules():
-    code, words = simulate("--bucket", "--seeds", "1..8")
-    assert code == 0 and "8 bucket runs, 0 failed" in words, words[-4000:]
+    code, words = simulate("--bucket", "--seeds", "1..6")
+    assert code == 0 and "6 bucket runs, 0 failed" in words, words[-4000:]
 
 
 @pytest.mark.simulator

@@ -89,7 +89,9 @@ extension Command {
                 + "from \(TimeText.iso($0.firstMs)) to \(TimeText.iso($0.lastMs))"
         }
         if lines.isEmpty { lines = ["restorable: nothing"] }
-        lines += catalog.holes.map { "\(reason(for: $0)): entries \($0.entries.lowerBound) to \($0.entries.upperBound)" }
+        lines += catalog.holes.map {
+            "\(reason(for: $0)): entries \($0.entries.lowerBound) to \($0.entries.upperBound)"
+        }
         lines += catalog.bases.compactMap(\.missing).map { "missing: the object \($0.name(in: catalog.history))" }
         return lines.map { $0 + "\n" }.joined()
     }
