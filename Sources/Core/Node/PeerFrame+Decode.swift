@@ -73,7 +73,8 @@ extension PeerFrame {
         case .space:
             .space(
                 SpaceReport(
-                    space: DiskSpace(free: try reader.uint64(), total: try reader.uint64()), isLow: try reader.read()))
+                    space: DiskSpace(free: try reader.uint64(), total: try reader.uint64()),
+                    bytesForBucket: try reader.uint64(), isLow: try reader.read()))
         }
     }
 

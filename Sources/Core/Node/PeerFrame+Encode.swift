@@ -59,6 +59,7 @@ extension PeerFrame {
         case .space(let report):
             writer.bytes.uint64(report.space.free)
             writer.bytes.uint64(report.space.total)
+            writer.bytes.uint64(report.bytesForBucket)
             writer.bytes.uint8(report.isLow ? 1 : 0)
         }
         return writer.finish()

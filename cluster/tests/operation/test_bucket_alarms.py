@@ -19,7 +19,9 @@ def test_a_refusing_bucket_is_an_alarm_until_the_upload_has_caught_up(new_cluste
     leader = cluster.leader()
     api = Api(leader, admin_token(cluster))
     api.until(lambda overview: overview["backup"]["continuous"]["bases"] == 1, "/overview")
-    assert f"backup to {bucket.url}: " in holdfast(cluster, "status", "--admin", cluster.admin)
+    history = leader.status()["continuousBackup"]["history"]
+    status = holdfast(cluster, "status", "--admin", cluster.admin)
+    assert f"backup to {bucket.url}: " in status and f", history {history}\n" in status
 
     bucket.proxy.refuse()
     api("/topic/create", name="t", partitions=1)
@@ -34,4 +36,4 @@ def test_a_refusing_bucket_is_an_alarm_until_the_upload_has_caught_up(new_cluste
     with chromium() as browser:
         tab = Tab(browser)
         tab.open(leader)
-        tab.sees(".verdict", "The backup in the bucket is up to date.")
+        tab.sees(".verdict", f"The backup in the bucket is up to date. Its history is {history}.")

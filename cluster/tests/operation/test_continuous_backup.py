@@ -184,11 +184,19 @@ def test_a_purged_queue_and_a_deleted_topic_come_back(new_cluster, bucket, scrat
         rows = re.findall(r"^(\S+Z) +\d+ +(\w+ \w+) +(\S+) +(\d+)$", listing, re.MULTILINE)
         assert [row[1:3] for row in rows] == [("queue purged", queue), ("queue deleted", queue), ("topic deleted", "t")]
         assert "--until-entry" in restore_topic(queue, code=1)
+        too_early = restore_topic(queue, "--until", "1d", code=1)
+        assert re.search(r"restore entries \d+ to \d+, from \S+Z to \S+Z", too_early)
+        assert re.search(r"written from \S+Z to \S+Z", listing)
+        config = scratch / "node.conf"
+        config.write_text("".join(f"{name} = {value}\n" for name, value in bucket.settings.items()))
+        assert rows[0][0] in holdfast(cluster, "backup", "list", bucket.url, "--config", config)
         before = int(datetime.fromisoformat(rows[0][0]).timestamp() * 1000) - 1000
-        assert "restored bindings: 1" in restore_topic(queue, "--until", f"@{before}")
+        text = restore_topic(queue, "--until", f"@{before}")
+        assert "restored bindings: 1" in text and "queue purged" not in text
         client.publish("job.new", b"new", exchange=exchange)
         assert bodies(client.drain(queue)) == [b"one", b"two", b"new"]
-        assert "gets no bindings" in restore_topic(queue, "--until-entry", rows[1][3], "--as", "copy")
+        text = restore_topic(queue, "--until-entry", rows[1][3], "--as", "copy")
+        assert "gets no bindings" in text and "(queue purged)" in text and f"with --until-entry {rows[0][3]} " in text
         client.publish("job.new", b"only for the original", exchange=exchange)
         assert bodies(client.drain("copy")) == [b"after the purge"]
     restore_topic("t", "--until-entry", rows[2][3])

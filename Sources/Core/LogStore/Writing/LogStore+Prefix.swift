@@ -23,6 +23,12 @@ extension LogStore {
         return saveState() + spares.recycleOrRemove(dropped, .shared)
     }
 
+    /// Whether `path` names a segment before the first one of the log.
+    package func isDeletedSegment(_ path: String) -> Bool {
+        let name = String(path.split(separator: "/").last ?? "")
+        return FileNames.number(of: name, suffix: FileNames.segmentSuffix).map { $0 < segments[0].first } ?? false
+    }
+
     /// Last index of the segment with entry `index`; nil if the log lacks the entry or may still write to the segment.
     package func sealedEnd(of index: UInt64) -> UInt64? {
         guard let segment = segment(of: index), segment.first != segments[segments.count - 1].first,

@@ -4,14 +4,21 @@ import HoldfastRaft
 /// Free space on a node's disk, and whether that is too little.
 package struct SpaceReport: Equatable, Sendable {
     package let space: DiskSpace
+    /// Size of the obsolete segments that stay for the bucket, in bytes. The node deletes them before its disk is low.
+    package var bytesForBucket: UInt64 = 0
     /// Whether the free space is below the node's own watermark (`DiskSpaceMonitor.watermark`).
     package let isLow: Bool
+
+    /// Bytes that would be free without a bucket.
+    fileprivate var freeWithoutBucket: UInt64 { space.free + min(bytesForBucket, .max - space.free) }
 }
 
 /// Free space on the members' disks. Decides whether this node, as a leader, accepts records.
 struct DiskCapacity {
     private let node: NodeID
     var minimumFreeBytes: UInt64
+    /// See `SpaceReport.bytesForBucket`.
+    var bytesForBucket: UInt64 = 0
     private(set) var own: SpaceReport?
     /// Last space report of each other node. Reports need not expire: an unreachable node counts as full anyway.
     private var others: [NodeID: SpaceReport] = [:]
@@ -58,7 +65,7 @@ struct DiskCapacity {
     private mutating func update(_ space: DiskSpace) -> ReplicaEvent? {
         let wasLow = isLow(node)
         let isLow = wasLastReadingLow || space.free < minimumFreeBytes
-        own = SpaceReport(space: space, isLow: isLow)
+        own = SpaceReport(space: space, bytesForBucket: bytesForBucket, isLow: isLow)
         return isLow == wasLow ? nil : isLow ? .diskLow(space) : .diskHasCapacity(space)
     }
 
@@ -76,20 +83,21 @@ struct DiskCapacity {
         own.map { report in peers.map { .send(.space(report), to: $0) } } ?? []
     }
 
-    /// Used bytes of this node's disk, and free bytes above the watermark; nil before the first reading.
+    /// Used bytes of this node's disk, and free bytes above the watermark; nil before the first reading. Segments that
+    /// stay for the bucket count as free, so that its outage shrinks no share.
     func usableSpace(_ raft: borrowing Raft) -> (used: UInt64, free: UInt64)? {
-        guard let space = own?.space, let free = freeBytes(raft) else { return nil }
-        return (space.total - min(space.total, space.free), free - min(free, minimumFreeBytes))
+        guard let own, let free = freeBytes(raft, measure: { $0.freeWithoutBucket }) else { return nil }
+        return (own.space.total - min(own.space.total, own.freeWithoutBucket), free - min(free, minimumFreeBytes))
     }
 
     /// Free bytes, with the reserve; nil before the first reading. A leader has no more than a majority of the voters.
-    func freeBytes(_ raft: borrowing Raft) -> UInt64? {
-        guard var free = own?.space.free else { return nil }
+    func freeBytes(_ raft: borrowing Raft, measure: (SpaceReport) -> UInt64 = { $0.space.free }) -> UInt64? {
+        guard var free = own.map(measure) else { return nil }
         if raft.role == .leader {
             let voters = raft.membership.voters
             let reports = voters.filter { raft.answers($0) }.map { NodeID($0) }
                 .compactMap { $0 == node ? own : others[$0] }
-            let needed = reports.map(\.space.free).sorted(by: >).dropFirst(Quorum.size(voters: voters.count) - 1)
+            let needed = reports.map(measure).sorted(by: >).dropFirst(Quorum.size(voters: voters.count) - 1)
             free = min(free, needed.first ?? free)
         }
         return free

@@ -15,6 +15,10 @@ package final class DiskSpaceMonitor {
     var promisedBytes = 0
     /// Value of `roomForRewrites` that a waiting move or compaction needs; 0 if none waits.
     var wantedRoom: Int64 = 0
+    /// Size of the obsolete segments that stay for the bucket, in bytes.
+    var bytesForBucket: UInt64 = 0
+    /// Value of `bytesForBucket` at the last reading.
+    private var earlierBytesForBucket: UInt64 = 0
     private var capacity: DiskCapacity
     /// Earliest tick for the next leadership transfer.
     private var nextTransferTick = 0
@@ -162,6 +166,9 @@ package final class DiskSpaceMonitor {
 
     private func spaceRead(_ space: DiskSpace) {
         capacity.minimumFreeBytes = watermark
+        // Segments count for one more reading, because their deletion takes time.
+        capacity.bytesForBucket = max(bytesForBucket, earlierBytesForBucket)
+        earlierBytesForBucket = bytesForBucket
         if let event = capacity.onRead(space) {
             context.report(event)
             report(to: consensus.otherMembers)

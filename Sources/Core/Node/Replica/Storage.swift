@@ -81,14 +81,16 @@ final class Storage {
 
     // MARK: Jobs
 
-    /// Runs a long blocking job on a background thread.
+    /// Runs a long blocking job on a background thread. Its segment may be deleted meanwhile, which is not reported.
     func run<Value: Sendable>(
         _ job: @escaping @Sendable (any Disk) throws(DiskError) -> Value, reportsFailure: Bool = true,
         then completed: @escaping (Result<Value, DiskError>) -> Void
     ) {
         let result = JobResult<Value>()
-        let token = work.addJob { [context] failure in
-            if let failure, reportsFailure { context.report(.jobFailed(failure)) }
+        let token = work.addJob { [unowned self] failure in
+            if let failure, reportsFailure, !(failure.isMissing && log.isDeletedSegment(failure.path)) {
+                context.report(.jobFailed(failure))
+            }
             completed(result.outcome(failure))
         }
         disk.run({ (disk: any Disk) throws(DiskError) in result.value = try job(disk) }, token: token)

@@ -60,7 +60,7 @@ struct RewriteScanner {
             segments: remaining, liveBytes: Array(liveBytes.bySegment[deleted...]),
             bytesToEmpty: Array(liveBytes.toEmptyBySegment[deleted...]), firstIndex: replica.log.firstIndex,
             lastIndex: replica.log.lastIndex, firstPinned: liveBytes.firstPinned,
-            holds: replica.snapshots.holds.ranges(in: remaining, withSilent: false),
+            holds: replica.snapshots.holds.ranges(in: remaining, withSilent: false, forMoves: true),
             room: replica.diskSpace.roomForRewrites, areWritesBlocked: replica.diskSpace.areWritesBlocked)
     }
 }

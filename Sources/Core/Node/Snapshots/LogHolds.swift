@@ -12,7 +12,7 @@ import HoldfastRaft
 final class LogHolds {
     /// Last entry of the segments that this node, as a leader, has chosen to empty. A silent follower cannot hold them.
     var emptiedThrough: UInt64 = 0
-    /// The shares of the disk, which the continuous backup's hold must not use up; nil on a node without a bucket.
+    /// The shares of the disk; nil on a node without a bucket.
     var bucketShares: DiskShares?
 
     private let machine: StateMachine
@@ -37,8 +37,11 @@ final class LogHolds {
     /// Range of each hold: the log cannot be deleted through an entry in it. `segments` are the sealed segments.
     ///
     /// A follower that lacks entries up to `damaged` holds nothing, because it cannot get them from this node.
+    ///
+    /// With `forMoves`, the result says which segments are not worth emptying. Once a share is nearly used up, those of
+    /// the bucket are worth it: they stay, but count as free space for the shares.
     func ranges(
-        in segments: [(last: UInt64, bytes: UInt64)], withSilent: Bool, damaged: UInt64 = 0
+        in segments: [(last: UInt64, bytes: UInt64)], withSilent: Bool, damaged: UInt64 = 0, forMoves: Bool = false
     ) -> [Range<UInt64>] {
         let isShort = diskSpace.isLow(context.node) || diskSpace.areWritesBlocked
         var starts = isShort ? [] : backups.sessions.nextEntries.filter { $0 >= storage.log.firstIndex }
@@ -49,7 +52,8 @@ final class LogHolds {
         }
         let limit = context.settings.maximumHeldBytes + (storage.log.newestSnapshot?.fileSize ?? 0)
         var holds = starts.map { (start: $0, limit: limit) }
-        if !isShort, let hold = holdForBucket(damaged: damaged) { holds.append(hold) }
+        let ignoresBucket = isShort || forMoves && bucketShares?.isShareUsedUp == true
+        if !ignoresBucket, let hold = holdForBucket(damaged: damaged) { holds.append(hold) }
         return holds.map { start, limit in
             var bytes: UInt64 = 0
             for segment in segments where segment.last >= start {
@@ -65,11 +69,18 @@ final class LogHolds {
     /// The hold ends well before it could stop a producer. It leaves a tenth of its room, because live records may have
     /// to move before anything is deleted. Two segments remain, so that a working upload gets no gaps on a small disk.
     private func holdForBucket(damaged: UInt64) -> (start: UInt64, limit: UInt64)? {
-        guard let shares = bucketShares, let mark = machine.broker.backups.history?.mark else { return nil }
+        guard bucketShares != nil, let mark = machine.broker.backups.history?.mark else { return nil }
         let segment = context.settings.log.segmentBytes
         let free = diskSpace.lastReading?.space.free ?? .max
-        let isTight = free < max(2 * diskSpace.watermark, 4 * segment) || shares.isShareUsedUp
+        let isTight = free < max(2 * diskSpace.watermark, 4 * segment)
         return (max(mark + 1, storage.log.firstIndex, damaged + 1), isTight ? 2 * segment : 9 * min(free, 1 << 60))
+    }
+
+    /// Records the obsolete segments that stay because of a hold.
+    func onHeld(_ segments: [(last: UInt64, bytes: UInt64)]) {
+        context.metrics.heldBytes = segments.reduce(0) { $0 + $1.bytes }
+        let mark = bucketShares == nil ? nil : machine.broker.backups.history?.mark
+        diskSpace.bytesForBucket = segments.reduce(0) { $0 + ($1.last > mark ?? .max ? $1.bytes : 0) }
     }
 
     /// First entry that a follower holds; nil if it holds none. While space is short, a follower that is behind holds

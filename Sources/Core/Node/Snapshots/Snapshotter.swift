@@ -153,7 +153,7 @@ final class Snapshotter {
     func deleteFirstSegment() {
         let firstLive = machine.broker.lowestLiveIndex ?? UInt64.max
         let obsolete = storage.log.sealedSegments(through: min(machine.appliedIndex, firstLive - 1))
-        guard let end = obsolete.last?.last else { return }
+        guard let end = obsolete.last?.last else { return holds.onHeld([]) }
         // A follower whose hold ends continues from a snapshot. An old one would still have the deleted records.
         if holds.ranges(in: obsolete, withSilent: false).contains(where: { $0.upperBound <= end }), canTake,
             storage.log.newestSnapshot?.index ?? 0 < machine.appliedIndex,
@@ -180,7 +180,7 @@ final class Snapshotter {
         for hold in holds.ranges(in: obsolete, withSilent: true, damaged: damaged) where hold.contains(needed - 1) {
             keep = min(keep, hold.lowerBound)
         }
-        context.metrics.heldBytes = obsolete.reduce(0) { $0 + ($1.last >= keep ? $1.bytes : 0) }
+        holds.onHeld(obsolete.filter { $0.last >= keep })
         let first = storage.log.firstIndex
         let operations = storage.log.deletePrefix(before: keep)
         guard !operations.isEmpty else { return }

@@ -5,18 +5,29 @@ import HoldfastPorts
 
 extension Flag {
     /// Flags that say how to reach a bucket. They have the names of a node's settings.
-    static let bucket = BucketSettings.options.map { Flag($0.name, $0.placeholder, $0.help) }
+    static let bucket =
+        BucketSettings.options.map { Flag($0.name, $0.placeholder, $0.help) }
+        + [Flag("config", "FILE", "configuration file of a node; only its object-store-* settings are used")]
 }
 
 extension Arguments {
     /// Opens `location`, which is s3://BUCKET/PREFIX or a directory. With `creating`, creates a missing directory.
-    /// A flag of `Flag.bucket` that is not given comes from the same environment variable as for a node.
+    /// A flag of `Flag.bucket` that is not given comes from the environment or from `--config`, as for a node.
     func objectStore(at location: String, creating: Bool = false) throws(CommandError) -> BlockingObjectStore {
         var bucket: BucketSettings?
         if location.drop(while: { $0.isLetter || $0.isNumber }).hasPrefix("://") {
             var values: [String: String] = [:]
-            for setting in Setting.bucket {
-                values[setting.name] = given(setting.name) ?? BucketSettings.processVariables(setting.environmentName)
+            do throws(ConfigurationError) {
+                let file = try SettingValues(
+                    arguments: given("config").map { ["--config", $0] } ?? [], environment: [:],
+                    readFile: Command.readConfiguration)
+                for setting in Setting.bucket {
+                    let name = setting.name
+                    values[name] = given(name) ?? BucketSettings.processVariables(setting.environmentName)
+                    if values[name] == nil { values[name] = try file.optionalText(name) }
+                }
+            } catch {
+                throw .usage(error.description)
             }
             do {
                 bucket = try BucketSettings(url: location, values: values)

@@ -63,6 +63,7 @@ struct BackupSource {
     func read(copies: (any Disk)? = nil) throws(CommandError) -> (RestorePoint, BackupReader) {
         try Command.namingErrors(with: location) {
             let reader = try backups.reader(branch: branch, copies: copies)
+            reader.timeText = TimeText.iso
             let point = try watching(reader) { try RestorePoint(target, from: reader) }
             if let shortfall = point.shortfall { Console.error("warning: \(shortfall)") }
             return (point, reader)

@@ -17,6 +17,8 @@ extension Command {
             Each cluster that has written to the backup has a history. To undo a deletion or a purge, give its
             UNTIL-ENTRY to 'holdfast restore-topic' as --until-entry. Only a bucket has the deletions and purges.
 
+            'holdfast status' shows the history of a running cluster.
+
             The command judges by the names of the objects. 'holdfast verify' reads them all.
             """
     ) { arguments throws(CommandError) in
@@ -25,9 +27,10 @@ extension Command {
         var documents: [JSONValue] = []
         for listing in source.backups.histories.sorted(by: { $0.modifiedMs < $1.modifiedMs }) {
             let size = NumberText.bytes(Int64(clamping: listing.bytes))
+            let firstMs = source.backups.firstWrittenMs(of: listing.history)
             var text =
                 "history \(listing.history.text): \(listing.count) objects, \(size), "
-                + "last written \(TimeText.iso(listing.modifiedMs))\n"
+                + "written from \(TimeText.iso(firstMs)) to \(TimeText.iso(listing.modifiedMs))\n"
             var branches: [JSONValue] = []
             for branch in source.branches(of: listing) {
                 if let branch { text += "branch \(branch.text):\n" }
@@ -41,7 +44,7 @@ extension Command {
             let members: [(String, JSONValue)] = [
                 ("history", .string(listing.history.text)), ("objects", .integer(Int64(clamping: listing.count))),
                 ("bytes", .integer(Int64(clamping: listing.bytes))), ("lastWrittenMs", .integer(listing.modifiedMs)),
-                ("branches", .array(branches)),
+                ("firstWrittenMs", .integer(firstMs)), ("branches", .array(branches)),
             ]
             documents.append(.object(members))
             if !arguments.has("json") { try Output.printAll(text + "\n") }
@@ -104,7 +107,7 @@ extension Command {
         }
     }
 
-    private static func change(of removal: Removal) -> String {
+    static func change(of removal: Removal) -> String {
         switch removal.kind {
         case .topicDeleted: "topic deleted"
         case .queueDeleted: "queue deleted"

@@ -43,7 +43,7 @@ extension Command {
         do throws(CommandError) {
             try namingErrors(with: backup.location) {
                 let (point, reader) = try backup.read(copies: copies)
-                try restoreTopic(at: point, from: backup.location, &run, arguments)
+                try restoreTopic(at: point, of: reader, from: backup.location, &run, arguments)
                 try reader.removeCopies()
             }
         } catch {
@@ -58,7 +58,8 @@ extension Command {
     }
 
     private static func restoreTopic(
-        at point: RestorePoint, from location: String, _ run: inout RestoreRun, _ arguments: Arguments
+        at point: RestorePoint, of reader: BackupReader, from location: String, _ run: inout RestoreRun,
+        _ arguments: Arguments
     ) throws {
         if let damage = point.image.damage.lines.first {
             throw BackupError("\(damage). Use another backup, or 'holdfast restore' with --give-up-damaged")
@@ -68,6 +69,7 @@ extension Command {
         Console.error(
             "restoring from \(point.text); to continue an interrupted run, use --until-entry \(point.last.index)")
         Progress.show("finding the records")
+        let removal = try reader.removals(limit: 1_000).last { $0.name == topic.name && $0.entry <= point.last.index }
         var sources = [try BackupTopic(topic, at: point)]
         if state.waitingCount(for: topic.number) > 0,
             let list = state.waitingList(of: topic.number).flatMap(state.storedTopic(number:))
@@ -86,6 +88,12 @@ extension Command {
         let groupCount = positions.groups.count - run.movedGroups.count
         if !positions.groups.isEmpty { text += "restored positions of groups: \(groupCount)\n" }
         try Output.printAll(text)
+        if let removal {
+            Console.error(
+                "note: this point is after entry \(removal.entry) of \(TimeText.iso(removal.timeMs)) "
+                    + "(\(change(of: removal))). To get back what that has removed, restore with "
+                    + "--until-entry \(max(removal.entry, 1) - 1) and a new name in --as")
+        }
         for group in run.movedGroups.sorted() {
             Console.error("warning: group '\(group.description.printable)' has read meanwhile, and keeps its position")
         }

@@ -159,7 +159,9 @@ package struct ClusterStatus {
         guard let age = backup["ageSeconds"]?.int, backup["bases"]?.int ?? 0 > 0 else {
             return "backup to \(bucket.printable): nothing can be restored yet\n"
         }
-        return "backup to \(bucket.printable): \(age) s behind, stored through entry \(Self.number(backup["mark"]))\n"
+        let history = backup["history"]?.text ?? "-"
+        return "backup to \(bucket.printable): \(age) s behind, stored through entry \(Self.number(backup["mark"])), "
+            + "history \(history.printable)\n"
     }
 
     /// One line for each node that copies the leader's data.

@@ -62,9 +62,10 @@ function leadership({ leader, leaderSince, servedBy, time, nodes }) {
 }
 
 function lastBackup({ backup }) {
-  const { bases, ageSeconds } = backup?.continuous ?? {};
+  const { bases, ageSeconds, history: id } = backup?.continuous ?? {};
   if (bases === 0) return " The bucket has no complete backup yet.";
-  if (bases) return ` The backup in the bucket is ${ageSeconds ? `${age(1000 * ageSeconds)} behind` : "up to date"}.`;
+  const lag = ageSeconds ? `${age(1000 * ageSeconds)} behind` : "up to date";
+  if (bases) return ` The backup in the bucket is ${lag}. Its history is ${id}.`;
   return Number.isInteger(backup?.ageSeconds) ? ` The last backup is ${age(1000 * backup.ageSeconds)} old.` : "";
 }
 

@@ -169,6 +169,68 @@ import Testing
         #expect(try rig.history().lastBreak == .gap)
     }
 
+    @Test func aFullShareEndsNoHoldAndTheHoldShrinksNoShare() throws {
+        let rig = try BucketRig(minimumFreeBytes: 16 << 10)
+        let mark = try rig.history().mark
+        for replica in rig.replicas { replica.ledger.limits.areRulesEnforced = true }
+        rig.bucket.faults.outage = .unreachable
+        // This record keeps the deleted ones after it on the disk, until it moves.
+        try Writer(rig.cluster, topic: "pinned").produce(["p"])
+        try rig.produce(100)
+        try rig.writer.recreateTopic()
+        try rig.produce(900)
+        let leader = try rig.leader()
+        let usage = UInt64(leader.broker.topics.reduce(0) { $0 + $1.partitions[0].byteCount })
+        try #require(leader.diskSpace.bytesForBucket < 50_000)
+        // The owner has 95 % of its share: at first by the free space alone, and then only with the held segments.
+        for _ in 0..<2 {
+            let free = usage / 4 * 21 / 20 + leader.diskSpace.watermark - leader.diskSpace.bytesForBucket
+            for member in rig.cluster.members { member.disk.reportedFreeBytes = free }
+            rig.cluster.run(milliseconds: 5_000)
+            #expect(rig.replicas.allSatisfy { $0.log.firstIndex <= mark + 1 && $0.diskSpace.bytesForBucket > 150_000 })
+        }
+        #expect(leader.diskShares.isShareUsedUp && !leader.diskShares.isExceeded)
+        rig.bucket.faults.outage = nil
+        rig.cluster.run(milliseconds: 5_000)
+        #expect(try rig.history().lastBreak == nil && rig.history().mark > mark)
+        #expect(rig.replicas.allSatisfy { $0.diskSpace.bytesForBucket == 0 })
+    }
+
+    @Test func aJobThatMissesADeletedSegmentReportsNothing() throws {
+        let rig = try BucketRig()
+        func segments() throws -> [String] {
+            let names = try #require(rig.cluster.leader).disk.list(Node.groupDirectory).map(\.name)
+            return names.filter { $0.hasSuffix(".log") }.sorted().map { Node.groupDirectory + "/" + $0 }
+        }
+        let deleted = try #require(try segments().first)
+        try rig.produce(60)
+        try rig.writer.recreateTopic()
+        rig.cluster.run(milliseconds: 3_000)
+        let kept = try #require(try segments().first)
+        try #require(kept != deleted)
+        var reported: [String] = []
+        try rig.leader().callbacks.onEvent = { if case .jobFailed(let failure) = $0 { reported.append(failure.path) } }
+        for path in [deleted, kept] {
+            let failure = DiskError(operation: "open", path: path, errno: 2, reason: "No such file")
+            try rig.leader().storage.run({ (_: any Disk) throws(DiskError) -> Int in throw failure }) { _ in }
+        }
+        rig.cluster.settle()
+        #expect(reported == [kept])
+    }
+
+    @Test func aFollowerWithAnotherBucketTellsIt() throws {
+        let rig = try BucketRig()
+        let follower = try #require(rig.cluster.members.first { $0 !== rig.cluster.leader })
+        for bucket in [SimulatedBucket(seed: 2, clock: rig.cluster.clock), rig.bucket] {
+            rig.cluster.crash(follower, losesPower: false)
+            rig.cluster.bucket = bucket
+            try rig.cluster.start(follower)
+            rig.cluster.run(milliseconds: 1_000)
+            let failing = rig.replicas.filter { $0.continuousBackup?.lastingFailure?.kind == .refused }
+            #expect(failing.map(\.node) == (bucket === rig.bucket ? [] : [follower.id]))
+        }
+    }
+
     @Test func aRestoredOrEmptyClusterHasItsOwnHistory() throws {
         let rig = try BucketRig(baseInterval: .seconds(1))
         let id = try rig.history().id

@@ -25,7 +25,7 @@ extension PeerFrame {
         bootEpochs.add(tag: 1)
         bootEpochs.remember(bootEpochs, of: 8)
         return [
-            .space(SpaceReport(space: DiskSpace(free: 1 << 30, total: 1 << 40), isLow: true)),
+            .space(SpaceReport(space: DiskSpace(free: 1 << 30, total: 1 << 40), bytesForBucket: 1 << 20, isLow: true)),
             .raft(.preVoteRequest(VoteRequest(term: 3, last: position, isTransfer: false)), entries: []),
             .raft(.voteReply(VoteReply(term: 3, isGranted: true)), entries: []),
             .raft(.append(append), entries: [command, change]),

@@ -19,6 +19,10 @@ package final class ContinuousBackup {
     private var isLeading = false
     /// Tick of the next test of access; nil while one runs.
     private var probeTick: Int? = 0
+    /// The history that this follower has last looked for, and the tick of the next search; nil while one runs.
+    private var search: (history: HistoryID?, tick: Int)? = (nil, 0)
+    /// Set while this follower's bucket lacks the cluster's history.
+    private var searchFailure: ObjectStoreError?
     /// The last entry whose time was read from the disk, because it was the oldest one that the bucket lacks.
     private var oldest: (index: UInt64, timeMs: Int64?) = (0, nil)
     private var isReadingTime = false
@@ -45,7 +49,7 @@ package final class ContinuousBackup {
     }
 
     /// Last error of this node's uploads or of its test of access; nil while they succeed.
-    package var failure: ObjectStoreError? { requests.failure }
+    package var failure: ObjectStoreError? { requests.failure ?? searchFailure }
 
     /// An error that needs an operator: a refusal, a failure that has lasted for `alarmAge`, or a failed sweep.
     package var lastingFailure: ObjectStoreError? {
@@ -75,6 +79,8 @@ package final class ContinuousBackup {
         self.isLeading = isLeading
         requests.cancelAll()
         probeTick = 0
+        search = (nil, 0)
+        searchFailure = nil
         sweepFailure = nil
         missing = nil
     }
@@ -84,6 +90,10 @@ package final class ContinuousBackup {
         guard let history = machine.broker.backups.history else { return }
         readTime(of: history.savedThrough + 1)
         if !isLeading, let tick = probeTick, tick <= context.ticks { probe(history.id) }
+        if !isLeading, !history.bases.isEmpty, let search, search.history != history.id || search.tick <= context.ticks
+        {
+            look(for: history.id)
+        }
     }
 
     private func readTime(of index: UInt64) {
@@ -94,6 +104,20 @@ package final class ContinuousBackup {
         reader.readTime(ofEntry: index) { [unowned self] time in
             isReadingTime = false
             oldest = (index, time)
+        }
+    }
+
+    /// Looks for any base of the history. A follower with another bucket than the leader's finds none.
+    private func look(for history: HistoryID) {
+        search = nil
+        requests.list(history.basesPrefix) { [unowned self] page in
+            let settings = context.settings.backup
+            let isFound = !page.objects.isEmpty
+            let text = "it lacks the cluster's history \(history.text); give all nodes the same object-store settings"
+            let error = isFound ? nil : ObjectStoreError(.refused, text)
+            if let error, error != searchFailure { context.report(.backup(.failing(error))) }
+            searchFailure = error
+            search = (history, context.tick(in: isFound ? settings.baseInterval : settings.alarmAge))
         }
     }
 

@@ -129,6 +129,7 @@ extension HistoryID {
     package var prefix: String { text + "/" }
     /// A list that continues after this name leaves out the rest of the history.
     package var endOfNames: String { prefix + "~" }
+    var basesPrefix: String { prefix + "bases/" }
     var partsPrefix: String { prefix + "parts/" }
     var writersPrefix: String { prefix + "writers/" }
 

@@ -24,6 +24,8 @@ package final class BackupReader {
     package private(set) var problems: [String] = []
     /// Gets the index of the next entry, and of the last entry of this reading.
     package var onProgress: (UInt64, UInt64) -> Void = { _, _ in }
+    /// Formats a time in milliseconds since 1970 for an error.
+    package var timeText: (Int64) -> String = { "@\($0)" }
 
     let downloads: Downloads
     /// All listed objects, with those that the catalog leaves out.

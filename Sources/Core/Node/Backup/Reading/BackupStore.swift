@@ -73,7 +73,8 @@ package struct BackupStore {
             let names = histories.prefix(20).map(\.history.text).joined(separator: ", ")
             throw BackupError(
                 "several clusters have written here, with the histories \(names). Choose one with --history; "
-                    + "'holdfast backup list' shows their times")
+                    + "'holdfast backup list' shows their times, and 'holdfast status' the history of a running cluster"
+            )
         }
         let branches = BackupCatalog(histories[0]).branches
         if branch.map({ !branches.map(\.writer).contains($0) }) ?? (branches.count > 1) {

@@ -112,10 +112,13 @@ package final class RestorePoint {
             guard case .entry(let index) = target else { return (fitting.last, reach) }
             if index <= reach { return (fitting.last, index) }
         }
-        let ranges = reader.catalog.ranges.map { Int64($0.entries.lowerBound)..<Int64($0.entries.upperBound) + 1 }
-        let named = ranges.isEmpty ? "no entry" : LogDamage.words(ranges, singular: "entry", plural: "entries")
-        throw BackupError(
-            "the backup lacks that point; it can restore \(named). 'holdfast backup list' shows the times")
+        let ranges = reader.catalog.ranges.map {
+            "entries \($0.entries.lowerBound) to \($0.entries.upperBound), "
+                + "from \(reader.timeText($0.firstMs)) to \(reader.timeText($0.lastMs))"
+        }
+        let named = ranges.isEmpty ? "no entry" : ranges.suffix(10).joined(separator: "; ")
+        let more = ranges.count > 10 ? ". 'holdfast backup list' shows the earlier ranges" : ""
+        throw BackupError("the backup lacks that point; it can restore \(named)\(more)")
     }
 
     /// Reads the base that ends at `baseLast`. If that is damaged, an earlier base with all entries up to it will do.
