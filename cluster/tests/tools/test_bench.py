@@ -1,5 +1,6 @@
 """How cluster/bench chooses its sections, how much disk space they need, and its tables. Nothing is measured."""
 
+import subprocess
 import sys
 
 import pytest
@@ -7,10 +8,11 @@ import pytest
 from bench.against import Against
 from bench.comparison import compare
 from bench.leader_cost import read_profile
+from bench.link_order import FILE as LINK_ORDER
 from bench.main import Bench, parse
 from bench.readme import README, replace_rows, table_rows
 from bench.sections import AGAINST, PLAIN, needed_gigabytes
-from nodes import ClusterError
+from nodes import ClusterError, require_binary
 
 
 def names_of_methods(owner, prefix):
@@ -81,3 +83,11 @@ def test_readme_gets_new_rows_for_holdfast_and_keeps_those_of_other_brokers():
     assert all(old.count("|") == new.count("|") and "| 1,234 µs |" in new for old, new in changed)
     with pytest.raises(ClusterError, match="needs one row for 'Holdfast, Kafka port'"):
         replace_rows("", rows)
+
+
+def test_the_link_order_names_functions_of_this_build():
+    """The linker ignores a name that no longer exists, so an old list would lose its effect unnoticed."""
+    listed = set(LINK_ORDER.read_text().splitlines()[1:])
+    symbols = subprocess.check_output(["nm", "--just-symbols", require_binary()], text=True).splitlines()
+    present = listed & {symbol.partition("@")[0] for symbol in symbols}
+    assert len(present) >= 0.75 * len(listed), "the list is out of date; run: cluster/bench --link-order"
