@@ -27,6 +27,7 @@ extension Broker {
         // copy of a large directory takes many milliseconds.
         if let refusal = state.keysAsIDsRefusal(of: command) ?? state.harm(of: command) { return .refused(refusal) }
         if let refusal = state.keepUnreadRefusal(of: command) { return .refused(refusal) }
+        if let refusal = state.remoteStorageRefusal(of: command) { return .refused(refusal) }
         if case .topics(let command) = command { return directory.preview(command) }
         var copy = state
         var changes = BrokerChanges()
@@ -91,7 +92,7 @@ extension BrokerState {
     mutating func perform(_ command: Command, by author: Principal, _ changes: inout BrokerChanges) -> ApplyResult {
         if let refusal = command.refusal(at: level) ?? openVirtualHost(for: command) { return .refused(refusal) }
         if let refusal = keysAsIDsRefusal(of: command) { return .refused(refusal) }
-        if let refusal = keepUnreadRefusal(of: command) { return .refused(refusal) }
+        if let refusal = keepUnreadRefusal(of: command) ?? remoteStorageRefusal(of: command) { return .refused(refusal) }
         changes.parts.formUnion(command.changedParts)
         return switch command {
         case .records(let command): apply(command, &changes)
@@ -136,6 +137,7 @@ extension BrokerState {
             partitions = directory.topics[slot].partitions.count
             name = directory.topics[slot].name
             noteRemoval(ofTopic: topic, isDeletion: true)
+            retirePacks(ofTopic: topic)
         }
         let result = directory.apply(command, by: author, index: appliedIndex, defaults: configs.topicDefaults)
         if case .delete(let topic) = command, directory.slot(topic) == nil {
@@ -144,6 +146,7 @@ extension BrokerState {
             locks.remove(topic: topic)
             subscriptions.remove(topic: topic)
         }
+        if case .configure(let topic, _, _) = command { deleteDisabledPacks(ofTopic: topic, &changes) }
         switch (command, result) {
         case (.delete(let topic), .done), (.configure(let topic, _, _), .done), (_, .topicCreated(let topic)):
             configureWindow(ofTopic: topic)

@@ -12,6 +12,7 @@ package struct NodeSettings: Sendable {
     package var log = LogStoreSettings()
     package var tasks = LeaderTaskSettings()
     package var backup = BackupSettings()
+    package var tiering = TieringSettings()
     package var tickMilliseconds = 10
     /// Target size of a log entry. Records begin a new entry if the current one would become larger.
     package var maximumEntryBytes = 1 << 20

@@ -88,6 +88,7 @@ extension BrokerState {
     mutating func deleteRecords(_ key: PartitionKey, before offset: Int64) -> ApplyResult {
         let start = logStart(of: key)
         let messages = messageCount(ofQueue: key.topic)
+        retirePacks(of: key, before: offset)
         let result = directory.deleteRecords(key, before: offset)
         directory.dropSettled(of: key.topic)
         var purged = QueueLosses()

@@ -118,6 +118,10 @@ package struct BackupHistory: Equatable, Sendable {
     package private(set) var removals: [Removal] = []
     /// Last entry before the first change after the mark. The backup's own commands are no changes.
     package private(set) var savedThrough: UInt64
+    /// Highest counter of a pack that the current writer has logged; 0 if it has logged none.
+    package private(set) var packCounter: UInt64 = 0
+    /// The retired packs of this history that a kept base may need, in the order of their retirement.
+    package private(set) var retiredPacks: [RetiredPack] = []
     /// The last run of consecutive entries with the backup's own commands.
     private var ownFirst: UInt64
     private var ownLast: UInt64
@@ -133,6 +137,23 @@ package struct BackupHistory: Equatable, Sendable {
 
     mutating func note(_ removal: Removal) {
         if removals.count < Self.maximumRemovals, removals.last != removal { removals.append(removal) }
+    }
+
+    /// Whether the log may still get the pack `id`. Any other pack of the history is named by now, or is garbage.
+    package func expects(_ id: PackID) -> Bool {
+        id.history == self.id && id.writer == writer && id.counter > packCounter
+    }
+
+    /// Notes that the log has the pack `id`. Returns false if it was not expected.
+    mutating func accept(_ id: PackID) -> Bool {
+        guard expects(id) else { return false }
+        packCounter = id.counter
+        return true
+    }
+
+    /// Packs of other histories are left out, because no sweep deletes them.
+    mutating func retire(_ packs: ArraySlice<Pack>, at entry: UInt64) {
+        for pack in packs where pack.id.history == id { retiredPacks.append(RetiredPack(id: pack.id, entry: entry)) }
     }
 
     /// Applies the command of the entry at `index`. A command that does not fit the state changes nothing.
@@ -153,6 +174,7 @@ package struct BackupHistory: Equatable, Sendable {
         case .begin: break
         case .addWriter(let token):
             writers = writers.suffix(Self.maximumWriters - 1) + [WriterID(index: index, token: token)]
+            packCounter = 0
         case .mark(let entry, let timeMs):
             guard entry > mark, entry < index else { break }
             mark = entry
@@ -174,6 +196,9 @@ package struct BackupHistory: Equatable, Sendable {
             bases.append(kept)
             exposedSinceMs = nil
         case .expire(let entry): bases.removeFirst(bases.dropLast().count { $0.base.last < entry })
+        }
+        if let oldest = bases.first?.base.last, retiredPacks.first?.entry ?? .max <= oldest {
+            retiredPacks.removeAll { $0.entry <= oldest }
         }
         if index != ownLast &+ 1 { ownFirst = index }
         ownLast = index
@@ -242,7 +267,7 @@ extension HistoryCommand: BinaryCodable {
 extension BackupHistory: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.write(id.rawValue, writers, start, mark, markTimeMs, bases, exposedSinceMs, lastBreak, lastBreakMs)
-        writer.write(removals, savedThrough, ownFirst, ownLast)
+        writer.write(removals, savedThrough, ownFirst, ownLast, packCounter, retiredPacks)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -259,6 +284,8 @@ extension BackupHistory: BinaryCodable {
         savedThrough = try reader.read()
         ownFirst = try reader.read()
         ownLast = try reader.read()
+        packCounter = try reader.read()
+        retiredPacks = try reader.read()
         if writers.isEmpty { throw .badValue("number of backup writers", 0) }
     }
 }

@@ -7,6 +7,9 @@ package enum ConfigCatalog {
     package static let secondBrokerName: ByteString = "holdfast.second.broker.name"
     /// Name of the setting with which retention waits for the groups of a topic.
     package static let keepUnreadName: ByteString = "holdfast.retention.keep.unread"
+    /// Name of the setting with which a topic keeps its old records in the bucket (KIP-405).
+    package static let remoteStorageName: ByteString = "remote.storage.enable"
+    static let deleteOnDisableName: ByteString = "remote.log.delete.on.disable"
 
     /// All settings of topics, sorted by name.
     package static let ofTopics: [ConfigDefinition] = [
@@ -54,6 +57,14 @@ package enum ConfigCatalog {
             documentation: "Whether RocketMQ's producers get each partition at a second node, too. They retry there "
                 + "at once, but keys lose their order. A FIFO topic ignores it."),
         ConfigDefinition(
+            name: "local.retention.bytes", type: .long, defaultValue: "-2", rule: .integer(-2...Int64.max),
+            documentation: "With remote.storage.enable: bytes of a partition on the nodes' disks above which its "
+                + "oldest records move to the bucket; -1 for no limit, -2 for retention.bytes."),
+        ConfigDefinition(
+            name: "local.retention.ms", type: .long, defaultValue: "-2", rule: .integer(-2...Int64.max),
+            documentation: "With remote.storage.enable: age in milliseconds above which records move to the bucket; "
+                + "-1 for no limit, -2 for retention.ms."),
+        ConfigDefinition(
             name: "max.compaction.lag.ms", type: .long, defaultValue: "9223372036854775807",
             rule: .integer(1...Int64.max),
             documentation: "The longest a record of a compacted topic stays uncompacted."),
@@ -80,6 +91,16 @@ package enum ConfigCatalog {
         ConfigDefinition(
             name: "min.insync.replicas", type: .int, defaultValue: "1", rule: .integer(1...2_147_483_647),
             documentation: "Nodes that have a record on disk before acks=all or a confirm; at least a majority."),
+        ConfigDefinition(
+            name: "remote.log.copy.disable", type: .boolean, defaultValue: "false", rule: .boolean,
+            documentation: "Whether no more records move to the bucket. Those that are there stay readable."),
+        ConfigDefinition(
+            name: deleteOnDisableName, type: .boolean, defaultValue: "false", rule: .boolean,
+            documentation: "Whether remote.storage.enable may be turned off, which deletes the records in the bucket."),
+        ConfigDefinition(
+            name: remoteStorageName, type: .boolean, defaultValue: "false", rule: .boolean,
+            documentation: "Whether records move to the bucket after their local retention. The bucket is then their "
+                + "only copy. Queues, compacted topics and clusters without a bucket refuse it."),
         ConfigDefinition(
             name: "retention.bytes", type: .long, defaultValue: "-1", rule: .integer(-1...Int64.max),
             documentation: "Bytes of a partition above which its oldest records go; -1 for no limit."),

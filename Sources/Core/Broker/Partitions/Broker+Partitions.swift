@@ -18,6 +18,7 @@ extension Broker {
     /// it.
     ///
     /// If the result is `.sealed`, the offset index for `offset` is on disk: read it, and call `OffsetIndex.locate`.
+    /// If it is `.packed`, the batches are in the bucket.
     package func locate(
         _ key: PartitionKey, from offset: Int64, before limit: Int64 = .max, maximumBytes: Int,
         into ranges: inout [StoredRange]
@@ -55,7 +56,7 @@ extension Broker {
         for topic in directory.topics {
             for (number, partition) in topic.partitions.enumerated() {
                 let key = PartitionKey(topic: topic.number, partition: UInt32(number))
-                var next = partition.logStartOffset
+                var next = partition.localStartOffset
                 partition.forEachBatchGroup { group in
                     let start = max(next, group.baseOffset)
                     next = max(start, group.endOffset)

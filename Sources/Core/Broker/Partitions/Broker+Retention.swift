@@ -5,7 +5,7 @@ extension Broker {
     /// is the current time in milliseconds since 1970; if it is nil, only `retention.bytes` counts.
     ///
     /// As in Kafka, the oldest records are deleted first, in groups. A group is all batches of the partition in one old
-    /// log segment, or a few adjacent batches in a recent segment. A group is deleted in two cases:
+    /// log segment, a few adjacent batches in a recent segment, or a pack. A group is deleted in two cases:
     ///
     /// - Without the group, the partition still has at least `retention.bytes` bytes.
     /// - All its records are older than `retention.ms`. Unlike in Kafka, they must also have been *stored* for that
@@ -113,14 +113,32 @@ extension PartitionState {
         }
     }
 
+    /// Size in bytes of the first group in the log, if a pack also has some of its batches. They must not count twice.
+    private var packedByteCount: Int64 {
+        guard let end = packs.last?.endOffset else { return 0 }
+        var bytes: Int64 = 0
+        forEachBatchGroup { group in
+            if group.baseOffset < end { bytes = group.byteCount }
+            return false
+        }
+        return bytes
+    }
+
     /// First offset that `limit` keeps. `visit` gets each group of batches before it, the log index at which the group
     /// was first stored, and the number of bytes after it.
     fileprivate func retentionStart(
         _ limit: RetentionLimit, visit: (BatchGroup, UInt64, Int64) -> Void = { _, _, _ in }
     ) -> Int64 {
-        var kept = byteCount - sharedByteCount
+        var kept = byteCount - sharedByteCount - packedByteCount + remoteByteCount
+        for pack in packs {
+            kept -= Int64(pack.byteCount)
+            guard limit.isTooOld(pack.maxTimestamp, through: pack.storedIndex) || kept >= limit.bytes else {
+                return max(logStartOffset, pack.baseOffset)
+            }
+            visit(BatchGroup(pack), pack.storedIndex, kept)
+        }
         var start = endOffset
-        var before = Int64.min
+        var before = packs.last?.endOffset ?? .min
         forEachBatchGroup { group in
             let byteCount = group.baseOffset < before ? 0 : group.byteCount
             before = group.endOffset
@@ -136,6 +154,14 @@ extension PartitionState {
             visit(group, stored, kept)
             return true
         }
-        return max(logStartOffset, min(start, lastStableOffset))
+        return max(localStartOffset, min(start, lastStableOffset))
+    }
+}
+
+extension PartitionState.BatchGroup {
+    fileprivate init(_ pack: Pack) {
+        self.init(
+            baseOffset: pack.baseOffset, endOffset: pack.endOffset, firstIndex: pack.storedIndex,
+            lastIndex: pack.storedIndex, maxTimestamp: pack.maxTimestamp, byteCount: Int64(pack.byteCount), savedBytes: 0)
     }
 }

@@ -18,6 +18,7 @@ extension BrokerState {
         case .expireIDs(let stamp):
             dedup.expire(stamp)
             return .done
+        case .addPack(let key, let pack, let generation): return add(pack, to: key, generation: generation)
         }
     }
 

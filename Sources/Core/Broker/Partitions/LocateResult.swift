@@ -8,6 +8,8 @@ package enum LocateResult: Hashable, Sendable {
     case atEnd
     /// Nothing was appended: the offset index for `offset` is not in memory, but on disk.
     case sealed(SealedIndexLocation)
+    /// Nothing was appended: `offset` is before the local start, in this pack.
+    case packed(Pack)
     case outOfRange(logStart: Int64, end: Int64)
     case unknownPartition
 }

@@ -5,7 +5,9 @@ extension PartitionState {
         snapshot.writer.write(logStartOffset, endOffset, offsetIndexDigest.value, leaderEpochs)
         producers.encode(into: &snapshot)
         transactions.encode(into: &snapshot)
-        snapshot.writer.write(generation, storedBefore, cleaning, hasRemovedRepeats, committedEnd, UInt8(moved.count))
+        snapshot.writer.write(generation, storedBefore, cleaning, hasRemovedRepeats, committedEnd)
+        snapshot.list(packs)
+        snapshot.writer.write(UInt8(moved.count))
         for run in moved {
             snapshot.writer.int64(run.endOffset)
             if snapshot.hasIndex { run.index.encode(into: &snapshot) }
@@ -29,6 +31,7 @@ extension PartitionState {
         cleaning = try reader.read()
         hasRemovedRepeats = try reader.read()
         committedEnd = try reader.int64()
+        try restorePacks(from: &reader)
         let start = try restoreMoved(from: &reader)
         index = try PartitionIndex(from: &reader, end: endOffset)
         try Self.require(index, from: start, end: endOffset)
@@ -39,7 +42,7 @@ extension PartitionState {
     private mutating func restoreMoved(from reader: inout ByteReader) throws(DecodeError) -> Int64 {
         let count = try reader.uint8()
         if count > MovedRun.maximum { throw .badValue("moved runs", Int64(count)) }
-        var start = logStartOffset
+        var start = localStartOffset
         for _ in 0..<count {
             let end = try reader.int64()
             if end <= start || end >= endOffset { throw .badValue("end of a moved run", end) }
@@ -53,7 +56,7 @@ extension PartitionState {
 
     /// Throws if the partition's size in bytes might not fit into an `Int64`.
     private func requireBytes() throws(DecodeError) {
-        let limit = Int64.max / Int64(runCount)
+        let limit = (Int64.max - remoteByteCount) / Int64(runCount)
         for number in 0..<runCount where run(number).byteCount > limit {
             throw .badValue("bytes of a run", run(number).byteCount)
         }

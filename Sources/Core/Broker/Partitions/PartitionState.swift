@@ -22,12 +22,18 @@ package struct PartitionState: Sendable {
     package internal(set) var cleaning = CleaningState()
     /// Whether deduplication has ever removed records here. The batches that it has emptied outlive its window.
     package internal(set) var hasRemovedRepeats = false
+    /// The packs with the offsets from the log start to the local start, ascending and without gaps. The first one may
+    /// also have deleted records.
+    package internal(set) var packs: [Pack] = []
+    /// Size of the batches in `packs`, in bytes.
+    package internal(set) var remoteByteCount: Int64 = 0
     /// True if this partition is in `TopicDirectory.unsealed`, because part of its offset index may be in memory.
     var isInUnsealedList = false
 
     init() {}
 
-    /// Size in bytes. It may differ between nodes: some deleted batches still count (`PartitionIndex.byteCount`).
+    /// Size of the batches in the log, in bytes. It may differ between nodes: some deleted or packed batches still count
+    /// (`PartitionIndex.byteCount`).
     package var byteCount: Int64 { moved.reduce(index.byteCount) { $0 + $1.index.byteCount } }
 
     /// Log index of the oldest entry with batches that this partition still needs; nil if it has no batches.
@@ -54,11 +60,14 @@ package struct PartitionState: Sendable {
 
     /// Finds the first batches that may have a record at or after `offset` with this timestamp or a later one.
     package func search(reaching timestamp: Int64, from offset: Int64) -> TimeSearch {
-        let offset = max(offset, logStartOffset)
+        if let pack = pack(reaching: timestamp, from: offset) {
+            return .packed(pack, from: max(offset, logStartOffset, pack.baseOffset))
+        }
+        let offset = max(offset, localStartOffset)
         for number in run(holding: offset)..<runCount {
             // The first `IndexCheckpoint` of a run may also cover batches that were replaced since. The previous run
             // now has those offsets, so the search begins where the previous run ends.
-            let start = max(offset, number == 0 ? logStartOffset : runEnd(number - 1))
+            let start = number == 0 ? offset : max(offset, runEnd(number - 1))
             let found = run(number).search(reaching: timestamp, from: start, end: runEnd(number))
             if found != .none { return found }
         }
@@ -68,7 +77,8 @@ package struct PartitionState: Sendable {
     /// Largest timestamp in the partition, or the largest below `limit` if given. It may come from a deleted record. To
     /// find the next smaller timestamp, pass the result as `limit`.
     package func maxTimestamp(below limit: Int64? = nil) -> Int64? {
-        (0..<runCount).lazy.compactMap { run($0).maxTimestamp(below: limit) }.max()
+        let packed = packs.lazy.map(\.maxTimestamp).filter { timestamp in limit.map { timestamp < $0 } ?? true }.max()
+        return ((0..<runCount).map { run($0).maxTimestamp(below: limit) } + [packed]).compactMap { $0 }.max()
     }
 
     /// Finds where a leader epoch ends in this partition. See `LeaderEpochs.end(of:current:end:)`.
@@ -88,6 +98,7 @@ package struct PartitionState: Sendable {
             return .outOfRange(logStart: logStartOffset, end: endOffset)
         }
         if offset >= min(limit, endOffset) { return .atEnd }
+        if !packs.isEmpty, let pack = pack(holding: offset) { return .packed(pack) }
         let number = run(holding: offset)
         let end = runEnd(number)
         let offsetIndex = run(number)
@@ -102,15 +113,21 @@ package struct PartitionState: Sendable {
         if target < 0 || target > endOffset { return nil }
         if target > logStartOffset {
             logStartOffset = target
-            moved.removeFirst(run(holding: target))
-            if !moved.isEmpty { moved[0].index.trim(before: target, end: moved[0].endOffset) }
-            index.trim(before: target, end: endOffset)
-            storedBefore.trim(before: target)
+            if !packs.isEmpty { trimPacks(before: target) }
+            if packs.isEmpty { trimIndexes(before: target) }
             cleaning.trim(before: target)
             leaderEpochs.trim(before: target)
             transactions.trim(before: target)
         }
         return logStartOffset
+    }
+
+    /// Forgets where the log has the records before `offset`.
+    mutating func trimIndexes(before offset: Int64) {
+        moved.removeFirst(run(holding: offset))
+        if !moved.isEmpty { moved[0].index.trim(before: offset, end: moved[0].endOffset) }
+        index.trim(before: offset, end: endOffset)
+        storedBefore.trim(before: offset)
     }
 
     /// Appends the batches that `item` describes. Returns an error if they are refused.

@@ -48,7 +48,7 @@ extension Broker {
     package func movableRuns(_ key: PartitionKey, within index: UInt64) -> [RelocationRange] {
         guard let state = partition(key) else { return [] }
         return (0..<state.runCount).compactMap { number in
-            let start = number == 0 ? state.logStartOffset : state.moved[number - 1].endOffset
+            let start = number == 0 ? state.localStartOffset : state.moved[number - 1].endOffset
             let end = min(state.run(number).end(within: index, end: state.runEnd(number)), state.lastStableOffset)
             if end > start, number > 0 || state.canAddMovedRun {
                 return RelocationRange(key: key, from: start, end: end, generation: state.generation)

@@ -12,13 +12,13 @@ extension PartitionState {
         // `generation` grows even if the batches are refused below. Otherwise the next replacement could have the same
         // generation, and `SegmentOffsetIndex` would ignore it.
         generation += 1
-        if part.nextOffset <= logStartOffset || part.nextOffset > lastStableOffset {
-            return .offsetOutOfRange(logStart: logStartOffset, end: lastStableOffset)
+        if part.nextOffset <= localStartOffset || part.nextOffset > lastStableOffset {
+            return .offsetOutOfRange(logStart: localStartOffset, end: lastStableOffset)
         }
-        let first = run(holding: max(part.baseOffset, logStartOffset))
+        let first = run(holding: max(part.baseOffset, localStartOffset))
         let last = run(holding: part.nextOffset - 1)
         let isBeginning =
-            part.baseOffset <= logStartOffset || first > 0 && part.baseOffset == moved[first - 1].endOffset
+            part.baseOffset <= localStartOffset || first > 0 && part.baseOffset == moved[first - 1].endOffset
         let runs = moved.count - (last - first) + (first == 0 ? 1 : 0)
         if !isBeginning || runs > MovedRun.maximum { return .staleReplacement }
         if last == moved.count { storedBefore.record(before: part.nextOffset, storedBy: part.storedIndex) }
@@ -29,7 +29,7 @@ extension PartitionState {
             target.index.append(item)
         }
         target.endOffset = part.nextOffset
-        if first == 0 { target.index.trim(before: logStartOffset, end: part.nextOffset) }
+        if first == 0 { target.index.trim(before: localStartOffset, end: part.nextOffset) }
         put(target, inPlaceOf: first...last)
         cleaning.record(part)
         return nil

@@ -29,7 +29,7 @@ package enum SubscriptionStart: Equatable, Sendable {
         case .timestamp(let time): .timestamp(time)
         case .age(let age): .timestamp(now - age)
         case .earliestIfYoung(let bytes):
-            partition.logStartOffset == 0 && partition.byteCount < bytes ? .offset(0) : .end
+            partition.logStartOffset == 0 && partition.byteCount + partition.remoteByteCount < bytes ? .offset(0) : .end
         }
     }
 

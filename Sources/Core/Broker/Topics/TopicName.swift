@@ -25,6 +25,9 @@ package enum TopicName {
         name.first == UInt8(ascii: ".") && groupPrefixes.contains(where: name.hasPrefix)
     }
 
+    /// Whether the cluster makes the topic for RocketMQ: for retries, dead letters or given-up half messages.
+    static func isInternal(_ name: ByteString) -> Bool { isOfGroup(name) || name == "TRANS_CHECK_MAX_TIME_TOPIC" }
+
     /// Whether `name` collides with no other name. Nobody can choose another name for a topic that the cluster makes
     /// for RocketMQ, so no similar name may keep it from being created.
     static func isExemptFromCollisions(_ name: ByteString) -> Bool {

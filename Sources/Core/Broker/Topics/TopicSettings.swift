@@ -15,6 +15,13 @@ package struct TopicSettings: Hashable, Sendable {
     package private(set) var retentionBytes: Int64 = -1
     /// True if retention spares the records that a group has not read (`holdfast.retention.keep.unread`).
     package private(set) var keepsUnread = false
+    /// True if the topic may have packs (`remote.storage.enable`).
+    package private(set) var storesRemotely = false
+    /// `remote.log.copy.disable`.
+    private var isCopyDisabled = false
+    /// `local.retention.ms` and `local.retention.bytes`; -1 for no limit, -2 for the limit of the whole retention.
+    private var localRetentionMilliseconds: Int64 = -2
+    private var localRetentionBytes: Int64 = -2
     package private(set) var minimumInsyncReplicas = 1
     /// True if `acks=1` is acknowledged once the leader alone has the record on disk (`holdfast.acks.leader=allow`).
     package private(set) var allowsLeaderAcks = false
@@ -42,6 +49,20 @@ package struct TopicSettings: Hashable, Sendable {
     /// partition. So a consumer that keeps up sees every record, as with Kafka's active segment.
     var activeMilliseconds: Int64 { min(segmentMilliseconds, maximumCompactionLag) }
 
+    /// Whether the topic gets new packs.
+    package var makesPacks: Bool { storesRemotely && !isCopyDisabled }
+    /// Age at which records move to packs, in milliseconds; nil if their age moves none.
+    var localMilliseconds: Int64? { localLimit(localRetentionMilliseconds, of: retentionMilliseconds) }
+    /// Size of a partition's local records above which the oldest move to packs, in bytes; nil for no limit.
+    var localBytes: Int64? { localLimit(localRetentionBytes, of: retentionBytes) }
+
+    /// Records that retention deletes at the same limit are not worth a pack.
+    private func localLimit(_ local: Int64, of whole: Int64) -> Int64? {
+        let limit = local == -2 ? whole : local
+        let isDeletedFirst = deletesOldRecords && !keepsUnread && whole >= 0 && whole <= limit
+        return limit < 0 || isDeletedFirst ? nil : limit
+    }
+
     /// Whether retention or compaction may remove a record that the settings `old` keep.
     func removesMore(than old: TopicSettings) -> Bool {
         func isLower(_ limit: KeyPath<TopicSettings, Int64>) -> Bool {
@@ -49,7 +70,7 @@ package struct TopicSettings: Hashable, Sendable {
         }
         return deletesOldRecords && !old.deletesOldRecords || compacts && !old.compacts
             || isLower(\.retentionMilliseconds) || isLower(\.retentionBytes) || isLower(\.minimumCompactionLag)
-            || isLower(\.deleteRetention) || old.keepsUnread && !keepsUnread
+            || isLower(\.deleteRetention) || old.keepsUnread && !keepsUnread || old.storesRemotely && !storesRemotely
     }
 
     /// Parses the settings. Invalid values are ignored, because a node of another version may have accepted them.
@@ -80,6 +101,10 @@ package struct TopicSettings: Hashable, Sendable {
         case "retention.ms": retentionMilliseconds = Int64(value) ?? retentionMilliseconds
         case "retention.bytes": retentionBytes = Int64(value) ?? retentionBytes
         case ConfigCatalog.keepUnreadName: keepsUnread = value == "true"
+        case ConfigCatalog.remoteStorageName: storesRemotely = value == "true"
+        case "remote.log.copy.disable": isCopyDisabled = value == "true"
+        case "local.retention.ms": localRetentionMilliseconds = Int64(value) ?? localRetentionMilliseconds
+        case "local.retention.bytes": localRetentionBytes = Int64(value) ?? localRetentionBytes
         case "cleanup.policy":
             let policies = value.split(separator: ",").map(\.trimmed)
             deletesOldRecords = policies.contains("delete")

@@ -26,7 +26,6 @@ extension ConfigCatalog {
     private static let unusedOfTopics: [ConfigDefinition] = {
         let storedAsSent = "Batches are stored as the producer compressed them."
         let notThrottled = "Followers are never slowed down."
-        let localOnly = "Records stay on the nodes' disks."
         let sharedLog = "Segments belong to the log that all topics share."
         let gzipLevels: [ByteString] = ["-1"] + (1...9).map { "\($0)" }
         let codecs: [ByteString] = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]
@@ -43,8 +42,6 @@ extension ConfigCatalog {
                 "index.interval.bytes", .int, "4096", .integer(0...2_147_483_647),
                 "The index has an entry for each run of batches in the log."),
             unused("leader.replication.throttled.replicas", .list, "", .replicas, notThrottled),
-            unused("local.retention.bytes", .long, "-2", .integer(-2...Int64.max), localOnly),
-            unused("local.retention.ms", .long, "-2", .integer(-2...Int64.max), localOnly),
             unused(
                 "message.downconversion.enable", .boolean, "true", .boolean,
                 "Clients get records in the format they are stored in."),
@@ -54,11 +51,6 @@ extension ConfigCatalog {
                 "message.timestamp.difference.max.ms", .long, "9223372036854775807",
                 reason: "message.timestamp.before.max.ms and message.timestamp.after.max.ms have replaced it"),
             unused("preallocate", .boolean, "false", .boolean, "Log files are always preallocated."),
-            unused("remote.log.copy.disable", .boolean, "false", .boolean, localOnly),
-            unused("remote.log.delete.on.disable", .boolean, "false", .boolean, localOnly),
-            fixed(
-                "remote.storage.enable", .boolean, "false",
-                reason: "Holdfast has no tiered storage: all records stay on the nodes' disks"),
             unused("segment.index.bytes", .int, "10485760", .integer(4...2_147_483_647), sharedLog),
             unused("segment.jitter.ms", .long, "0", .integer(0...Int64.max), sharedLog),
             fixed(

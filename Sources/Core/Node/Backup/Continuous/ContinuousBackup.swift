@@ -10,6 +10,7 @@ package final class ContinuousBackup {
     package internal(set) var sweepFailure: ObjectStoreError?
     /// The first object that this leader's last sweep has missed; nil if it has missed none.
     package internal(set) var missing: String?
+    package let tiering: Tiering
 
     let cluster: ClusterID
     let requests: BackupRequests
@@ -41,6 +42,7 @@ package final class ContinuousBackup {
         guard let store = environment.objectStore else { return nil }
         cluster = identity.cluster
         requests = BackupRequests(store, context)
+        tiering = Tiering(store, context)
         self.context = context
         self.storage = storage
         self.machine = machine
@@ -83,6 +85,7 @@ package final class ContinuousBackup {
         searchFailure = nil
         sweepFailure = nil
         missing = nil
+        tiering.reset()
     }
 
     func tick() {

@@ -30,6 +30,8 @@ package struct BackupListing: Sendable {
     package let history: HistoryID
     package private(set) var bases: [Base] = []
     package private(set) var parts: [Part] = []
+    /// The packs, each with the size of its object in bytes.
+    package private(set) var packs: [(id: PackID, size: UInt64)] = []
     /// Objects with a `RemovalList`. Two of them may have the same removal.
     package private(set) var removals: [Part] = []
     package private(set) var writers: [(id: WriterID, after: UInt64)] = []
@@ -57,6 +59,8 @@ package struct BackupListing: Sendable {
             case .manifest(let base): bases[slot(of: base)].manifestSize = size
             case .state(let base, let offset):
                 if offset < 1 << 62 { bases[slot(of: base)].pieces.append(offset..<offset + size) }
+            case .pack(let writer, let counter):
+                packs.append((PackID(history: history, writer: writer, counter: counter), size))
             case .part(let name): parts.append(Part(name: name, size: size))
             case .removals(let name): removals.append(Part(name: name, size: size))
             case .writer(let id, let after): writers.append((id, after))
@@ -74,6 +78,7 @@ package struct BackupListing: Sendable {
             bases[slot].pieces += base.pieces
         }
         parts += later.parts
+        packs += later.packs
         removals += later.removals
         writers += later.writers
         probes += later.probes
@@ -106,5 +111,6 @@ package struct BackupListing: Sendable {
         return writers.contains { isForeign($0.id, last: 0) }
             || bases.contains { isForeign($0.name.writer, last: $0.manifestSize == nil ? 0 : $0.name.last) }
             || parts.contains { isForeign($0.name.writer, last: $0.name.last) }
+            || packs.contains { isForeign($0.id.writer, last: 0) }
     }
 }

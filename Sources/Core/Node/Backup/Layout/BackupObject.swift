@@ -27,6 +27,7 @@ package struct PartName: Hashable, Sendable {
 ///
 ///     HISTORY/bases/LAST-FIRST-TIME-LENGTH-WRITER-COUNTER/manifest
 ///     HISTORY/bases/LAST-FIRST-TIME-LENGTH-WRITER-COUNTER/state-OFFSET
+///     HISTORY/packs/INDEX-TOKEN-COUNTER
 ///     HISTORY/parts/FIRST-LAST-TIME-STORED-STORED-WRITER-COUNTER
 ///     HISTORY/probes/TOKEN
 ///     HISTORY/removals/(as for a part)
@@ -38,6 +39,8 @@ package enum BackupObject: Hashable, Sendable {
     case manifest(BackupBase)
     /// The bytes of a base's state from `offset` on.
     case state(BackupBase, offset: UInt64)
+    /// A `Pack`. It is no part of the backup: it has the only copy of its records.
+    case pack(WriterID, counter: UInt64)
     case part(PartName)
     /// A follower's test of its access. It means nothing.
     case probe(UInt64)
@@ -53,6 +56,7 @@ package enum BackupObject: Hashable, Sendable {
         switch self {
         case .manifest(let base): history.prefix + "bases/" + Self.text(base) + "/manifest"
         case .state(let base, let offset): history.prefix + "bases/" + Self.text(base) + "/state-" + Self.text([offset])
+        case .pack(let writer, let counter): history.packsPrefix + Self.text([writer.index, writer.token, counter])
         case .part(let part): history.partsPrefix + Self.text(part)
         case .probe(let token): history.prefix + "probes/" + Self.text([token])
         case .removals(let part): history.prefix + "removals/" + Self.text(part)
@@ -85,6 +89,7 @@ package enum BackupObject: Hashable, Sendable {
                 first: numbers[0], last: numbers[1], timeMs: Int64(numbers[2]), stored: numbers[3]..<numbers[4],
                 writer: WriterID(index: numbers[5], token: numbers[6]), counter: numbers[7])
             return path[1] == "parts" ? .part(part) : .removals(part)
+        case ("packs", 3, 3): return .pack(WriterID(index: numbers[0], token: numbers[1]), counter: numbers[2])
         case ("probes", 1, 3): return .probe(numbers[0])
         case ("writers", 3, 3):
             return numbers[0] < 1 << 62
@@ -110,6 +115,11 @@ package enum BackupObject: Hashable, Sendable {
     }
 }
 
+extension PackID {
+    /// Name of the pack's object.
+    package var name: String { BackupObject.pack(writer, counter: counter).name(in: history) }
+}
+
 extension HistoryID {
     /// The id as 16 hexadecimal digits.
     package var text: String {
@@ -130,6 +140,7 @@ extension HistoryID {
     /// A list that continues after this name leaves out the rest of the history.
     package var endOfNames: String { prefix + "~" }
     var basesPrefix: String { prefix + "bases/" }
+    var packsPrefix: String { prefix + "packs/" }
     var partsPrefix: String { prefix + "parts/" }
     var writersPrefix: String { prefix + "writers/" }
 
