@@ -25,6 +25,10 @@ extension Configuration {
         settings.rewriteCheckInterval = rewriteCheckInterval
         settings.tasks = tasks
         settings.backup = backup
+        settings.tiering.minimumPackBytes = packBytes
+        settings.tiering.maximumPackBytes = 2 * packBytes
+        settings.tiering.packsInFlight = max(memory.scaled(settings.tiering.packsInFlight), 1)
+        settings.tiering.checkInterval = min(settings.tiering.checkInterval, backup.uploadInterval)
         for resource in Resource.allCases { settings.limits[resource] = memory.scaled(settings.limits[resource]) }
         settings.queueReadAheadBytes = memory.scaled(settings.queueReadAheadBytes)
         settings.dedupBytes = dedupBytes

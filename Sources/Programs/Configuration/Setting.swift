@@ -32,6 +32,7 @@ package struct Setting: Sendable {
         Setting("backup-upload-interval-ms", "MS", "interval at which new entries go to the bucket", "1000"),
         Setting("backup-base-interval-ms", "MS", "interval between two copies of the state in the bucket", "3600000"),
         Setting("backup-alarm-age-ms", "MS", "time that a change may stay out of the bucket without an alarm", "60000"),
+        Setting("pack-bytes", "BYTES", "old records of a partition that move to the bucket together", "16777216"),
     ]
 
     private static let identity = [

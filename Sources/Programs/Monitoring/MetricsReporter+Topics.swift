@@ -25,7 +25,11 @@ extension MetricsReporter {
             page.gauge("holdfast_topic_records", "records of a topic, counted in offsets", size.records, labels: labels)
         }
         for (labels, _, size) in topics {
-            page.gauge("holdfast_topic_bytes", "stored size of a topic", size.bytes, labels: labels)
+            page.gauge("holdfast_topic_bytes", "size of a topic on each node's disk", size.bytes, labels: labels)
+        }
+        for (labels, number, _) in topics {
+            guard let bytes = remoteBytes(ofTopic: number) else { continue }
+            page.gauge("holdfast_topic_remote_bytes", "size of a topic's records in the bucket", bytes, labels: labels)
         }
     }
 }

@@ -96,6 +96,7 @@ package final class MetricsReporter: AdminHandler {
         addDedupMetrics(to: &page)
         addLedgerMetrics(to: &page)
         addBackupMetrics(to: &page)
+        addPackMetrics(to: &page)
         addSubscriptionMetrics(to: &page)
         context.credentials?.addMetrics(to: &page)
         context.spool?.addMetrics(to: &page)

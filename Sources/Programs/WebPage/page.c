@@ -57,6 +57,9 @@ static const unsigned char openapi_incidents_json[] = {
 static const unsigned char openapi_backups_json[] = {
 #embed "files/openapi/backups.json"
 };
+static const unsigned char openapi_packs_json[] = {
+#embed "files/openapi/packs.json"
+};
 static const unsigned char openapi_transactions_json[] = {
 #embed "files/openapi/transactions.json"
 };
@@ -141,6 +144,7 @@ const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("openapi.json", openapi_json),
     FILE_OF("openapi/definitions.json", openapi_definitions_json),
     FILE_OF("openapi/backups.json", openapi_backups_json),
+    FILE_OF("openapi/packs.json", openapi_packs_json),
     FILE_OF("openapi/transactions.json", openapi_transactions_json),
     FILE_OF("openapi/channels.json", openapi_channels_json),
     FILE_OF("openapi/policies.json", openapi_policies_json),

@@ -80,6 +80,15 @@ import Testing
                 "10000 bases"))
     }
 
+    @Test func theSizeOfPacksIsASetting() throws {
+        let (defaults, own) = (try configuration(Self.minimum).nodeSettings.tiering, NodeSettings().tiering)
+        #expect(defaults.minimumPackBytes == own.minimumPackBytes && defaults.maximumPackBytes == own.maximumPackBytes)
+        #expect(defaults.packsInFlight == own.packsInFlight && defaults.checkInterval == own.checkInterval)
+        let small = try configuration(Self.minimum + ["--pack-bytes=1MiB", "--memory-bytes=1GiB"]).nodeSettings.tiering
+        #expect(small.minimumPackBytes == 1 << 20 && small.maximumPackBytes == 2 << 20 && small.packsInFlight == 1)
+        #expect(complaint(Self.minimum + ["--pack-bytes", "1"]).contains("pack-bytes"))
+    }
+
     @Test func theMemoryForMessageIDsIsASetting() throws {
         #expect(try configuration(Self.minimum).nodeSettings.dedupBytes == NodeSettings().dedupBytes)
         #expect(try configuration(Self.minimum + ["--dedup-bytes", "70000"]).nodeSettings.dedupBytes == 70_000)

@@ -4,9 +4,10 @@ import shutil
 import subprocess
 
 
-def on_small_disks(new_cluster, small_disk, megabytes, *serve_options):
-    """Starts a cluster with segments of 8 MiB and a small disk for each node. Returns it and the disks by node."""
-    segments = ("--segment-bytes", str(8 << 20))
+def on_small_disks(new_cluster, small_disk, megabytes, *serve_options, segment_bytes=8 << 20):
+    """Starts a cluster with a small disk for each node. Returns it and the disks by node."""
+    segments = ("--segment-bytes", str(segment_bytes))
+    largest_request = ("--max-request-bytes", str(segment_bytes // 2))
     disks = {}
 
     def place(cluster):
@@ -16,7 +17,7 @@ def on_small_disks(new_cluster, small_disk, megabytes, *serve_options):
             node.data.symlink_to(disks[node.number])
 
     cluster = new_cluster(prepare=place, format_options=segments,
-                          serve_options=(*segments, "--max-request-bytes", str(4 << 20), *map(str, serve_options)))
+                          serve_options=(*segments, *largest_request, *map(str, serve_options)))
     return cluster, disks
 
 

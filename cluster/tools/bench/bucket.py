@@ -56,8 +56,11 @@ def running_bucket(folder):
         shutil.rmtree(folder)
 
 
-def download(url, folder):
-    """Copies all objects into files. Returns their size, and the seconds until they are written and until synced."""
+def download(url, folder, having=""):
+    """Copies the objects with `having` in their names into files.
+
+    Returns their size, and the seconds until they are written and until they are synced.
+    """
     def fetch(name):
         with request(f"{url}/{name}") as answer, open(folder / name.replace("/", "."), "wb") as file:
             shutil.copyfileobj(answer, file, 1 << 20)
@@ -73,7 +76,7 @@ def download(url, folder):
         if page.findtext(".//{*}IsTruncated") != "true":
             break
     with ThreadPoolExecutor(DOWNLOADS) as pool:
-        size = sum(pool.map(fetch, names))
+        size = sum(pool.map(fetch, (name for name in names if having in name)))
     written = time.monotonic() - began
     os.sync()
     synced = time.monotonic() - began

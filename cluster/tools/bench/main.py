@@ -41,6 +41,7 @@ from bench.remedies import Remedies
 from bench.rocketmq import RocketMQ
 from bench.sections import AGAINST, ANY_BROKER, BESIDE, LOGINS, PLAIN, SECTIONS, method, needed_gigabytes
 from bench.share_groups import ShareGroups
+from bench.tiering import Tiering
 from bench.tls import TLS
 from certificates import SASL
 from nodes import ClusterError, default_root, ephemeral_cluster, lock, require_binary, running_as, wait_until
@@ -83,7 +84,7 @@ def compile_programs(directory):
 
 class Bench(Backup, Bucket, Costs, Dedup, Delayed, EndToEnd, FanOut, FetchSessions, LeaderCost, Limits, LinkOrder,
             LongLog, Mixed, Neighbours, OpenPages, Outage, Policies, Priorities, Readme, Remedies, RocketMQ,
-            ShareGroups, SwiftClient, TLS):
+            ShareGroups, SwiftClient, Tiering, TLS):
     def __init__(self, arguments, binary=None):
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
@@ -416,7 +417,7 @@ def parse(arguments):
                         help="duration of the section sustained (default 60, quick 5); shortest delay of the section "
                              "delayed (default 45, quick 8)")
     parser.add_argument("--gigabytes", type=positive,
-                        help="GB that the sections memory, restart, spool, backup, bucket and unacked write "
+                        help="GB that the sections memory, restart, spool, backup, bucket, tiering and unacked write "
                              "(default 2, quick 0.2)")
     parser.add_argument("--entries", type=whole,
                         help="log entries of the section long-log (default 20000000, quick 1000000)")

@@ -169,6 +169,9 @@ SECTIONS = {
     "bucket": Section(
         "continuous backup: the leader's processor time and memory at 20 MB/s, and a restore beside a plain download",
         lambda arguments: max(stored(0.7, nodes=4), stored(arguments.gigabytes, nodes=2) + 0.3)),
+    "tiering": Section(
+        "old records in the bucket: read rate beside a plain download, memory, and a producer beside a waiting reader",
+        lambda arguments: stored(max(arguments.gigabytes, 0.2) + 0.1, nodes=4)),
     "long-log": Section(
         "one node with millions of small entries in its log: restart and memory",
         lambda arguments: stored(arguments.entries * 300 / 1e9, nodes=1)),

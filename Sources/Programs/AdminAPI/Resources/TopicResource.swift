@@ -66,7 +66,8 @@ package final class TopicResource: AdminHandler {
             let own: Document = [
                 "partition": number, "start": state.logStartOffset, "end": state.endOffset, "bytes": state.byteCount,
             ]
-            return own + common
+            let remote: Document = ["localStart": state.localStartOffset, "remoteBytes": state.remoteByteCount]
+            return topic.settings.storesRemotely ? own + remote + common : own + common
         }
         let hidesSettings = !parameters.caller.may { $0.allow(.describeConfigs, .topic, name) }
         let overrides = hidesSettings ? [] : topic.overrides
@@ -123,7 +124,8 @@ package final class TopicResource: AdminHandler {
         let id = firstReport { $0.details(of: topic) }?.id
         return [
             "name": topic.name, "id": id, "records": size.records, "bytes": size.bytes,
-            "copies": requiredCopies(of: topic), "compacted": topic.settings.compacts,
+            "remoteBytes": remoteBytes(ofTopic: topic.number), "copies": requiredCopies(of: topic),
+            "compacted": topic.settings.compacts,
             "retentionMilliseconds": topic.settings.deletesOldRecords ? topic.settings.retentionMilliseconds : -1,
         ]
     }

@@ -112,10 +112,10 @@ extension Command {
         let topic = try await admin.describeTopic(name)
         let ranges = try await admin.offsets(of: name)
         let configs = try await admin.topicConfigs(name)
-        let obstacles = try await TopicObstacles(ofTopic: name, ranges, configs, admin, arguments)
-        let document = JSONValue.object(members(topic, ranges, configs) + obstacles.members)
+        let status = try await TopicStatus(ofTopic: name, ranges, configs, admin, arguments)
+        let document = JSONValue.object(members(topic, ranges, configs) + status.members)
         try Output.printAll(
-            arguments.has("json") ? document.encoded + "\n" : page(topic, ranges, configs) + obstacles.text)
+            arguments.has("json") ? document.encoded + "\n" : page(topic, ranges, configs) + status.text)
         return 0
     }
 

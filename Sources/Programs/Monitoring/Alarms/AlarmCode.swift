@@ -34,6 +34,11 @@ package enum AlarmCode: String, CaseIterable {
     case restoreUnfinished = "restore-unfinished"
     case expiryHeld = "expiry-held"
 
+    // Old records in the bucket
+    case packWritesFail = "pack-writes-fail"
+    case packReadsFail = "pack-reads-fail"
+    case packMissing = "pack-missing"
+
     // Spools
     case spoolFull = "spool-full"
     case spoolWaits = "spool-waits"

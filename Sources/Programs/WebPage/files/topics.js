@@ -22,6 +22,11 @@ const rateOf = (answer, { id, traffic }, name) => counter(`topic ${id} ${name}`,
 const flowIn = (answer, topic) => flow(rateOf(answer, topic, "messagesIn"), "blue");
 const flowOut = (answer, topic) => flow(rateOf(answer, topic, "messagesOut"), "teal");
 const badges = (topic) => [topic.internal && badge("internal"), topic.compacted && badge("compacted", "violet")];
+const isTiered = (topic) => topic.remoteBytes !== null;
+const REMOTE_SIZE = { title: "In the bucket", look: "number", cell: (row) => amount(row.remoteBytes ?? 0, bytes) };
+const sizes = (topic) => (isTiered(topic)
+  ? [["On each node", bytes(topic.bytes)], ["Only in the bucket", bytes(topic.remoteBytes)]]
+  : [["Size", bytes(topic.bytes)]]);
 
 export function topicsView() {
   const answer = poll("topics", pageOfRows());
@@ -40,6 +45,7 @@ export function topicsView() {
         { title: "Partitions", look: "number", wide: true, cell: (topic) => count(topic.partitions) },
         { title: "Messages", sort: "records", look: "number", cell: (topic) => amount(topic.records) },
         { title: "Size", sort: "bytes", look: "number", cell: (topic) => amount(topic.bytes, bytes) },
+        ...(data.topics.some(isTiered) ? [REMOTE_SIZE] : []),
         { title: "In", look: "number flow", cell: (topic) => flowIn(data, topic) },
         { title: "Out, all readers", look: "number flow", wide: true, cell: (topic) => flowOut(data, topic) },
         { title: "Retention", look: "number", wide: true, cell: (topic) => muted(retention(topic)) },
@@ -61,7 +67,7 @@ export function topicView() {
       menu(["Add partitions", () => growTopic(data)], ["Delete topic", () => deleteTopic(data), "critical"]),
     ]),
     loaded(answer, (topic) => [
-      figures(["Messages", count(topic.records)], ["Size", bytes(topic.bytes)], ["Retention", retention(topic)],
+      figures(["Messages", count(topic.records)], ...sizes(topic), ["Retention", retention(topic)],
         ["Confirmed on", plural(topic.copies, "node")], ["In", flowIn(topic, topic)],
         ["Out", flowOut(topic, topic)]),
       dedupFigures(topic),
@@ -112,6 +118,7 @@ function partitions(topic) {
       { title: "Next offset", look: "number", cell: (row) => count(row.end) },
       { title: "Messages", look: "number", cell: (row) => amount(row.end - row.start) },
       { title: "Size", look: "number flow", cell: size },
+      ...(isTiered(topic) ? [REMOTE_SIZE] : []),
       { title: "In sync", look: "number", wide: true, cell: (row) => `${row.inSync.length} of ${row.replicas.length}` },
     ], topic.partitions, { key: (row) => row.partition, leads: true }));
 }
@@ -127,7 +134,7 @@ function readers(topic) {
 
 /** A setting's value in other units, if that is easier to read. */
 function meaning({ name, value }) {
-  if (name.startsWith("retention.") && value === "-1") return "no limit";
+  if (/^(local\.)?retention\./.test(name) && value === "-1") return "no limit";
   if (!(Number(value) >= 1000)) return null;
   if (!Number.isSafeInteger(Number(value))) return "no limit";
   const format = { ms: duration, bytes }[name.split(".").at(-1)];

@@ -25,7 +25,7 @@ struct RefusedSettings {
             reason: "each node has one log in one directory, and maintains it by its own rules"),
         Self(
             "remote.* follower.fetch.last.tiered.offset.enable",
-            reason: "Holdfast has no tiered storage"),
+            reason: "set 'object-store' in the configuration of each node"),
         Self(
             "controller.* metadata.* process.roles broker.heartbeat.interval.ms broker.session.timeout.ms "
                 + "initial.broker.registration.timeout.ms inter.broker.listener.name security.inter.broker.protocol "

@@ -28,7 +28,7 @@ extension KafkaSession {
     }
 
     /// DescribeLogDirs (key 35). All partitions share one directory. Deleted batches count towards a partition's size
-    /// until all its batches in the same log segment are deleted.
+    /// until all its batches in the same log segment are deleted. As in Kafka, records in the bucket do not count.
     func describeLogDirs(_ header: KafkaRequestHeader, _ request: DescribeLogDirsRequest) {
         if let refusal = rights.refusal(.describe) {
             return respond(header, DescribeLogDirsResponse.with { $0.errorCode = refusal })

@@ -1,18 +1,24 @@
 import HoldfastBytes
 import HoldfastClient
 
-/// The group that holds a topic's space, and the transactions that block its readers. Only the admin API has them.
-struct TopicObstacles {
+/// The part of a topic's description that only the admin API has: the group that holds its space, the transactions that
+/// block its readers, and its size in the bucket.
+struct TopicStatus {
+    /// Size in bytes on each node, and in the bucket; nil without `remote.storage.enable`.
+    private var sizes: (local: Int64, remote: Int64)?
+    private let isTiered: Bool
     private var heldBy = JSONValue.null
     private var transactions: [JSONValue] = []
     /// Reason why the admin API has given no answer; nil if it has, or if it was not asked.
     private var problem: String?
 
-    /// Asks the admin API only if Kafka's protocol shows that there may be an obstacle. Many users lack that port.
+    /// Asks the admin API only if Kafka's protocol shows that there may be something to tell. Many users lack that port.
     init(
         ofTopic name: String, _ ranges: [OffsetRange], _ configs: [TopicConfig], _ admin: Admin, _ arguments: Arguments
     ) async throws {
-        var mayHaveAny = configs.contains { $0.name == "holdfast.retention.keep.unread" && $0.value == "true" }
+        func isOn(_ setting: String) -> Bool { configs.contains { $0.name == setting && $0.value == "true" } }
+        isTiered = isOn("remote.storage.enable")
+        var mayHaveAny = isOn("remote.storage.enable") || isOn("holdfast.retention.keep.unread")
         for (number, range) in ranges.enumerated() where !mayHaveAny && range.start < range.end {
             let key = TopicPartition(topic: name, partition: Int32(number))
             mayHaveAny = try await admin.lastStableOffset(of: key) < range.end
@@ -23,6 +29,7 @@ struct TopicObstacles {
             let topic = try api.get("/topic", [("name", name), ("limit", "1")])
             heldBy = topic["heldBy"] ?? .null
             transactions = topic["transactions"]?.elements ?? []
+            if let local = topic["bytes"]?.int, let remote = topic["remoteBytes"]?.int { sizes = (local, remote) }
         } catch {
             problem = "\(error)"
         }
@@ -30,12 +37,22 @@ struct TopicObstacles {
 
     /// Members for `--json`; none if they are unknown.
     var members: [(String, JSONValue)] {
-        problem == nil ? [("heldBy", heldBy), ("transactions", .array(transactions))] : []
+        guard problem == nil else { return [] }
+        var members = [("heldBy", heldBy), ("transactions", JSONValue.array(transactions))]
+        if let sizes { members += [("bytes", .integer(sizes.local)), ("remoteBytes", .integer(sizes.remote))] }
+        return members
     }
 
     var text: String {
-        if let problem { return "\nopen transactions and groups that hold records are unknown: \(problem)\n" }
+        if let problem {
+            let size = isTiered ? "sizes, " : ""
+            return "\n\(size)open transactions and groups that hold records are unknown: \(problem)\n"
+        }
         var text = ""
+        if let sizes {
+            text += "\nsize: \(NumberText.bytes(sizes.local)) on each node, "
+            text += "\(NumberText.bytes(sizes.remote)) only in the bucket\n"
+        }
         if let unread = heldBy["unread"]?.int {
             let group = heldBy["group"]?.text.map { "group '\($0.printable)'" } ?? "a group"
             text += "\nkept for \(group): \(NumberText.count(unread, "unread record")), "
