@@ -29,6 +29,8 @@ package struct BrokerChanges: Equatable, Sendable {
 
     package init() {}
 
+    package init(partition: PartitionKey) { partitions = [partition] }
+
     /// Everything may have changed, because a snapshot has replaced the whole state.
     package static let all: BrokerChanges = {
         var changes = BrokerChanges()

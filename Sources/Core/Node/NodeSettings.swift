@@ -47,6 +47,7 @@ package struct NodeSettings: Sendable {
     package var coldReadBytes = 4 << 20
     /// Memory for the cache of offset index files, which map offsets to the locations of batches.
     package var offsetIndexCacheBytes = 16 << 20
+    package var packReading = PackReadSettings()
     /// Maximum number of checkpoints in a partition's offset index; at least 4. Checkpoints beyond this limit are
     /// merged.
     package var maximumIndexCheckpoints = 512

@@ -27,6 +27,7 @@ extension Configuration {
         settings.backup = backup
         for resource in Resource.allCases { settings.limits[resource] = memory.scaled(settings.limits[resource]) }
         settings.queueReadAheadBytes = memory.scaled(settings.queueReadAheadBytes)
+        settings.packReading.cacheBytes = memory.scaled(settings.packReading.cacheBytes)
         settings.dedupBytes = dedupBytes
         settings.limits[.largeRequests] = arrivingRequestBytes
         settings.limits[.grpcRequests] = max(arrivingRequestBytes, HTTP2Memory.minimumBytes)

@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastNode
 
 /// A node together with its gateways, as an event loop drives it. Server, spool, simulator and tests all use this type,
@@ -24,6 +25,7 @@ package final class NodeRuntime {
         let hub = GatewayHub(node: node, settings: settings)
         makeGateways(hub)
         node.replica.callbacks.onApplied = { [unowned hub] in hub.onApplied($0) }
+        node.replica.callbacks.onPackLoaded = { [unowned hub] in hub.onApplied(BrokerChanges(partition: $0)) }
         node.replica.callbacks.onRoleChange = { [unowned self, unowned hub] change in
             hub.onRoleChange()
             onRoleChange?(change)

@@ -39,6 +39,8 @@ package final class FairQueue {
     /// Number of further jobs that may run concurrently now.
     private var freeSlots: Int
     private var isRunning = false
+    /// Suspended jobs that can go on. They come before the jobs that have not begun.
+    private var resumed = Deque<() -> Void>()
 
     package init(concurrency: Int = 1) { freeSlots = concurrency }
 
@@ -46,6 +48,17 @@ package final class FairQueue {
     package func add(host: ByteString, client: ByteString, isDropped: @escaping () -> Bool, _ work: @escaping Work) {
         if count >= sweepCount { sweep() }
         insert(Job(isDropped: isDropped, work: work), host: host, client: client)
+        run()
+    }
+
+    /// Lets other jobs use the place of a running job until `wait` calls its argument. `rest` runs when the job has a
+    /// place again.
+    package func suspend<Value>(during wait: (@escaping (Value) -> Void) -> Void, then rest: @escaping (Value) -> Void) {
+        freeSlots += 1
+        wait { [weak self] value in
+            self?.resumed.append { rest(value) }
+            self?.run()
+        }
         run()
     }
 
@@ -74,7 +87,13 @@ package final class FairQueue {
         guard !isRunning else { return }
         isRunning = true
         defer { isRunning = false }
-        while freeSlots > 0, let job = next() {
+        while freeSlots > 0 {
+            if let rest = resumed.popFirst() {
+                freeSlots -= 1
+                rest()
+                continue
+            }
+            guard let job = next() else { return }
             if job.isDropped() { continue }
             freeSlots -= 1
             job.work { [weak self] in

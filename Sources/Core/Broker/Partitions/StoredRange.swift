@@ -1,10 +1,11 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// Batches of one partition that directly follow each other in one log entry.
+/// Batches of one partition that directly follow each other in one log entry, or in one row of a pack.
 package struct StoredRange: Hashable, Sendable {
+    /// Index of the log entry; 0 in a pack.
     package var index: UInt64
-    /// Position and size of the batches in the entry's payload, in bytes.
+    /// Position and size of the batches in the entry's payload or the pack's object, in bytes.
     package var position: Int
     package var length: Int
     /// The batches have offsets `baseOffset ..< nextOffset`.
@@ -13,6 +14,8 @@ package struct StoredRange: Hashable, Sendable {
     package var maxTimestamp: Int64
     /// Whether the range is one shared batch. Its stored bytes lack the base offset, which differs between its queues.
     package var isShared = false
+    /// The partition, if the batches are in one of its packs. Their offsets tell which pack that is.
+    package var packedPartition: PartitionKey?
 
     /// Returns the batches as consumers get them. `stored` has the range's bytes from the log.
     package func batches(in stored: ByteSlice) -> ByteSlice {
@@ -20,5 +23,13 @@ package struct StoredRange: Hashable, Sendable {
         let batch = stored.detached()
         RecordBatch.assign(baseOffset: baseOffset, in: batch)
         return batch
+    }
+}
+
+extension StoredRange {
+    package init(_ row: PackIndex.Row, of key: PartitionKey) {
+        self.init(
+            index: 0, position: row.position, length: row.length, baseOffset: row.baseOffset,
+            nextOffset: row.nextOffset, maxTimestamp: row.maxTimestamp, packedPartition: key)
     }
 }

@@ -52,9 +52,10 @@ final class LogReader {
 
     /// Finds the bytes of `ranges` for a client: in memory if the entries are recent, otherwise as parts of files.
     /// Bytes from files are verified each time before they are sent. Damaged entries are not sent, and their repair
-    /// begins.
-    func open(_ ranges: [StoredRange], _ respond: @escaping (StoredRead) -> Void) {
-        withPositions(of: uncached(ranges)) { [unowned self] _ in openLocated(ranges, respond) }
+    /// begins. If some ranges are in packs, `packed` has an element for each range, with the bytes of these ranges.
+    func open(_ ranges: [StoredRange], packed: [ByteSlice?] = [], _ respond: @escaping (StoredRead) -> Void) {
+        let local = packed.isEmpty ? ranges : ranges.filter { $0.packedPartition == nil }
+        withPositions(of: uncached(local)) { [unowned self] _ in openLocated(ranges, packed, respond) }
     }
 
     /// Log indexes of the entries whose positions must be loaded to read `ranges`; empty if all entries are in memory.
@@ -63,9 +64,11 @@ final class LogReader {
         ranges.contains { !isInMemory($0.index) } ? ranges.map { $0.index } : []
     }
 
-    private func openLocated(_ ranges: [StoredRange], _ respond: @escaping (StoredRead) -> Void) {
+    private func openLocated(_ ranges: [StoredRange], _ packed: [ByteSlice?], _ respond: @escaping (StoredRead) -> Void) {
         let read = StoredRead(ranges)
-        for range in ranges { locate(range, for: read) }
+        for (position, range) in ranges.enumerated() {
+            if range.packedPartition == nil { locate(range, for: read) } else { read.append(packed: packed[position]) }
+        }
         read.entries.sort { $0.index < $1.index }
         verify(read, from: 0, respond)
     }

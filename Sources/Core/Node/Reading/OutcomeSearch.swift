@@ -10,6 +10,8 @@ import HoldfastRecords
 final class OutcomeSearch {
     enum Result {
         case found(offset: Int64, entry: Position)
+        /// The record is in a pack, so no log entry has it any more.
+        case packed(offset: Int64)
         /// The partition does not have the record. The search ended at `offset`, because no earlier batch can have it:
         /// the producer sent the record later.
         case absent(offset: Int64)
@@ -65,11 +67,12 @@ final class OutcomeSearch {
         if known == nil, bytesLeft <= 0 || reads + cursor.indexLoads >= Self.maximumReads {
             return respond(.open(.bound(offset: offset)))
         }
+        if let known, known < partition.localStartOffset { return respond(.packed(offset: known)) }
         cursor.offset = offset - 1
         cursor.locate { [self] location in
             switch location {
             case .found(let ranges):
-                if let known { return conclude(known, ranges[0].index) }
+                if let known { return conclude(known, in: ranges[0]) }
                 read(ranges[0], loop)
             case .unreadable: onUnreadable(loop)
             // The batches were deleted during the search. The next `step` finds that out.
@@ -104,7 +107,7 @@ final class OutcomeSearch {
         for header in headers.reversed() where header.baseOffset < offset {
             switch finding(header) {
             case .record(let offset):
-                return conclude(offset, range.index)
+                return conclude(offset, in: range)
             case .older:
                 if isWhole(from: header.lastOffset + 1) { return respond(.absent(offset: header.baseOffset)) }
                 // Compaction may have removed the record, so its absence proves nothing. The next `step` reports
@@ -123,7 +126,9 @@ final class OutcomeSearch {
         reader.machine.broker.partition(name.key).map { offset >= $0.cleaning.begun } ?? false
     }
 
-    private func conclude(_ found: Int64, _ index: UInt64) {
+    private func conclude(_ found: Int64, in range: StoredRange) {
+        guard range.packedPartition == nil else { return respond(.packed(offset: found)) }
+        let index = range.index
         guard let term = reader.term(at: index) else { return respond(.open(.unreadable(offset: found))) }
         respond(.found(offset: found, entry: Position(index: index, term: term)))
     }

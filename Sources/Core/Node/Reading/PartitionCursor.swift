@@ -2,10 +2,10 @@ import HoldfastBroker
 import HoldfastBytes
 
 /// Cursor that locates and reads the stored batches of a partition from an offset on. It loads the needed part of the
-/// offset index from disk. Each function calls its callback at once if everything is in memory.
+/// offset index from disk, and packs from the bucket. Each function calls its callback at once if everything is in memory.
 final class PartitionCursor {
     enum Location {
-        /// Ranges of the log with the batches from the offset on; never empty.
+        /// Ranges with the batches from the offset on; never empty.
         case found([StoredRange])
         /// The partition has no batch at the offset, or does not exist.
         case absent
@@ -35,10 +35,17 @@ final class PartitionCursor {
         {
         case .found: respond(.found(ranges))
         case .atEnd, .outOfRange, .unknownPartition: respond(.absent)
+        case .packed(let pack):
+            indexLoads += 1
+            reader.packs.whenIndexed(pack, key) { [self] isLoaded in
+                isLoaded ? locate(before: end, maximumBytes: maximumBytes, respond) : respond(.unreadable)
+            }
         case .missing(let place):
             indexLoads += 1
             reader.loadOffsetIndex(key, at: place) { [self] loaded in
-                guard let loaded, loaded.holds(offset) else { return respond(.unreadable) }
+                // The records may have moved to a pack meanwhile.
+                guard loaded?.holds(offset) == true || reader.machine.broker.partition(key)?.pack(holding: offset) != nil
+                else { return respond(.unreadable) }
                 offsetIndex = loaded
                 locate(before: end, maximumBytes: maximumBytes, respond)
             }
@@ -51,6 +58,7 @@ final class PartitionCursor {
     /// Reads `ranges` one after the other. `respond` gets nil if a range is deleted or unreadable now. For
     /// `needsOnlyRecords`, see `LogReader.readRecords`.
     func read(_ ranges: [StoredRange], needsOnlyRecords: Bool = false, _ respond: @escaping ([ByteSlice]?) -> Void) {
+        let reader = reader
         let entries = reader.entries
         var pieces: [ByteSlice] = []
         StepLoop.run { loop in
@@ -60,6 +68,9 @@ final class PartitionCursor {
                 guard let bytes else { return respond(nil) }
                 pieces.append(bytes)
                 loop.next()
+            }
+            guard range.packedPartition == nil else {
+                return reader.whenLoaded(range) { $0 ? reader.read(range, keep) : keep(nil) }
             }
             if needsOnlyRecords { entries.readRecords(range, keep) } else { entries.read(range, keep) }
         }

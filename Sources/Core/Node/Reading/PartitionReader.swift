@@ -11,6 +11,8 @@ package enum LocateOutcome {
     /// The positions of the batches (index rows) must first be read from a file: call `loadOffsetIndex`, then `locate`
     /// again.
     case missing(SealedIndexLocation)
+    /// The batches are in a pack whose index is not cached: call `load` or `whenLoaded`, then `locate` again.
+    case packed(Pack)
     case outOfRange
     case unknownPartition
 }
@@ -19,8 +21,9 @@ package enum LocateOutcome {
 ///
 /// An index row tells where in the log some batches of a partition are stored. For each sealed segment, a background
 /// job writes the rows to an index file, after which they are dropped from memory. Reading older records loads the rows
-/// from that file.
+/// from that file. The oldest records may be in packs, which `packs` downloads from the bucket.
 package final class PartitionReader {
+    package let packs: PackReader
     private var offsetIndex: OffsetIndexes
 
     private let context: ReplicaContext
@@ -28,7 +31,11 @@ package final class PartitionReader {
     let machine: StateMachine
     let entries: LogReader
 
-    init(context: ReplicaContext, storage: Storage, machine: StateMachine, entries: LogReader) {
+    init(
+        _ context: ReplicaContext, _ storage: Storage, _ machine: StateMachine, _ entries: LogReader,
+        store: (any ObjectStore)?
+    ) {
+        packs = PackReader(store, context, storage, machine)
         self.context = context
         self.storage = storage
         self.machine = machine
@@ -40,22 +47,29 @@ package final class PartitionReader {
     func abandon() {
         offsetIndex = OffsetIndexes(cacheBytes: 0)
         entries.abandon()
+        packs.abandon()
     }
 
     // MARK: Reading batches
 
-    /// Finds the bytes of `ranges` for a client, in memory or as parts of files; see `LogReader.open`.
+    /// Finds the bytes of `ranges` for a client, in memory or as parts of files; see `LogReader.open`. Like `read`, it
+    /// finds the bytes of packs only in the cache.
     package func open(_ ranges: [StoredRange], _ respond: @escaping (StoredRead) -> Void) {
-        entries.open(ranges, respond)
+        guard ranges.contains(where: { $0.packedPartition != nil }) else { return entries.open(ranges, respond) }
+        // Copy the bytes of packs now: the cache may evict them while the disk is read.
+        let packed = ranges.map { range in range.packedPartition.flatMap { packs.read(range, of: $0) } }
+        entries.open(ranges, packed: packed, respond)
     }
 
     /// Reads the bytes of `range`. `respond` gets nil if they cannot be read now. If they are in memory, `respond` is
-    /// called before this function returns.
-    package func read(_ range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) { entries.read(range, respond) }
+    /// called before this function returns. It never waits for the bucket: see `whenLoaded`.
+    package func read(_ range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) {
+        if let key = range.packedPartition { respond(packs.read(range, of: key)) } else { entries.read(range, respond) }
+    }
 
     /// Like `read`, but faster and with fewer checks; see `LogReader.readRecords`.
     package func readRecords(_ range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) {
-        entries.readRecords(range, respond)
+        if range.packedPartition == nil { entries.readRecords(range, respond) } else { read(range, respond) }
     }
 
     /// Reads the timestamp of entry `index`, in milliseconds since 1970. `respond` gets nil if the entry is deleted or
@@ -64,8 +78,10 @@ package final class PartitionReader {
         entries.readTime(ofEntry: index, respond)
     }
 
-    /// Whether `range` can be read without the disk.
-    package func isInMemory(_ range: StoredRange) -> Bool { entries.isInMemory(range.index) }
+    /// Whether `range` is in one of the newest entries, which are in memory.
+    package func isInMemory(_ range: StoredRange) -> Bool {
+        range.packedPartition == nil && entries.isInMemory(range.index)
+    }
 
     /// Term of the entry at `index`; nil if the log no longer has it.
     func term(at index: UInt64) -> UInt64? { storage.log.term(at: index) }
@@ -120,6 +136,7 @@ package final class PartitionReader {
 
     /// Finds stored batches like `Broker.locate`. Index rows that the broker no longer has in memory come from `held`,
     /// which the caller has loaded, or from the cache. In that case, only ranges from one segment are appended.
+    /// From a pack, only ranges from one block are appended.
     package func locate(
         _ key: PartitionKey, from offset: Int64, before limit: Int64 = .max, maximumBytes: Int,
         held: OffsetIndex? = nil, into ranges: inout [StoredRange]
@@ -130,6 +147,8 @@ package final class PartitionReader {
         case .atEnd: return .atEnd
         case .outOfRange: return .outOfRange
         case .unknownPartition: return .unknownPartition
+        case .packed(let pack):
+            return packs.locate(pack, from: offset, before: limit, maximumBytes: maximumBytes, into: &ranges)
         case .sealed(let place):
             guard let found = held.flatMap({ $0.holds(offset) ? $0 : nil }) ?? recentOffsetIndexes(of: key, at: place)
             else {

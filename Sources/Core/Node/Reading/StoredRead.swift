@@ -70,6 +70,12 @@ package final class StoredRead {
         if entries.last?.index != location.index { entries.append(location) }
     }
 
+    /// Adds the bytes of a range in a pack; nil if they cannot be read now.
+    func append(packed bytes: ByteSlice?) {
+        if let bytes { found.append(.memory(bytes)) }
+        ends.append(found.count)
+    }
+
     func appendNothing() { ends.append(found.count) }
 
     /// Bytes of the ranges with the array indexes `positions`, up to the first range that cannot be sent. Nil if the

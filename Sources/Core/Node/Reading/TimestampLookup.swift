@@ -10,7 +10,7 @@ package final class TimestampLookup {
     package enum Outcome {
         case found(TimestampedOffset)
         case none
-        /// The log or its index cannot be read now.
+        /// The log, its index or a pack cannot be read now.
         case unreadable
     }
 
@@ -42,7 +42,10 @@ package final class TimestampLookup {
     private func search(from offset: Int64) {
         let onFound = { [self] (outcome: SearchOutcome) in
             switch outcome {
-            case .found(let range): schedule { self.read(range, $0) }
+            case .found(let range):
+                replica.reader.whenLoaded(range) { [self] isLoaded in
+                    isLoaded ? schedule { self.read(range, $0) } : respond(.unreadable)
+                }
             case .none: respond(latest.map { .found($0) } ?? .none)
             case .unreadable: respond(.unreadable)
             }

@@ -69,7 +69,7 @@ package final class Replica {
         ledger = Ledger(settings.limits, machine)
 
         let entries = LogReader(context, storage)
-        reader = PartitionReader(context: context, storage: storage, machine: machine, entries: entries)
+        reader = PartitionReader(context, storage, machine, entries, store: environment.objectStore)
         clusterClock = ClusterClock(context: context, consensus: consensus, machine: machine)
         appender = LogAppender(
             context: context, storage: storage, consensus: consensus, clock: clusterClock,
@@ -187,6 +187,7 @@ package final class Replica {
     private func tickMaintenance() {
         maintenance.startJobs(mayPrepareSpare: diskSpace.hasRoomForSpareFile || storage.pendingRestart != nil)
         reader.indexSegments()
+        reader.packs.tick()
         if context.isDue(every: LogMaintenance.retryInterval) {
             // Most background jobs fail because the disk is full. It may have free space again.
             storage.log.retryMaintenance()

@@ -59,6 +59,8 @@ package final class ReplicaCallbacks {
     package var onEntryApplied: ((LogEntry) -> Void)?
     /// Called after entries were applied, with everything that they have changed since the last call.
     package var onApplied: ((BrokerChanges) -> Void)?
+    /// Called when a download from a pack of the partition has ended. Waiting readers should look again.
+    package var onPackLoaded: ((PartitionKey) -> Void)?
     /// Called when an entry that this leader proposed was applied, with the time since the proposal.
     package var onOwnCommit: ((Duration) -> Void)?
     /// Called once, with the fault that stopped this replica. If the replica has already stopped, setting the callback

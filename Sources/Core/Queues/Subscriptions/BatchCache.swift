@@ -41,12 +41,23 @@ final class BatchCache {
         }
         evict()
         partition.isReading = true
-        if isFull || !records.hasFreePermit && !records.isInMemory(partition.key, at: offset) {
+        if context.replica.reader.load(partition.key, at: offset) != .ready {
+            awaitBucket(at: offset, for: partition)
+        } else if isFull || !records.hasFreePermit && !records.isInMemory(partition.key, at: offset) {
             blocked.append(partition)
         } else {
             read(from: offset, for: partition)
         }
         return cached(partition.key, offset)
+    }
+
+    /// Waits without a permit, so that a slow bucket holds up no other partition.
+    private func awaitBucket(at offset: Int64, for partition: SubscribedPartition) {
+        context.replica.reader.whenLoaded(partition.key, at: offset) { [self] isLoaded in
+            guard context.isOpen else { return }
+            if !isLoaded { partition.nextRead = context.now + QueueContext.retryInterval }
+            resume(partition)
+        }
     }
 
     private func slot(_ key: PartitionKey, _ offset: Int64) -> ChunkedArray<Entry>.Index {

@@ -110,7 +110,9 @@ final class MessageSearch {
             switch outcome {
             case .found(let range): scan.skip(before: range.baseOffset)
             case .none: scan.skip(before: .max)
-            case .unreadable: scan.isFinished = true
+            case .unreadable:
+                unreadable += 1
+                scan.isFinished = true
             }
             proceed(scan)
         }

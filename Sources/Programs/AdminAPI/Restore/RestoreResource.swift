@@ -46,7 +46,10 @@ package final class RestoreResource: AdminHandler {
                 }
                 return sendPosition(of: number, respond)
             }
-            let (policy, warning) = try policy(for: plan, manager)
+            let (policy, policyWarning) = try policy(for: plan, manager)
+            let settings = plan.settings.filter { $0.name != ConfigCatalog.remoteStorageName || $0.value != "true" || broker.backups.history != nil }
+            let isLocal = settings.count < plan.settings.count
+            let warning = isLocal ? "this cluster has no bucket, so its disks keep all records of the topic" : policyWarning
             context.audit.record(event, isTrusted: true)
             let created: Responder = { [self] response in
                 guard response.status == 200 else { return respond(response) }
@@ -71,7 +74,7 @@ package final class RestoreResource: AdminHandler {
                     manager.change(.set(policy), in: host, reply)
                 }
             }
-            let configs = plan.settings.map { ConfigChange(name: $0.name, value: $0.value) }
+            let configs = settings.map { ConfigChange(name: $0.name, value: $0.value) }
             hub.topics.create(
                 name, partitions: Int(plan.partitionCount), configs: configs, for: rights, by: .cluster,
                 completion: acknowledge(created))

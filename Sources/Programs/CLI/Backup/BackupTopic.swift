@@ -5,18 +5,22 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastRecords
 
-/// Reads one topic or queue from a verified backup. It holds the offset index and one part in memory.
+/// Reads one topic or queue from a verified backup. It holds the offset index and one part or two packs in memory.
 struct BackupTopic {
     /// A batch to restore, with the offsets that its records had.
     typealias Batch = (bytes: ByteSlice, offsets: OffsetRanges)
 
     let topic: Topic
     private let point: RestorePoint
+    /// Whether the records below the local start are left out.
+    private let skipsPacks: Bool
     private var index: SegmentOffsetIndex
     /// Indexes of the entries with records of the topic, ascending.
     private var entries: [UInt64] = []
 
-    init(_ topic: Topic, at point: RestorePoint) throws {
+    init(_ topic: Topic, at point: RestorePoint, skipsPacks: Bool = false) throws {
+        if !skipsPacks { try point.requirePacks(topic.partitions.flatMap(\.packs)) }
+        self.skipsPacks = skipsPacks
         self.topic = topic
         self.point = point
         index = SegmentOffsetIndex(first: point.image.first, last: point.last.index, chain: point.last.chain)
@@ -28,11 +32,20 @@ struct BackupTopic {
     }
 
     /// Checksum of everything that decides which batches `forEachBatch` yields, and in which order.
-    var checksum: UInt32 { CRC32C.checksum(ByteSlice(utf8: "\(point.cluster) \(point.last.chain) \(topic.number)")) }
+    var checksum: UInt32 {
+        let text = "\(point.cluster) \(point.last.chain) \(topic.number)" + (skipsPacks ? " without packs" : "")
+        return CRC32C.checksum(ByteSlice(utf8: text))
+    }
 
     /// Passes the committed, unsettled records to `body`, in the order of each partition. Moved and compacted records
     /// come after newer ones in the log, so this may take several passes over the entries.
     func forEachBatch(_ body: (_ partition: UInt32, _ batch: Batch) throws -> Void) throws {
+        for (number, partition) in topic.partitions.enumerated() where !skipsPacks {
+            try point.forEachPack(of: partition.packs) { pack, batches in
+                let start = max(pack.baseOffset, partition.logStartOffset)
+                try forEachRestorable(in: batches, of: partition, from: start) { try body(UInt32(number), $0) }
+            }
+        }
         var cursors = try topic.partitions.enumerated().map { number, state in
             try Cursor(state, index.slices(of: PartitionKey(topic: topic.number, partition: UInt32(number))))
         }
@@ -46,18 +59,27 @@ struct BackupTopic {
                 for number in waiting.removeValue(forKey: entry) ?? [] {
                     let payload = try point.entry(at: entry).payload[0]
                     while let range = cursors[number].range, range.index == entry {
-                        var rest = range.batches(in: payload.slice(range.position, range.length))
-                        while !rest.isEmpty {
-                            let header = try RecordBatch.framedHeader(rest)
-                            let batch = try restorable(rest.slice(0, header.totalLength), header, cursors[number])
-                            if let batch { try body(UInt32(number), batch) }
-                            rest = rest.dropFirst(header.totalLength)
+                        let batches = range.batches(in: payload.slice(range.position, range.length))
+                        try forEachRestorable(in: batches, of: cursors[number].partition, from: cursors[number].offset) {
+                            try body(UInt32(number), $0)
                         }
                         try cursors[number].move(to: range.nextOffset)
                     }
                     if let range = cursors[number].range { waiting[range.index, default: []].append(number) }
                 }
             }
+        }
+    }
+
+    private func forEachRestorable(
+        in batches: ByteSlice, of partition: PartitionState, from start: Int64, _ body: (Batch) throws -> Void
+    ) throws {
+        var rest = batches
+        while !rest.isEmpty {
+            let header = try RecordBatch.framedHeader(rest)
+            let batch = try restorable(rest.slice(0, header.totalLength), header, of: partition, from: start)
+            if let batch { try body(batch) }
+            rest = rest.dropFirst(header.totalLength)
         }
     }
 
@@ -71,7 +93,7 @@ struct BackupTopic {
         init(_ partition: PartitionState, _ slices: OffsetIndexSlices) throws {
             self.partition = partition
             self.slices = slices
-            try move(to: partition.logStartOffset)
+            try move(to: partition.localStartOffset)
         }
 
         mutating func move(to next: Int64) throws {
@@ -86,8 +108,10 @@ struct BackupTopic {
     }
 
     /// Returns the wanted records of a stored batch, without a producer and without gaps; nil if there are none.
-    private func restorable(_ batch: ByteSlice, _ header: RecordBatchHeader, _ cursor: Cursor) throws -> Batch? {
-        let transactions = cursor.partition.transactions
+    private func restorable(
+        _ batch: ByteSlice, _ header: RecordBatchHeader, of partition: PartitionState, from start: Int64
+    ) throws -> Batch? {
+        let transactions = partition.transactions
         let offsets = header.baseOffset..<header.lastOffset + 1
         let isOpen =
             header.isTransactional
@@ -98,7 +122,7 @@ struct BackupTopic {
         let settled = topic.queue?.settled ?? OffsetRanges()
         let attributes = header.attributes & ~RecordBatch.transactionalBit
         var kept = OffsetRanges()
-        if offsets.lowerBound >= cursor.offset, offsets.count == header.recordCount, settled.count(in: offsets) == 0 {
+        if offsets.lowerBound >= start, offsets.count == header.recordCount, settled.count(in: offsets) == 0 {
             var writer = ByteWriter(capacity: batch.count)
             writer.bytes(batch)
             // The attributes are the first field under the checksum, which `stamp` renews.
@@ -112,7 +136,7 @@ struct BackupTopic {
         var records = RecordIterator(header: header, body: body, skipsHeaders: true)
         var builder = RecordBatchBuilder(attributes: attributes)
         while let record = try records.next() {
-            guard record.offset >= cursor.offset, !settled.contains(record.offset) else { continue }
+            guard record.offset >= start, !settled.contains(record.offset) else { continue }
             // Copy the bytes after length, attributes, timestamp and offset: names of headers need not be UTF-8.
             var reader = ByteReader(body.slice(records.extent.lowerBound, records.extent.count))
             _ = (try reader.varint(), try reader.uint8(), try reader.varint(), try reader.varint())

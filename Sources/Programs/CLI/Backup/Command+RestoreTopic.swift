@@ -15,6 +15,7 @@ extension Command {
             Flag("as", "NAME", "name of the new topic or queue [the old name]"),
             Flag("vhost", "NAME", "virtual host of the queue", default: "/"),
             Flag("bytes-per-second", "N", "copy records at most this fast [no limit]"),
+            Flag("without-packs", "leave out the old records that only the bucket has"),
             Flag("download-dir", "DIR", "directory for the downloads from a bucket", default: "holdfast-download"),
         ] + BackupSource.flags + Flag.cluster,
         details: """
@@ -70,7 +71,7 @@ extension Command {
             "restoring from \(point.text); to continue an interrupted run, use --until-entry \(point.last.index)")
         Progress.show("finding the records")
         let removal = try reader.removals(limit: 1_000).last { $0.name == topic.name && $0.entry <= point.last.index }
-        var sources = [try BackupTopic(topic, at: point)]
+        var sources = [try BackupTopic(topic, at: point, skipsPacks: arguments.has("without-packs"))]
         if state.waitingCount(for: topic.number) > 0,
             let list = state.waitingList(of: topic.number).flatMap(state.storedTopic(number:))
         {

@@ -22,6 +22,15 @@ package struct BatchOperations {
                 key, from: offset, before: limit, maximumBytes: maximumBytes, held: held, into: &ranges))
     }
 
+    /// Begins to download the batch at `offset` if only the bucket has it; see `PartitionReader.load`. The end of the
+    /// download wakes the requests that wait for the partition.
+    package func load(_ key: PartitionKey, at offset: Int64) -> PackState { replica.reader.load(key, at: offset) }
+
+    /// Waits for the download that `load` begins. `completion` gets false if it fails or takes too long.
+    package func whenLoaded(_ key: PartitionKey, at offset: Int64, _ completion: @escaping (Bool) -> Void) {
+        replica.reader.whenLoaded(key, at: offset, completion)
+    }
+
     /// Loads the part of an index that `locate` has reported as missing. `completion` gets nil if it is unreadable.
     package func loadIndex(
         of key: PartitionKey, at place: SealedIndexLocation, _ completion: @escaping (OffsetIndex?) -> Void

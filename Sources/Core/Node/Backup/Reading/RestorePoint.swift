@@ -181,3 +181,48 @@ extension BackupReader {
         return end
     }
 }
+
+extension RestorePoint {
+    /// Passes the verified batches of each pack to `body`, in order. The next pack is downloaded meanwhile. Throws
+    /// `BackupError` if a pack is missing or damaged.
+    package func forEachPack(of packs: [Pack], _ body: (Pack, _ batches: ByteSlice) throws -> Void) throws {
+        let store = reader.downloads.store
+        let start = { (pack: Pack) in store.startDownload(pack.id.name, count: pack.objectByteCount) }
+        var next = packs.first.map(start)
+        for (number, pack) in packs.enumerated() {
+            let download = next ?? start(pack)
+            next = packs.dropFirst(number + 1).first.map(start)
+            let bytes: ByteSlice
+            do {
+                bytes = try download()
+            } catch let error as ObjectStoreError where error.kind == .notFound {
+                throw Self.lack(of: pack, "missing")
+            }
+            guard bytes.count == pack.objectByteCount,
+                let index = Result(catching: { try PackIndex(decoding: bytes.dropFirst(pack.byteCount), of: pack) }).value,
+                PackIndex.areIntact(index.rows[...], in: bytes)
+            else { throw Self.lack(of: pack, "damaged") }
+            try body(pack, bytes.slice(0, pack.byteCount))
+        }
+    }
+
+    /// Throws `BackupError` if the store lacks one of the packs. It only lists them.
+    package func requirePacks(_ packs: [Pack]) throws {
+        var listed: Set<HistoryID> = []
+        var names: Set<ByteString> = []
+        for pack in packs {
+            let name = pack.id.name
+            if listed.insert(pack.id.history).inserted {
+                let folder = name.prefix(through: name.lastIndex(of: "/") ?? name.startIndex)
+                for object in try reader.downloads.store.list(prefix: String(folder)) { names.insert(ByteString(object.name)) }
+            }
+            guard names.contains(ByteString(name)) else { throw Self.lack(of: pack, "missing") }
+        }
+    }
+
+    private static func lack(of pack: Pack, _ problem: String) -> BackupError {
+        BackupError(
+            "the pack \(pack.id.name) with the offsets \(pack.baseOffset) to \(pack.endOffset - 1) is \(problem). Only "
+                + "the cluster's bucket has packs; --without-packs restores the later records")
+    }
+}

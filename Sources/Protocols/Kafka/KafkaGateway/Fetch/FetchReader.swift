@@ -10,7 +10,7 @@ import HoldfastRecords
 /// Finds the records that a fetch may return now, and builds the response.
 ///
 /// Each partition's offset index locates its records. Index parts that are not in memory are listed in `missing`. The
-/// caller loads these parts and passes them to a new reader.
+/// caller loads these parts and passes them to a new reader. A partition that waits for the bucket has no records yet.
 ///
 /// Only Kafka's rules are here: one size limit for many partitions (KIP-74), and batches that are sent unread, with a
 /// list of aborted transactions for the consumer to skip. Other protocols use `PartitionOperations.read`.
@@ -53,6 +53,8 @@ struct FetchReader {
     /// Whether the response leaves out records that the client can get at once with another fetch.
     private(set) var isCut = false
     private(set) var missing: [MissingIndex] = []
+    /// Whether a partition has records that must first be downloaded.
+    private(set) var awaitsBucket = false
     /// Element of `ranges` of which only some batches are sent. Trimming requires a read, to find the batch boundaries.
     struct Cut {
         /// Position of the partition in `found`.
@@ -142,9 +144,13 @@ struct FetchReader {
     ) {
         let first = ranges.count
         var result = PartitionResult(error: .none, topic: topic, ranges: first..<first)
+        var bucket = PackState.ready
         defer {
             if result.error.isError { leaveToLeader(partition, &result) }
             hasError = hasError || result.error.isError || result.redirect >= 0
+            // This error does not end the wait: the download may yet succeed, and clients would ask again at once.
+            if bucket == .failed { result.error = .kafkaStorageError }
+            awaitsBucket = awaitsBucket || bucket != .ready
             found.append(result)
         }
         if isDenied {
@@ -180,6 +186,8 @@ struct FetchReader {
         }
         let remaining = min(Int(partition.maxBytes), limit - bytes - expectedBytes)
         guard remaining > 0 || bytes + expectedBytes == 0 else { return checkOffset(partition, state, &result) }
+        if partition.fetchOffset < state.localStartOffset { bucket = gateway.hub.batches.load(key, at: partition.fetchOffset) }
+        guard bucket == .ready else { return }
         let outcome = gateway.hub.batches.locate(
             key, with: grant, from: partition.fetchOffset, before: isCommitted ? state.lastStableOffset : .max,
             maximumBytes: max(remaining, 0), held: loaded[key] ?? nil, into: &ranges)
@@ -190,7 +198,7 @@ struct FetchReader {
             missing.append(MissingIndex(key: key, place: place))
             expectedBytes += max(remaining, 1)
         // The loaded part of the index was unreadable or not enough. The error makes the client fetch again.
-        case .success(.missing): result.error = .kafkaStorageError
+        case .success(.missing), .success(.packed): result.error = .kafkaStorageError
         case .success(.outOfRange): result.error = .offsetOutOfRange
         case .success(.unknownPartition): result.error = unknown
         case .failure(let error): result.error = KafkaErrorCode(error)

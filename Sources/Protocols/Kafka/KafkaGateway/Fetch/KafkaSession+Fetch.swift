@@ -84,7 +84,7 @@ extension KafkaSession {
             return send(reader, reserve(holding: 0), header, request, waitingWith: mayWait ? frame : nil)
         }
         let watch = watch(header, request)
-        watch.isQuiet = reader.ranges.isEmpty
+        watch.isQuiet = reader.ranges.isEmpty && !reader.awaitsBucket
         wait(on: watch, header, request, frame: frame)
     }
 

@@ -21,6 +21,8 @@ final class OffsetLookup {
     private var visited = 0
     /// Partitions that the request has named so far.
     private var seen: Set<PartitionKey> = []
+    /// Whether a search has failed after a long wait. The request then does not wait again for each partition.
+    private var isBucketSilent = false
 
     private enum Step {
         case result(ListOffsetsResponse.Partition)
@@ -98,22 +100,29 @@ final class OffsetLookup {
         case -1:
             return .result(
                 .init(partitionIndex: index, offset: end(of: state), leaderEpoch: gateway.leaderEpoch))
-        // Timestamp -2 asks for the first offset, -4 for the first on local disks. Here all records are on local disks.
+        // Timestamp -2 asks for the first offset, -4 for the first on local disks.
         case -2, -4:
-            let start = state.logStartOffset
+            let start = requested.timestamp == -2 ? state.logStartOffset : state.localStartOffset
             return .result(.init(partitionIndex: index, offset: start, leaderEpoch: epoch(at: start, state)))
-        // Timestamps -5 and -6 ask about remote storage, which has no records.
-        case -5, -6: return .result(.init(partitionIndex: index))
+        // Timestamp -5 asks for the last offset in the bucket, -6 for the one after it.
+        case -5, -6:
+            if state.packs.isEmpty { return .result(.init(partitionIndex: index)) }
+            let offset = state.localStartOffset - (requested.timestamp == -5 ? 1 : 0)
+            return .result(.init(partitionIndex: index, offset: offset, leaderEpoch: epoch(at: offset, state)))
+        case (-3)... where isBucketSilent && !state.packs.isEmpty:
+            return .result(.init(partitionIndex: index, errorCode: .kafkaStorageError))
         case (-3)...: return .search(key, grant, reaching: requested.timestamp == -3 ? nil : requested.timestamp)
         default: return .result(.init(partitionIndex: index, errorCode: .unsupportedVersion))
         }
     }
 
     private func search(_ key: PartitionKey, _ grant: Grant, reaching timestamp: Int64?, _ loop: StepLoop) {
+        let start = gateway.hub.now
         gateway.hub.batches.findRecord(
             in: key, with: grant, reaching: timestamp,
             schedule: { [lookups = gateway.lookups, link = session.link] in lookups.add(link, $0) }
         ) { [self] outcome in
+            if case .failure(.unreadable) = outcome, gateway.hub.now - start > .seconds(1) { isBucketSilent = true }
             partitions.append(result(outcome, of: key, grant))
             loop.next()
         }

@@ -161,6 +161,8 @@ private final class KeySearch {
     private var output = ByteWriter()
     private var count = 0
     private var hasUnreadableParts = false
+    /// Whether the bucket has failed. The search may then succeed later.
+    private var lacksPacks = false
 
     init(_ gateway: RocketMQGateway, _ query: KeyQuery, _ topic: RocketMQTopic, _ grant: Grant, _ job: AdminJob) {
         replica = gateway.hub.replica
@@ -211,6 +213,9 @@ private final class KeySearch {
                 if let error = result.error, error.isForbidden { return job.fail(RocketMQError(error)) }
                 let batches: BrowsedBatches? = if case .success(let batches) = result { batches } else { nil }
                 let transactions = grant.partition(key.partition)?.transactions
+                if batches == nil, let partition = grant.partition(key.partition), !partition.packs.isEmpty {
+                    lacksPacks = lacksPacks || offsets.lowerBound < partition.localStartOffset
+                }
                 let scan = KeyScan(
                     query: query, encoder: MessageEncoder(topic, key, host), rest: offsets,
                     wanted: query.count - count, budget: budget)
@@ -219,6 +224,7 @@ private final class KeySearch {
             }
         }
         if count > 0 { return job.respond(found: output.finish(), with: grant) }
+        if lacksPacks { return job.fail(RocketMQError(OperationError.unreadable)) }
         let part = !remainders.isEmpty ? "newest messages" : hasUnreadableParts ? "readable messages" : "messages"
         job.fail(RocketMQError(.queryNotFound, "none of the \(part) in that time has the key"))
     }

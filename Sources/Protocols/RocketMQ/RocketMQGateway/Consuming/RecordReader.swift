@@ -20,6 +20,7 @@ final class RecordReader {
     private let replica: Replica
     private let turns: Turns
     private let partitionOperations: PartitionOperations
+    private let batches: BatchOperations
     private let jobs = FairQueue(concurrency: 8)
     private var cursors: CursorCache
     /// Reads here never wait for records, so this set stays empty.
@@ -32,6 +33,7 @@ final class RecordReader {
         self.replica = replica
         self.turns = turns
         self.partitionOperations = partitions
+        batches = BatchOperations(replica: replica)
         cursors = CursorCache(limit: cacheBytes)
     }
 
@@ -49,7 +51,7 @@ final class RecordReader {
 
     /// Reads records from `offset` on. The result may have none although the partition has more: a step has limits.
     /// The next read of the same `connection` continues in the decoded batch. The grant must be valid when the read
-    /// ends. The caller charges it for the messages that it sends.
+    /// ends. The caller charges it for the messages that it sends. While the read waits for the bucket, other jobs run.
     func read(
         _ key: PartitionKey, from offset: Int64, _ limits: RecordCursor.Limits, with grant: Grant,
         connection: UInt64, completion: @escaping Completion
@@ -58,6 +60,18 @@ final class RecordReader {
         if let cursor = cursors.take(cacheKey, at: offset) {
             return decode(cursor, limits, cacheKey, grant, completion)
         }
+        if batches.load(key, at: offset) == .ready { return readBatches(from: offset, limits, cacheKey, grant, completion) }
+        jobs.suspend(during: { batches.whenLoaded(key, at: offset, $0) }) { [self] (isLoaded: Bool) in
+            guard isLoaded else { return completion(.failure(.unreadable)) }
+            readBatches(from: offset, limits, cacheKey, grant, completion)
+        }
+    }
+
+    private func readBatches(
+        from offset: Int64, _ limits: RecordCursor.Limits, _ cacheKey: CursorCache.Key, _ grant: Grant,
+        _ completion: @escaping Completion
+    ) {
+        let key = cacheKey.partition
         let bytes = limits.count == 1 && limits.filter.matchesAll ? 0 : Self.readBytes
         partitionOperations.read(
             key, from: offset, maximumBytes: bytes, isolation: .readCommitted, with: grant, isCharged: false,

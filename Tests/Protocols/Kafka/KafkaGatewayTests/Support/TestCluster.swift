@@ -13,13 +13,14 @@ final class TestCluster {
     let gateways: [KafkaGateway]
 
     init(
-        nodes: Int = 1, seed: UInt64 = 7, racks: [String] = [], node: (inout NodeSettings) -> Void = { _ in },
+        nodes: Int = 1, seed: UInt64 = 7, racks: [String] = [], hasBucket: Bool = false,
+        node: (inout NodeSettings) -> Void = { _ in },
         kafka: (inout KafkaSettings) -> Void = { _ in }, clients: (inout GatewaySettings) -> Void = { _ in }
     ) throws {
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 << 10
         node(&settings)
-        cluster = try SimulatedCluster(count: nodes, seed: seed, settings: settings)
+        cluster = try SimulatedCluster(count: nodes, seed: seed, settings: settings, hasBucket: hasBucket)
         for (member, rack) in zip(cluster.members, racks) {
             cluster.crash(member, losesPower: false)
             try cluster.start(member, advertisement: .simulated(member.id, rack: ByteString(rack)))

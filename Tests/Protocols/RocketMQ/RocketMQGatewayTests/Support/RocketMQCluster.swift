@@ -24,7 +24,8 @@ final class RocketMQCluster {
 
     /// Starts the nodes, waits for a leader, and creates the topic "t" with two partitions.
     init(
-        count: Int = 3, amqp: AMQPSettings? = nil, node: (inout NodeSettings) -> Void = { _ in },
+        count: Int = 3, amqp: AMQPSettings? = nil, hasBucket: Bool = false,
+        node: (inout NodeSettings) -> Void = { _ in },
         rocketMQ: (inout RocketMQSettings) -> Void = { _ in }, clients: (inout GatewaySettings) -> Void = { _ in }
     ) throws {
         var (nodeSettings, ownSettings, clientSettings) = (NodeSettings(), RocketMQSettings(), GatewaySettings())
@@ -32,7 +33,7 @@ final class RocketMQCluster {
         node(&nodeSettings)
         rocketMQ(&ownSettings)
         clients(&clientSettings)
-        let nodes = try SimulatedCluster(count: count, seed: 7, settings: nodeSettings)
+        let nodes = try SimulatedCluster(count: count, seed: 7, settings: nodeSettings, hasBucket: hasBucket)
         guard nodes.run(until: { nodes.leader != nil }), let leader = nodes.leader else {
             throw TestError("no leader was elected")
         }

@@ -1,0 +1,363 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastPorts
+
+/// Whether the batch at an offset can be read without the bucket.
+package enum PackState: Sendable {
+    case ready
+    case loading
+    /// The last download has failed. Another one may be under way.
+    case failed
+}
+
+/// Downloads and verifies the pieces of packs for a `PartitionReader`, on any node. Readers of the same piece share one
+/// GET. No download depends on its readers: it goes on after they have given up, and they find its result later.
+package final class PackReader {
+    private final class Download {
+        enum Phase {
+            case queued
+            case running
+            /// The download has failed, and is not repeated before this time.
+            case paused(until: Instant)
+        }
+
+        let piece: PackPiece
+        /// Nil if the piece is the index itself.
+        let index: CachedPackIndex?
+        var phase = Phase.queued
+        var hasFailed = false
+        /// Time at which a reader has last asked for the piece.
+        var wantedAt: Instant
+        /// An offset whose block is wanted once this index has arrived.
+        var nextOffset: Int64?
+        /// Oldest first. A waiter that has also waited for the index may expire as late as the one before it.
+        var waiters = Deque<(deadline: Instant, respond: (Bool) -> Void)>()
+
+        init(_ piece: PackPiece, _ index: CachedPackIndex?, now: Instant) {
+            self.piece = piece
+            self.index = index
+            wantedAt = now
+        }
+
+        var isQueued: Bool { if case .queued = phase { true } else { false } }
+        var isRunning: Bool { if case .running = phase { true } else { false } }
+    }
+
+    /// Maximum number of unfinished and failed downloads. One topic may have a quarter of them.
+    private static let maximumDownloads = 2_048
+    /// Time after which a download is dropped if no reader has asked for it again.
+    private static let forgetTime = Duration.seconds(30)
+
+    package private(set) var metrics = PackReadMetrics()
+    private var cache: PackCache
+    private var downloads: [PackPiece: Download] = [:]
+    /// The values of `downloads`, oldest first.
+    private var order: [Download] = []
+    private var countsByTopic: [UInt32: Int] = [:]
+    /// The topic of each open GET.
+    private var running: [UInt32] = []
+    /// The failed download behind `failure`. It is repeated without a reader, so that the alarm ends when the bucket
+    /// is repaired, and only then.
+    private var fault: (download: Download, error: ObjectStoreError, since: Instant)?
+
+    private let store: (any ObjectStore)?
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let machine: StateMachine
+
+    init(_ store: (any ObjectStore)?, _ context: ReplicaContext, _ storage: Storage, _ machine: StateMachine) {
+        self.store = store
+        self.context = context
+        self.storage = storage
+        self.machine = machine
+        cache = PackCache(context.settings.packReading)
+    }
+
+    private var settings: PackReadSettings { context.settings.packReading }
+
+    // MARK: Status
+
+    /// Error of a download that has not succeeded since. It ends, too, when the pack's records are deleted.
+    package var failure: ObjectStoreError? { fault?.error }
+
+    /// An error that needs an operator: a refusal, a missing or damaged pack, or a failure that has lasted for
+    /// `BackupSettings.alarmAge`.
+    package var lastingFailure: ObjectStoreError? {
+        guard let fault else { return nil }
+        let isOld = context.clock.now - fault.since >= context.settings.backup.alarmAge
+        return fault.error.kind != .unreachable || isOld ? fault.error : nil
+    }
+
+    /// Memory of the cache, in bytes.
+    package var cachedBytes: Int { cache.blockBytes + cache.indexBytes }
+    /// Number of downloads that are under way, or wait for their turn.
+    package var pendingCount: Int { order.count { $0.isQueued || $0.isRunning } }
+
+    // MARK: Reading from the cache
+
+    func index(of pack: Pack) -> PackIndex? { cache.index(of: pack)?.index }
+
+    /// Appends a range for each row from `offset` on, like `Broker.locate`, but only to the end of one block.
+    func locate(
+        _ pack: Pack, from offset: Int64, before limit: Int64, maximumBytes: Int, into ranges: inout [StoredRange]
+    ) -> LocateOutcome {
+        guard let index = cache.index(of: pack) else { return .packed(pack) }
+        let (piece, rows) = index.block(holding: offset)
+        var total = 0
+        for row in rows.drop(while: { $0.nextOffset <= offset }) {
+            if total > 0, total + row.length > maximumBytes || row.baseOffset >= limit { return .found(isCut: false) }
+            total += row.length
+            ranges.append(StoredRange(row, of: piece.key))
+        }
+        return .found(isCut: true)
+    }
+
+    /// The bytes of a range of the partition `key`; nil unless they are cached.
+    func read(_ range: StoredRange, of key: PartitionKey) -> ByteSlice? {
+        // The range may have only deleted records, if it was cut from a row that also has live ones.
+        let offset = range.nextOffset - 1
+        guard let packs = machine.broker.partition(key)?.packs,
+            let pack = packs[packs.lowerBound { $0.endOffset <= offset }...].first, pack.baseOffset <= offset,
+            let (piece, rows) = cache.index(of: pack)?.block(holding: offset),
+            let found = cache.read(range.position..<range.position + range.length, in: piece, now: context.clock.now)
+        else { return nil }
+        metrics.servedBytes += UInt64(range.length)
+        if found.isStreamed, let last = rows.last { readAhead(key, from: last.nextOffset) }
+        return found.bytes
+    }
+
+    // MARK: Asking for downloads
+
+    /// The next piece that a reader of `offset` needs, and the index if that piece is a block.
+    private func nextPiece(of pack: Pack, _ key: PartitionKey, at offset: Int64) -> (PackPiece, CachedPackIndex?) {
+        guard let index = cache.index(of: pack) else { return (PackPiece(indexOf: pack, key), nil) }
+        return (index.block(holding: offset).piece, index)
+    }
+
+    /// Begins to download the block with `offset`, unless it is cached.
+    @discardableResult func load(_ pack: Pack, _ key: PartitionKey, at offset: Int64) -> PackState {
+        let (piece, index) = nextPiece(of: pack, key, at: offset)
+        if cache.touch(piece, now: context.clock.now) { return .ready }
+        let download = want(piece, index)
+        if index == nil { download?.nextOffset = offset }
+        return download?.hasFailed == true ? .failed : .loading
+    }
+
+    /// Calls `respond` with true when the block with `offset` is cached; with false after a failure or `deadline`.
+    func whenLoaded(
+        _ pack: Pack, _ key: PartitionKey, at offset: Int64, deadline: Instant? = nil,
+        _ respond: @escaping (Bool) -> Void
+    ) {
+        if load(pack, key, at: offset) == .ready { return respond(true) }
+        let deadline = deadline ?? context.clock.now + settings.waitTime
+        let (piece, index) = nextPiece(of: pack, key, at: offset)
+        guard index == nil else { return wait(for: downloads[piece], until: deadline, respond) }
+        wait(for: downloads[piece], until: deadline) { [unowned self] isLoaded in
+            isLoaded ? whenLoaded(pack, key, at: offset, deadline: deadline, respond) : respond(false)
+        }
+    }
+
+    /// Calls `respond` with true when the pack's index is cached; with false after a failure or `waitTime`.
+    func whenIndexed(_ pack: Pack, _ key: PartitionKey, _ respond: @escaping (Bool) -> Void) {
+        let piece = PackPiece(indexOf: pack, key)
+        if cache.has(piece) { return respond(true) }
+        wait(for: want(piece, nil), until: context.clock.now + settings.waitTime, respond)
+    }
+
+    private func wait(for download: Download?, until deadline: Instant, _ respond: @escaping (Bool) -> Void) {
+        guard let download, download.isQueued || download.isRunning else { return respond(false) }
+        download.waiters.append((deadline, respond))
+    }
+
+    /// Finds or adds the download of a piece that is not cached; nil if there are too many.
+    private func want(_ piece: PackPiece, _ index: CachedPackIndex?) -> Download? {
+        let now = context.clock.now
+        guard let download = downloads[piece] else {
+            let download = add(piece, index)
+            if download != nil, running.count < settings.requests { startQueued() }
+            return download
+        }
+        download.wantedAt = now
+        if case .paused(let end) = download.phase, end <= now { download.phase = .queued }
+        return download
+    }
+
+    private func hasRoom(for topic: UInt32) -> Bool {
+        order.count < Self.maximumDownloads && countsByTopic[topic, default: 0] < Self.maximumDownloads / 4
+    }
+
+    private func add(_ piece: PackPiece, _ index: CachedPackIndex?) -> Download? {
+        guard hasRoom(for: piece.key.topic) else { return nil }
+        let download = Download(piece, index, now: context.clock.now)
+        downloads[piece] = download
+        order.append(download)
+        countsByTopic[piece.key.topic, default: 0] += 1
+        index?.blockCount += 1
+        return download
+    }
+
+    private func remove(_ download: Download) {
+        let topic = download.piece.key.topic
+        downloads[download.piece] = nil
+        order.removeAll { $0 === download }
+        countsByTopic[topic] = countsByTopic[topic].flatMap { $0 > 1 ? $0 - 1 : nil }
+        download.index?.blockCount -= 1
+        if fault?.download === download { fault = nil }
+    }
+
+    /// Downloads the blocks from `start` on, with the requests and the memory that no waiting reader needs.
+    private func readAhead(_ key: PartitionKey, from start: Int64) {
+        var offset = start
+        for _ in 0..<settings.blocksAhead {
+            guard running.count < settings.requests - settings.requests / 4,
+                let pack = machine.broker.partition(key)?.pack(holding: offset)
+            else { return }
+            let (piece, index) = nextPiece(of: pack, key, at: offset)
+            if !cache.has(piece), downloads[piece] == nil {
+                guard hasRoom(for: key.topic), !order.contains(where: \.isQueued),
+                    piece.isIndex || cache.reserve(piece, isAhead: true, now: context.clock.now),
+                    let download = add(piece, index)
+                else { return }
+                send(download)
+            }
+            guard let last = index?.block(holding: offset).rows.last else { return }
+            offset = last.nextOffset
+        }
+    }
+
+    // MARK: Downloading
+
+    /// Starts the oldest downloads of the topics with the fewest open GETs. Indexes need no reservation, so they pass
+    /// the blocks that wait for memory.
+    private func startQueued() {
+        var hasMemory = true
+        while running.count < settings.requests {
+            let queued = order.lazy.filter { [hasMemory] in $0.isQueued && (hasMemory || $0.piece.isIndex) }
+            guard let next = queued.min(by: { openRequests(beside: $0) < openRequests(beside: $1) }) else { return }
+            if next.piece.isIndex || cache.reserve(next.piece, isAhead: false, now: context.clock.now) {
+                send(next)
+            } else {
+                hasMemory = false
+            }
+        }
+    }
+
+    private func openRequests(beside download: Download) -> Int { running.count { $0 == download.piece.key.topic } }
+
+    private func send(_ download: Download) {
+        let piece = download.piece
+        download.phase = .running
+        running.append(piece.key.topic)
+        guard let store else {
+            let text = "this node has no bucket to read \(piece.pack.id.name) from; set object-store on all nodes"
+            return storage.compute({}) { [unowned self] in finish(download, ObjectStoreError(.refused, text)) }
+        }
+        store.get(piece.pack.id.name, offset: UInt64(piece.extent.lowerBound), count: piece.extent.count) {
+            [weak self] result in
+            guard let self, context.fault == nil, downloads[piece] === download else { return }
+            switch result {
+            case .success(let bytes): verify(bytes, for: download)
+            case .failure(let error): finish(download, error)
+            }
+        }
+    }
+
+    private func verify(_ bytes: ByteSlice, for download: Download) {
+        let piece = download.piece
+        metrics.downloadedBytes += UInt64(bytes.count)
+        guard let index = download.index else {
+            let decode: @Sendable () -> PackIndex? = { Result { try PackIndex(decoding: bytes, of: piece.pack) }.value }
+            return storage.compute(decode) { [unowned self] index in
+                guard let index, index.key == piece.key else { return finish(download, Self.damage(of: piece)) }
+                cache.insert(index, as: piece)
+                finish(download, nil)
+            }
+        }
+        let all = index.index.rows
+        let first = all.lowerBound { $0.position < piece.extent.lowerBound }
+        let rows = all[first...].prefix { $0.end <= piece.extent.upperBound }
+        storage.compute({ bytes.count == piece.extent.count && PackIndex.areIntact(rows, in: bytes) }) {
+            [unowned self] isIntact in
+            // From now on each row is a block, so that a damaged row does not hide its neighbours.
+            if !isIntact { index.blockBytes = 1 }
+            if isIntact { cache.insert(bytes, as: piece, of: index, now: context.clock.now) }
+            finish(download, isIntact ? nil : Self.damage(of: piece))
+        }
+    }
+
+    private static func damage(of piece: PackPiece) -> ObjectStoreError {
+        ObjectStoreError(
+            .refused,
+            "\(piece.pack.id.name) is damaged between the bytes \(piece.extent.lowerBound) and "
+                + "\(piece.extent.upperBound); restore an earlier version of this object")
+    }
+
+    private func finish(_ download: Download, _ error: ObjectStoreError?) {
+        let piece = download.piece
+        if let slot = running.firstIndex(of: piece.key.topic) { running.remove(at: slot) }
+        metrics.requests += 1
+        if let error {
+            fail(download, error)
+        } else {
+            remove(download)
+            if let offset = download.nextOffset { load(piece.pack, piece.key, at: offset) }
+        }
+        for waiter in download.waiters.takeAll() { waiter.respond(error == nil) }
+        context.callbacks.onPackLoaded?(piece.key)
+        startQueued()
+    }
+
+    private func fail(_ download: Download, _ error: ObjectStoreError) {
+        let now = context.clock.now
+        metrics.failures += 1
+        if !download.piece.isIndex { cache.cancelReservation(of: download.piece) }
+        download.phase = .paused(until: now + settings.retryPause)
+        download.hasFailed = true
+        // A sweep may have deleted the pack after its records.
+        guard isLive(download.piece) else { return }
+        let isWorse = fault?.error.kind == .unreachable && error.kind != .unreachable
+        guard fault == nil || fault?.download === download || isWorse else { return }
+        if fault?.error.kind != error.kind { context.report(.backup(.failing(error))) }
+        fault = (download, error, fault?.since ?? now)
+    }
+
+    private func isLive(_ piece: PackPiece) -> Bool {
+        machine.broker.partition(piece.key)?.pack(holding: piece.pack.endOffset - 1)?.id == piece.pack.id
+    }
+
+    // MARK: Events
+
+    func tick() {
+        if cache.blockBytes > 0, context.isDue(every: .seconds(1)) { cache.removeUnused(now: context.clock.now) }
+        guard !order.isEmpty else { return }
+        let now = context.clock.now
+        if let piece = fault?.download.piece, !isLive(piece) { fault = nil }
+        var late: [(Bool) -> Void] = []
+        for download in order {
+            while let waiter = download.waiters.first, waiter.deadline <= now {
+                late.append(download.waiters.removeFirst().respond)
+            }
+            guard !download.isRunning, download.waiters.isEmpty, now - download.wantedAt >= Self.forgetTime else {
+                continue
+            }
+            if fault?.download === download {
+                download.phase = .queued
+                download.wantedAt = now
+            } else {
+                remove(download)
+            }
+        }
+        metrics.timeouts += UInt64(late.count)
+        for respond in late { respond(false) }
+        startQueued()
+    }
+
+    /// Forgets the readers that wait. Called when a simulated process has ended.
+    func abandon() {
+        for download in order { download.waiters = [] }
+        downloads = [:]
+        order = []
+        fault = nil
+        cache = PackCache(settings)
+    }
+}

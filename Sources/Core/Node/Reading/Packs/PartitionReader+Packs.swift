@@ -1,0 +1,28 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// Records below the local start are read in two steps: a download into the cache, and a read from it.
+///
+/// The bucket may take seconds. A caller that has a permit, or a place in a queue, waits here without it. Otherwise a
+/// slow bucket would hold up the readers of local records (O5).
+extension PartitionReader {
+    /// Begins to download the batch at `offset` if it is in a pack and not cached. The result is `.ready` for all other
+    /// offsets. `ReplicaCallbacks.onPackLoaded` tells when to ask again.
+    package func load(_ key: PartitionKey, at offset: Int64) -> PackState {
+        guard let pack = machine.broker.partition(key)?.pack(holding: offset) else { return .ready }
+        return packs.load(pack, key, at: offset)
+    }
+
+    /// Like `load`, but waits. `respond` gets false if the download fails, or outlasts `PackReadSettings.waitTime`. It
+    /// may be called before this function returns.
+    package func whenLoaded(_ key: PartitionKey, at offset: Int64, _ respond: @escaping (Bool) -> Void) {
+        guard let pack = machine.broker.partition(key)?.pack(holding: offset) else { return respond(true) }
+        packs.whenLoaded(pack, key, at: offset, respond)
+    }
+
+    /// Waits until `read` can read `range` without the bucket.
+    func whenLoaded(_ range: StoredRange, _ respond: @escaping (Bool) -> Void) {
+        guard let key = range.packedPartition else { return respond(true) }
+        whenLoaded(key, at: range.nextOffset - 1, respond)
+    }
+}
