@@ -31,6 +31,7 @@ extension Configuration {
         settings.tiering.checkInterval = min(settings.tiering.checkInterval, backup.uploadInterval)
         for resource in Resource.allCases { settings.limits[resource] = memory.scaled(settings.limits[resource]) }
         settings.queueReadAheadBytes = memory.scaled(settings.queueReadAheadBytes)
+        settings.packReading.cacheBytes = memory.scaled(settings.packReading.cacheBytes)
         settings.dedupBytes = dedupBytes
         settings.limits[.largeRequests] = arrivingRequestBytes
         settings.limits[.grpcRequests] = max(arrivingRequestBytes, HTTP2Memory.minimumBytes)
