@@ -1,0 +1,409 @@
+"""Topics whose old records are only in the bucket (remote.storage.enable)."""
+
+import json
+import time
+from contextlib import closing
+
+import confluent_kafka
+import pytest
+from kafka import KafkaAdminClient
+
+import remoting
+from amqp_client import Client
+from api_client import Api
+from backups import SMALL, restore, restored
+from browser import chromium
+from clusters import metric
+from commands import holdfast
+from history import QUIET
+from keys import admin_token
+from nodes import wait_until
+from page_tab import Tab
+from rocketmq_clients import NEW
+from small_disks import on_small_disks
+from test_continuous_backup import await_upload
+from wire import NO_ERROR, Connection, batch, batches
+
+pytestmark = pytest.mark.slow
+
+SECONDS = 120
+KAFKA_STORAGE_ERROR = 56
+QUICK = ("--backup-upload-interval-ms=100", "--backup-alarm-age-ms=1000", "--retention-check-ms=200")
+SWEEPS = ("--backup-base-interval-ms=300", "--backup-keep-ms=300")
+VALUE_BYTES = 10_000
+# Number of records of `tiered`. The last `LOCAL` of them are sure to be on the disk.
+COUNT, LOCAL = 220, 20
+# Time of record 0, in seconds since 1970. Each further record is one second later.
+BEGINNING = int(time.time()) - 86_400
+
+
+def value(number):
+    return b"%09d " % number * (VALUE_BYTES // 10)
+
+
+def timestamp(number):
+    return 1000 * (BEGINNING + number)
+
+
+def command(cluster, *words, code=0):
+    return holdfast(cluster, *words, "--bootstrap", cluster.bootstrap, code=code)
+
+
+def create(cluster, *settings):
+    """Creates the topic old. The cluster refuses that until it has logged the history of its bucket."""
+    wait_until(lambda: cluster.nodes[0].status()["continuousBackup"]["history"], SECONDS, "the history")
+    flags = [f"--config={setting}" for setting in ("remote.storage.enable=true", *settings)]
+    command(cluster, "topic", "create", "old", *flags)
+
+
+def api_of(cluster):
+    return Api(cluster.wait_ready(SECONDS), admin_token(cluster))
+
+
+def await_local_start(cluster, least):
+    """Returns the description of partition 0, once the disks have no record before `least`."""
+    answer = api_of(cluster).until(lambda topic: topic["partitions"][0]["localStart"] >= least, "/topic", name="old")
+    return answer["partitions"][0]
+
+
+def alarms(cluster):
+    """Texts of the leader's list of alarms, by code."""
+    leader = cluster.leader()
+    status, body = leader and leader.get("/api/v1/overview", 30) or (None, b"")
+    return {one["code"]: one["text"] for one in json.loads(body)["alarms"]} if status == 200 else {"no-leader": ""}
+
+
+def await_alarms_end(cluster):
+    wait_until(lambda: not any(code.startswith(("pack-", "no-leader")) for code in alarms(cluster)), SECONDS,
+               "the alarms to end")
+
+
+def restart_leader(cluster):
+    leader = cluster.wait_ready(SECONDS)
+    leader.kill()
+    leader.start()
+    cluster.wait_ready(SECONDS)
+
+
+class Writer:
+    """Writes the records 0, 1, 2 and so on to the topic old."""
+
+    def __init__(self, cluster):
+        self.count, self.errors = 0, []
+        self.producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True,
+                                                  "batch.size": 50_000, **QUIET})
+
+    def send(self, count):
+        for number in range(self.count, self.count + count):
+            self.producer.produce("old", value(number), timestamp=timestamp(number),
+                                  on_delivery=lambda error, _: error and self.errors.append(error))
+        self.count += count
+
+    def write(self, count):
+        self.send(count)
+        assert self.producer.flush(SECONDS) == 0 and not self.errors, self.errors[:3]
+
+
+class Reader:
+    """Reads the topic old from its start, and checks each record. `count` is the next offset."""
+
+    count = 0
+
+    def check(self, offset, body):
+        assert offset == self.count and body == value(offset), (self.count, offset, body[:20])
+        self.count += 1
+
+    def until(self, condition, what):
+        def is_met():
+            while self.step():
+                if condition():
+                    return True
+            return condition()
+
+        wait_until(is_met, SECONDS, what)
+
+    def read_to(self, count):
+        self.until(lambda: self.count >= count, f"record {count - 1}")
+
+
+class KafkaReader(Reader):
+    def __init__(self, cluster):
+        # The consumer reads only a little ahead, so that a fault meets it where the test wants that.
+        self.consumer = confluent_kafka.Consumer({
+            "bootstrap.servers": cluster.bootstrap, "group.id": "reader", "enable.auto.commit": False,
+            "check.crcs": True, "auto.offset.reset": "error", "queued.max.messages.kbytes": 4096,
+            "fetch.queue.backoff.ms": 5, "fetch.wait.max.ms": 100, **QUIET})
+        self.consumer.assign([confluent_kafka.TopicPartition("old", 0, confluent_kafka.OFFSET_BEGINNING)])
+
+    def step(self):
+        messages = self.consumer.consume(50, 0.05)
+        for message in messages:
+            assert message.error() is None, message.error()
+            self.check(message.offset(), message.value())
+        return messages
+
+    def close(self):
+        self.consumer.close()
+
+
+class PullReader(Reader):
+    """Pulls from the leader, as a RocketMQ consumer does. `refusals` counts the retriable errors."""
+
+    def __init__(self, cluster):
+        self.cluster, self.connection, self.refusals = cluster, None, 0
+
+    def step(self):
+        try:
+            self.connection = self.connection or remoting.Connection(self.cluster.wait_ready(SECONDS).rocketmq_port)
+            pulled = self.connection.pull("old", offset=self.count)
+        except (ConnectionError, remoting.Closed):
+            self.close()
+            return []
+        if pulled.code == remoting.NOT_AVAILABLE:
+            self.refusals += 1
+            return []
+        assert pulled.code in (remoting.SUCCESS, remoting.NO_NEW_MESSAGE, remoting.PULL_AGAIN), pulled.remark
+        messages = pulled.messages()
+        for message in messages:
+            self.check(message.offset, message.body)
+        assert pulled.number("nextBeginOffset") == self.count
+        return messages
+
+    def close(self):
+        if self.connection:
+            self.connection.close()
+        self.connection = None
+
+
+def read_all(cluster, count=COUNT):
+    with closing(KafkaReader(cluster)) as reader:
+        reader.read_to(count)
+
+
+@pytest.fixture
+def tiered(bucket, new_cluster):
+    """Function that starts one node with the topic old, in at least four packs and on the disk."""
+    def make(*options):
+        cluster = new_cluster(nodes=1, format_options=SMALL["format_options"], serve_options=(
+            *SMALL["serve_options"], *bucket.serve_options, *QUICK, "--pack-bytes=64KiB", *options))
+        create(cluster, "local.retention.ms=60000")
+        writer = Writer(cluster)
+        while writer.count < COUNT - LOCAL:
+            writer.write(50)
+            await_local_start(cluster, writer.count - 20)
+        command(cluster, "topic", "configure", "old", "remote.log.copy.disable=true")
+        writer.write(LOCAL)
+        api_of(cluster).until(lambda topic: topic["records"] == COUNT, "/topic", name="old")
+        return cluster
+
+    return make
+
+
+def packs(bucket):
+    return [name for name in bucket.names() if "/packs/" in name]
+
+
+def write_through_faults(cluster, bucket, count):
+    def are_writes_blocked():
+        if writer.producer.flush(0.05) == 0:
+            writer.send(50)
+        return any((node.status() or {}).get("intakeStopped") for node in cluster.nodes)
+
+    def write_to(end):
+        while writer.count < end:
+            writer.write(min(100, end - writer.count))
+
+    writer = Writer(cluster)
+    write_to(count // 3)
+    writer.send(100)
+    restart_leader(cluster)
+    write_to(count // 2)
+    # Records without a pack stay on the disks, even if that blocks all writes.
+    bucket.proxy.down()
+    wait_until(are_writes_blocked, SECONDS, "the disks to fill up")
+    wait_until(lambda: "pack-writes-fail" in alarms(cluster), SECONDS, "the alarm")
+    bucket.proxy.heal()
+    write_to(count)
+    assert writer.count == count
+
+
+def read_through_faults(reader, cluster, bucket, count):
+    reader.read_to(count // 3)
+    # The next leader has nothing in its cache.
+    restart_leader(cluster)
+    reader.read_to(count // 2)
+    bucket.proxy.down()
+    reader.until(lambda: "pack-reads-fail" in alarms(cluster), "the alarm")
+    assert reader.count < count
+    bucket.proxy.heal()
+    reader.read_to(count)
+    await_alarms_end(cluster)
+
+
+@pytest.mark.parametrize("megabytes", [pytest.param(16, marks=pytest.mark.slow(seconds=40)),
+                                       pytest.param(64, marks=[pytest.mark.long, pytest.mark.slow(seconds=120)])])
+def test_a_topic_of_ten_times_the_disks_survives_faults(megabytes, bucket, small_disk, new_cluster):
+    disk = megabytes << 20
+    count = 10 * disk // VALUE_BYTES + 1
+    cluster, _ = on_small_disks(
+        new_cluster, small_disk, megabytes, *bucket.serve_options, *QUICK, f"--pack-bytes={disk // 16}",
+        f"--min-free-bytes={disk // 4}", f"--snapshot-bytes={disk // 8}", segment_bytes=disk // 16)
+    create(cluster, f"local.retention.bytes={disk // 16}")
+    write_through_faults(cluster, bucket, count)
+    partition = await_local_start(cluster, count - disk // 3 // VALUE_BYTES)
+    assert partition["start"] == 0 and partition["bytes"] + partition["remoteBytes"] >= 10 * disk
+    for kind in (KafkaReader, PullReader):
+        with closing(kind(cluster)) as reader:
+            read_through_faults(reader, cluster, bucket, count)
+
+    # The new node has an ordinary disk, and serves old records as a follower.
+    node = cluster.grow()
+    assert metric(node, "holdfast_pack_downloaded_bytes_total") == 0
+    cluster.wait_ready(SECONDS)
+    with remoting.Connection(node.rocketmq_port) as connection:
+        assert connection.read("old", 1)[0].body == value(0)
+    node.kill()
+    assert sum(path.stat().st_size for path in node.data.rglob("*") if path.is_file()) <= disk
+
+
+def test_sizes_and_searches_cover_the_bucket(tiered, bucket):
+    cluster = tiered()
+    node, api = cluster.leader(), api_of(cluster)
+    topic = api("/topic", name="old")
+    [partition], local, remote = topic["partitions"], topic["bytes"], topic["remoteBytes"]
+    assert (partition["bytes"], partition["remoteBytes"]) == (local, remote)
+    start = partition["localStart"]
+    assert start <= COUNT - LOCAL and (COUNT - start) * VALUE_BYTES < local < remote
+    assert start * VALUE_BYTES < remote < sum(size for name, size in bucket.sizes().items() if "/packs/" in name)
+    assert metric(node, 'holdfast_topic_remote_bytes{topic="old"}') == metric(node, "holdfast_pack_bytes") == remote
+    shown = api.fits(json.loads(command(cluster, "topic", "describe", "old", "--json")), "TopicDescription", False)
+    assert (shown["bytes"], shown["remoteBytes"]) == (local, remote)
+    assert " MiB only in the bucket\n" in command(cluster, "topic", "describe", "old")
+    with closing(KafkaAdminClient(bootstrap_servers=cluster.bootstrap)) as admin:
+        [answer] = admin.describe_log_dirs({"old": [0]})
+    assert answer["log_dirs"][0]["topics"][0]["partitions"][0]["partition_size"] == local
+
+    with Connection(node.kafka_port) as kafka, remoting.Connection(node.rocketmq_port) as rocketmq:
+        assert kafka.list_offset("old", 0, -2)[2] == 0
+        for number in (0, 77, start - 1, start, COUNT - 1):
+            assert kafka.list_offset("old", 0, timestamp(number) - 1) == (NO_ERROR, timestamp(number), number)
+            fields = {"topic": "old", "queueId": 0, "timestamp": timestamp(number)}
+            assert rocketmq.call(remoting.SEARCH_OFFSET, fields).ok().number("offset") == number
+    with chromium() as browser:
+        tab = Tab(browser)
+        tab.open(node, "topics")
+        tab.sees("th", "In the bucket")
+        tab.open(node, "topic?name=old")
+        tab.sees(".figures div", "On each node", "KiB")
+        tab.sees(".figures div", "Only in the bucket", "MiB")
+        tab.find("Time", time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(BEGINNING + 77)))
+        tab.sees(".messages tbody tr:first-child", value(77)[:9].decode())
+        assert tab.problems == []
+
+
+def test_consumers_wait_for_a_failing_bucket_and_other_topics_go_on(tiered, bucket, rocketmq):
+    cluster = tiered()
+    node = cluster.leader()
+    bucket.proxy.refuse()
+    pushed = rocketmq.consumer(NEW, node, "pushed", "old")
+    with remoting.Connection(node.rocketmq_port) as raw, Connection(node.kafka_port) as kafka:
+        wait_until(lambda: "AccessDenied" in alarms(cluster).get("pack-reads-fail", ""), SECONDS, "the alarm")
+        assert raw.pop("old", "popped", wait_ms=200).messages() == [] and pushed.events == []
+        assert kafka.list_offset("old", 0, timestamp(77))[0] == KAFKA_STORAGE_ERROR
+        error, _, records = kafka.fetch("old", 0, COUNT - 1)
+        assert error == NO_ERROR and batches(records)
+        with Client(node.amqp_port) as client:
+            queue = client.queue()
+            client.publish(queue, b"local")
+            assert client.take(queue).body == b"local"
+
+        bucket.proxy.heal()
+        popped = []
+        wait_until(lambda: popped.extend(raw.pop("old", "popped", wait_ms=200).messages()) or len(popped) >= COUNT,
+                   SECONDS, "the popped messages")
+    expected = [(number, value(number), 0) for number in range(COUNT)]
+    assert sorted((one.offset, one.body, one.retries) for one in popped) == expected
+    pushed_messages = pushed.wait_for(*(value(number).decode() for number in range(COUNT)))
+    assert {(one.offset, one.body.encode(), one.retries) for one in pushed_messages} == set(expected)
+    await_alarms_end(cluster)
+
+
+@pytest.mark.slow(seconds=35)
+@pytest.mark.parametrize("fault", ["missing", "damaged"])
+def test_no_reader_passes_a_lost_pack(fault, tiered, bucket):
+    cluster = tiered(*SWEEPS)
+    victim = value(77)
+    name = next(name for name in packs(bucket) if victim in bucket.read(name))
+    content = bucket.read(name)
+    if fault == "missing":
+        bucket.delete(name)
+        wait_until(lambda: name in alarms(cluster).get("pack-missing", ""), SECONDS, "the sweep's alarm")
+    else:
+        bucket.write(name, content.replace(victim, victim[:-1] + b"#"))
+    with closing(KafkaReader(cluster)) as kafka, closing(PullReader(cluster)) as pulls:
+        pulls.until(lambda: pulls.refusals and pulls.count >= 30, "a retriable error")
+        with Connection(cluster.leader().kafka_port) as connection:
+            wait_until(lambda: connection.fetch("old", 0, 77)[0] == KAFKA_STORAGE_ERROR, SECONDS, "a retriable error")
+        kafka.read_to(30)
+        kafka.until(lambda: name in alarms(cluster).get("pack-reads-fail", ""), "the reader's alarm")
+        assert kafka.count <= 77 and pulls.count <= 77
+        bucket.write(name, content)
+        kafka.read_to(COUNT)
+        pulls.read_to(COUNT)
+    await_alarms_end(cluster)
+
+
+@pytest.mark.parametrize("words", [
+    ("configure", "old", "retention.ms=1"), ("delete", "old", "--yes"),
+    ("configure", "old", "remote.storage.enable=false", "remote.log.delete.on.disable=true")], ids=" ".join)
+def test_deleted_records_leave_the_bucket(words, tiered, bucket):
+    cluster = tiered(*SWEEPS)
+    assert len(packs(bucket)) >= 4
+    command(cluster, "topic", *words)
+    # Only a change makes a new base, and the packs stay until the earlier bases have expired.
+    wait_until(lambda: await_upload(cluster) or not packs(bucket), SECONDS, "the packs to be deleted")
+    assert metric(cluster.leader(), "holdfast_pack_bytes") == 0 and "pack-missing" not in alarms(cluster)
+
+
+def test_settings_that_would_lose_old_records_are_refused(cluster, bucket, new_cluster):
+    on = "remote.storage.enable=true"
+    assert "has no bucket" in command(cluster, "topic", "create", "never-tiered", "--config", on, code=1)
+    own = new_cluster(nodes=1, format_options=SMALL["format_options"],
+                      serve_options=(*SMALL["serve_options"], *bucket.serve_options))
+    create(own)
+    assert "compacted" in command(own, "topic", "create", "keys", "--config", on, "--config=cleanup.policy=compact",
+                                  code=1)
+    assert "compacted" in command(own, "topic", "configure", "old", "cleanup.policy=compact", code=1)
+    for off in ("remote.storage.enable=false", "--delete=remote.storage.enable"):
+        assert "remote.log.delete.on.disable" in command(own, "topic", "configure", "old", off, code=1)
+    with Client(own.leader().amqp_port) as client:
+        for queue in (client.queue(), client.queue(queue_type="stream")):
+            assert "is a queue" in command(own, "topic", "configure", queue, on, code=1)
+
+
+@pytest.mark.slow(seconds=10)
+def test_restores_copy_no_packs_and_read_the_old_ones(tiered, bucket, new_cluster, scratch):
+    cluster = tiered()
+    await_upload(cluster)
+    warning = "old records were not copied"
+    assert warning in holdfast(cluster, "backup", "--to", scratch / "backup", "--admin", cluster.admin)
+    assert warning in restore(cluster, bucket.url, scratch / "data", *bucket.flags)
+    holdfast(cluster, "restore-topic", "old", "--as", "copy", "--from", bucket.url, *bucket.flags, "--download-dir",
+             scratch / "download", "--admin", cluster.admin)
+    with remoting.Connection(cluster.leader().rocketmq_port) as connection:
+        assert [one.body for one in connection.read("copy", COUNT)] == [value(number) for number in range(COUNT)]
+    cluster.kill_all()
+
+    known = packs(bucket)
+    new = restored(new_cluster, scratch / "backup", 1)
+    wait_until(lambda: "has no bucket" in alarms(new).get("bucket-fails", ""), SECONDS, "the alarm")
+    with Connection(new.leader().kafka_port) as connection:
+        wait_until(lambda: connection.fetch("old", 0, 0)[0] == KAFKA_STORAGE_ERROR, SECONDS, "a retriable error")
+        assert connection.produce("old", 0, batch([value(COUNT)])) == (NO_ERROR, COUNT)
+    from_bucket = restored(new_cluster, bucket.url, 1, *bucket.flags, serve_options=bucket.serve_options)
+    read_all(from_bucket)
+    from_bucket.kill_all()
+    new.serve_options += bucket.serve_options
+    restart_leader(new)
+    read_all(new, COUNT + 1)
+    assert set(known) <= set(packs(bucket))
