@@ -15,7 +15,7 @@ extension Command {
             Flag("as", "NAME", "name of the new topic or queue [the old name]"),
             Flag("vhost", "NAME", "virtual host of the queue", default: "/"),
             Flag("bytes-per-second", "N", "copy records at most this fast [no limit]"),
-            Flag("without-packs", "leave out the old records that only the bucket has"),
+            Flag(switch: "without-packs", "leave out the old records that only the bucket has"),
             Flag("download-dir", "DIR", "directory for the downloads from a bucket", default: "holdfast-download"),
         ] + BackupSource.flags + Flag.cluster,
         details: """

@@ -1,0 +1,203 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastKafkaGateway
+import HoldfastKafkaWire
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
+import Testing
+
+/// Fetch and ListOffsets for records in the bucket. Topic "t" keeps only its last batch in the log. A batch has about
+/// 380 bytes, a row two batches, and a block about three rows.
+struct PackFetchTests {
+    private let cluster: TestCluster
+    private let client: TestClient
+    private let bucket: SimulatedBucket
+    private let replica: Replica
+
+    init() throws {
+        cluster = try TestCluster(
+            hasBucket: true,
+            node: {
+                $0.log.segmentBytes = 1 << 20
+                ($0.tiering.minimumPackBytes, $0.tiering.maximumPackBytes, $0.tiering.rowBytes) = (1, 8 << 10, 1 << 10)
+                $0.tiering.checkInterval = .milliseconds(50)
+                ($0.packReading.blockBytes, $0.packReading.cacheBytes) = (2 << 10, 16 << 10)
+            })
+        replica = cluster.gateways[try cluster.elect()].node.replica
+        bucket = try #require(cluster.cluster.bucket)
+        bucket.faults.timeout = 60_000
+        cluster.run(milliseconds: 500)
+        client = try cluster.connect()
+        try client.create(
+            "t", partitions: 12,
+            configs: [
+                .init(name: "remote.storage.enable", value: "true"), .init(name: "retention.ms", value: "-1"),
+                .init(name: "local.retention.bytes", value: "1"),
+            ])
+    }
+
+    private func value(_ number: Int) -> String { "\(number) " + String(repeating: "x", count: 300) }
+
+    private func state(_ partition: Int32 = 0) throws -> PartitionState {
+        let topic = try #require(replica.broker.topicNumber(named: "t"))
+        return try #require(replica.broker.partition(PartitionKey(topic: topic, partition: UInt32(partition))))
+    }
+
+    /// Record 7 has the largest timestamp. The others have 1,000 more than their offset.
+    private func fill(_ count: Int = 60, partition: Int32 = 0) throws {
+        for number in 0..<count {
+            let time = Int64(number == 7 ? 9_000 : 1_000 + number)
+            _ = try client.produce(.batch([value(number)], timestamp: time), to: "t", partition: partition)
+        }
+        try awaitPacks(partition)
+    }
+
+    private func awaitPacks(_ partition: Int32 = 0) throws {
+        for _ in 0..<300 where try state(partition).localStartOffset < state(partition).endOffset - 1 {
+            cluster.run(milliseconds: 10)
+        }
+        try #require(try state(partition).localStartOffset == state(partition).endOffset - 1)
+    }
+
+    private func call(_ request: FetchRequest) throws -> FetchResponse {
+        try client.send(request)
+        cluster.settle()
+        _ = cluster.cluster.run(until: { !client.connection.isSilent })
+        return try client.receive()
+    }
+
+    private func fetch(from offset: Int64, waitMs: Int32 = 500) throws -> FetchResponse.Partition {
+        try call(.one("t", from: offset, maxWaitMs: waitMs)).partitions[0]
+    }
+
+    private func offset(at time: Int64, version: Int16? = nil) throws -> Int64 {
+        try client.offset(of: time, in: "t", version: version).offset
+    }
+
+    @Test(arguments: [Int32(1), 1 << 20])
+    func aConsumerGetsEachRecordOnceAndEachByteIsDownloadedOnce(maximumBytes: Int32) throws {
+        try fill()
+        let start = cluster.cluster.clock.now
+        var values: [String] = []
+        for _ in 0..<60 where values.count < 60 {
+            let request = FetchRequest.one(
+                "t", from: Int64(values.count), maxWaitMs: 500, partitionMaxBytes: maximumBytes)
+            values += try call(request).partitions[0].values()
+        }
+        #expect(values == (0..<60).map(value))
+        // The downloads have woken the fetches.
+        #expect(cluster.cluster.clock.now == start)
+        let packs = try state().packs
+        #expect(packs.count > 1)
+        #expect(Int(replica.reader.packs.metrics.downloadedBytes) == packs.reduce(0) { $0 + $1.objectByteCount })
+    }
+
+    @Test func theNextBlocksAreDownloadedAhead() throws {
+        try fill()
+        let next = Int64(try fetch(from: 0).allRecords().count)
+        bucket.faults.isSilent = true
+        #expect(try fetch(from: next, waitMs: 0).values().first == value(Int(next)))
+    }
+
+    @Test func aDownloadWakesAnIncrementalFetch() throws {
+        try fill()
+        var request = FetchRequest(maxWaitMs: 0, minBytes: 1, maxBytes: 1 << 20, sessionId: 0, sessionEpoch: 0)
+        request.append(topic: ByteSlice(utf8: "t"), partitions: [.init(index: 0, fetchOffset: 0, maxBytes: 1 << 20)])
+        bucket.faults.latency = 100...100
+        let opened = try call(request)
+        #expect(opened.partitions[0].bytes.isEmpty)
+        let next = FetchRequest(
+            maxWaitMs: 60_000, minBytes: 1, maxBytes: 1 << 20, sessionId: opened.sessionId, sessionEpoch: 1)
+        #expect(try call(next).partitions.first?.values().first == value(0))
+    }
+
+    /// Schedule 18.
+    @Test func aSlowDownloadHoldsUpNoOtherPartitionAndOutlivesItsFetch() throws {
+        try fill()
+        _ = try client.produce(.batch(["local"]), to: "t", partition: 1)
+        bucket.faults.latency = 700...700
+        var request = FetchRequest(maxWaitMs: 500, minBytes: 1, maxBytes: 1 << 20)
+        request.append(
+            topic: ByteSlice(utf8: "t"), partitions: [0, 1].map { .init(index: $0, fetchOffset: 0, maxBytes: 1 << 20) })
+        let response: FetchResponse = try client.call(request)
+        #expect(response.partitions.allSatisfy { $0.errorCode == .none })
+        #expect(try response.partitions.map { try $0.values() } == [[], ["local"]])
+        cluster.run(milliseconds: 3_000)
+        #expect(try fetch(from: 0, waitMs: 0).values().first == value(0))
+    }
+
+    /// Schedule 17.
+    @Test(arguments: [ObjectStoreError.Kind.refused, .notFound, .unreachable])
+    func aFailingBucketGivesARetriableErrorAndAnAlarmThatEndsByItself(kind: ObjectStoreError.Kind) throws {
+        try fill()
+        bucket.faults.outage = kind
+        let failed = try fetch(from: 0)
+        #expect(failed.errorCode == .kafkaStorageError && failed.bytes.isEmpty && failed.logStartOffset == 0)
+        #expect(try client.offset(of: 1_003, in: "t").errorCode == .kafkaStorageError)
+        #expect(try fetch(from: 59).values() == [value(59)])
+        #expect(replica.reader.packs.failure?.kind == kind)
+        #expect((replica.reader.packs.lastingFailure == nil) == (kind == .unreachable))
+        bucket.faults.outage = nil
+        cluster.run(milliseconds: 31_000)
+        #expect(replica.reader.packs.failure == nil)
+        #expect(try fetch(from: 0).values().first == value(0))
+    }
+
+    @Test func aDamagedRowIsNotSentAndHidesNoOther() throws {
+        try fill()
+        let name = try state().packs[0].id.name
+        let bytes = try #require(bucket.contents(name))
+        bucket.write(name, bytes.changing(100) { $0 ^ 1 })
+        #expect(try fetch(from: 0).errorCode == .kafkaStorageError)
+        #expect(replica.reader.packs.lastingFailure?.description.hasPrefix(name) == true)
+        #expect(try fetch(from: 2).values().first == value(2))
+        bucket.write(name, bytes)
+        cluster.run(milliseconds: 1_000)
+        #expect(try fetch(from: 0).values().first == value(0))
+    }
+
+    /// Schedule 16: the aborted record is in a pack, and its marker in the log.
+    @Test func aTransactionAcrossTheLocalStartIsListedAsAborted() throws {
+        let producer = try TransactionClient(cluster)
+        try producer.initialize()
+        _ = try producer.add("t", [0])
+        #expect(try producer.produce(["aborted"], to: "t") == .none)
+        #expect(try producer.end(commits: false) == .none)
+        try awaitPacks()
+        try #require(try state().localStartOffset == 1)
+        var request = FetchRequest.one("t", from: 0, maxWaitMs: 500)
+        request.isolationLevel = 1
+        let fetched = try call(request).partitions[0]
+        #expect(try fetched.values() == ["aborted"])
+        #expect(fetched.abortedTransactions?.map(\.producerId) == [producer.producer])
+    }
+
+    @Test func listOffsetsSearchesPacks() throws {
+        #expect(try offset(at: -5, version: 9) == -1)
+        try fill()
+        #expect(try [-2, -4, -5, -1].map { try offset(at: $0, version: 9) } == [0, 59, 58, 60])
+        #expect(try offset(at: -3, version: 9) == 7)
+        #expect(try [0, 1_003, 1_040, 9_001].map { try offset(at: $0) } == [0, 3, 7, -1])
+    }
+
+    /// Twelve partitions need more blocks than the cache has, and each fetch takes one batch of each.
+    @Test func moreReadersThanBlocksAllAdvanceWithoutThrashing() throws {
+        for partition in Int32(0)..<12 { try fill(24, partition: partition) }
+        var values = [[String]](repeating: [], count: 12)
+        for _ in 0..<400 where values.contains(where: { $0.count < 24 }) {
+            var request = FetchRequest(maxWaitMs: 100, minBytes: 1, maxBytes: 1 << 20)
+            request.append(
+                topic: ByteSlice(utf8: "t"),
+                partitions: (0..<12).map { .init(index: Int32($0), fetchOffset: Int64(values[$0].count), maxBytes: 400) })
+            for (number, fetched) in try call(request).partitions.enumerated() { values[number] += try fetched.values() }
+            #expect(replica.reader.packs.cachedBytes < 24 << 10)
+        }
+        #expect(values.allSatisfy { $0 == (0..<24).map(value) })
+        #expect(Int64(replica.reader.packs.metrics.downloadedBytes) < 2 * replica.broker.remoteUsage.bytes)
+    }
+}
