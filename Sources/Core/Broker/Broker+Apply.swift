@@ -92,7 +92,9 @@ extension BrokerState {
     mutating func perform(_ command: Command, by author: Principal, _ changes: inout BrokerChanges) -> ApplyResult {
         if let refusal = command.refusal(at: level) ?? openVirtualHost(for: command) { return .refused(refusal) }
         if let refusal = keysAsIDsRefusal(of: command) { return .refused(refusal) }
-        if let refusal = keepUnreadRefusal(of: command) ?? remoteStorageRefusal(of: command) { return .refused(refusal) }
+        if let refusal = keepUnreadRefusal(of: command) ?? remoteStorageRefusal(of: command) {
+            return .refused(refusal)
+        }
         changes.parts.formUnion(command.changedParts)
         return switch command {
         case .records(let command): apply(command, &changes)

@@ -186,7 +186,13 @@ struct CommandCodingTests {
         .backups(.history(.addWriter(token: 4))), .backups(.history(.mark(6, timeMs: 5))),
         .backups(.history(.addBase(KeptBase(base, madeAtMs: 9, format: 10)))), .backups(.history(.skip(first: 11))),
         .backups(.history(.expire(before: 2))), .testMark,
+        .records(.addPack(PartitionKey(topic: 1, partition: 2), pack, generation: 3)),
     ]
+
+    private static let pack = Pack(
+        id: PackID(history: HistoryID(1), writer: base.writer, counter: 2), baseOffset: 3, endOffset: 4,
+        maxTimestamp: 5,
+        storedIndex: 6, batchLength: 70, indexLength: 80, indexChecksum: 9)
 
     private static let base = BackupBase(
         first: 3, last: 4, timeMs: 5, stateLength: 6, writer: WriterID(index: 7, token: 8), counter: 9)

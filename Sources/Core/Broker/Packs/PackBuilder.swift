@@ -62,7 +62,8 @@ package struct PackBuilder: Sendable {
         pieces.append(bytes)
     }
 
-    /// Returns the pack and the bytes of its object; nil without batches, or with 4 GiB of them. See `Pack.storedIndex`.
+    /// Returns the pack and the bytes of its object; nil without batches, or with 4 GiB of them.
+    /// For `storedIndex`, see `Pack.storedIndex`.
     package func finish(as id: PackID, storedIndex: UInt64) -> (pack: Pack, pieces: [ByteSlice])? {
         guard let maxTimestamp = rows.lazy.map(\.maxTimestamp).max(), let length = UInt32(exactly: byteCount) else {
             return nil

@@ -99,6 +99,8 @@ package struct PackIndex: Equatable, Sendable {
     /// Whether `bytes`, which begin with the first of `rows`, have these consecutive rows undamaged.
     package static func areIntact(_ rows: ArraySlice<Row>, in bytes: ByteSlice) -> Bool {
         guard let start = rows.first?.position else { return true }
-        return rows.allSatisfy { $0.end - start <= bytes.count && $0.matches(bytes.slice($0.position - start, $0.length)) }
+        return rows.allSatisfy {
+            $0.end - start <= bytes.count && $0.matches(bytes.slice($0.position - start, $0.length))
+        }
     }
 }

@@ -162,6 +162,7 @@ extension PartitionState.BatchGroup {
     fileprivate init(_ pack: Pack) {
         self.init(
             baseOffset: pack.baseOffset, endOffset: pack.endOffset, firstIndex: pack.storedIndex,
-            lastIndex: pack.storedIndex, maxTimestamp: pack.maxTimestamp, byteCount: Int64(pack.byteCount), savedBytes: 0)
+            lastIndex: pack.storedIndex, maxTimestamp: pack.maxTimestamp, byteCount: Int64(pack.byteCount),
+            savedBytes: 0)
     }
 }

@@ -32,8 +32,8 @@ package struct PartitionState: Sendable {
 
     init() {}
 
-    /// Size of the batches in the log, in bytes. It may differ between nodes: some deleted or packed batches still count
-    /// (`PartitionIndex.byteCount`).
+    /// Size of the batches in the log, in bytes. It may differ between nodes: some deleted or packed batches still
+    /// count (`PartitionIndex.byteCount`).
     package var byteCount: Int64 { moved.reduce(index.byteCount) { $0 + $1.index.byteCount } }
 
     /// Log index of the oldest entry with batches that this partition still needs; nil if it has no batches.

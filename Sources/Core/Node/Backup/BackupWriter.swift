@@ -14,7 +14,7 @@ package struct BackupWriter {
     /// Maximum number of histories for one cluster id.
     private static let generations: UInt64 = 1 << 16
 
-    /// Sentences for the operator about damaged objects, and about other histories.
+    /// Sentences for the operator about damaged objects, other histories and packs.
     package private(set) var warnings: [String] = []
     /// Number of needed entries that the store had before this run.
     package private(set) var reusedEntries: Int?
@@ -68,8 +68,9 @@ package struct BackupWriter {
         guard let (_, history, writer) = target else { fatalError("BackupWriter: no backup has begun") }
         guard try hasEntries(of: manifest, in: history) else { return false }
         counter += 1
+        let broker = try Broker(snapshot: state)
         let base = BackupBase(
-            first: manifest.first, last: manifest.last.index, timeMs: Self.clamped(try Broker(snapshot: state).clock),
+            first: manifest.first, last: manifest.last.index, timeMs: Self.clamped(broker.clock),
             stateLength: manifest.stateLength, writer: writer, counter: counter)
         for offset in stride(from: 0, to: state.count, by: Self.partBytes) {
             let piece = state.slice(offset, min(Self.partBytes, state.count - offset))
@@ -85,6 +86,11 @@ package struct BackupWriter {
             reader.listing, keeping: kept.map { KeptBase($0, end: $0.last) }, from: base.first, mark: base.last,
             writer: writer)
         for object in sweep.manifests + sweep.garbage { try backups.store.delete(object.name(in: history)) }
+        if case let packs = broker.remoteUsage.packs, packs > 0 {
+            warnings.append(
+                "old records were not copied. They are only in the bucket, in \(packs) packs, and the cluster deletes "
+                    + "each pack backup-keep-hours after its records")
+        }
         return true
     }
 

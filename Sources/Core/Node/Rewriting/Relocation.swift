@@ -74,6 +74,8 @@ final class Relocation: RewriteTask {
         guard let reader else { return }
         let epoch = rewriter.epoch
         let start = reader.offset
+        // A pack may have taken the batches meanwhile. A move must not wait for the bucket.
+        if replica.broker.partition(reader.key)?.pack(holding: start) != nil { return skipPartition() }
         let limit = min(reader.end, start + RangeReader.maximumSpan)
         reader.skip(to: min(disposable.firstAbsent(from: start), limit))
         guard reader.offset < limit else {

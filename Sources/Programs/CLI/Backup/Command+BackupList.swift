@@ -63,6 +63,9 @@ extension Command {
             A cluster deletes only its own old objects. So the history of a lost cluster or of a drill stays until you
             run this command. It refuses a history that was written in the last 24 hours. If it is interrupted, run it
             again.
+
+            A history may have packs: the only copy of the old records of topics with remote.storage.enable. The command
+            keeps the packs that another history names. Run it again later to delete those, too.
             """
     ) { arguments throws(CommandError) in
         let source = try BackupSource(try arguments.text("from"), arguments)
@@ -72,8 +75,12 @@ extension Command {
         guard listing.modifiedMs < SystemClock.wallMilliseconds - Duration.hours(24).wholeMilliseconds else {
             throw .failed("\(history) \(written), so its cluster may still run; stop it, and wait for 24 hours")
         }
-        try arguments.confirm("Delete \(history), which \(written)", about: "Backup: \(source.location)")
-        let names = source.backups.names(in: listing.history)
+        let pruning = try namingErrors(with: source.location) { try source.backups.pruning(of: listing.history) }
+        let packs =
+            pruning.deletedPacks == 0
+            ? "" : ", and \(pruning.deletedPacks) packs with the only copy of its topics' old records"
+        try arguments.confirm("Delete \(history), which \(written)\(packs)", about: "Backup: \(source.location)")
+        let names = pruning.names
         try namingErrors(with: source.location) {
             for start in stride(from: 0, to: names.count, by: 8) {
                 Progress.show("deleting object \(start + 1) of \(names.count)")
@@ -82,6 +89,10 @@ extension Command {
         }
         Progress.show(nil)
         try Output.printAll("deleted \(history): \(names.count) objects\n")
+        if pruning.keptPacks > 0 {
+            let reason = pruning.unreadable.map { "history \($0.text) has no readable base, and may need them" }
+            try Output.printAll("kept \(pruning.keptPacks) packs: \(reason ?? "another history names them")\n")
+        }
         return 0
     }
 

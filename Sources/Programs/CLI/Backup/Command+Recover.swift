@@ -82,6 +82,7 @@ extension Command {
             disk, settings: directory.settings, entropy: SystemEntropy(), observer: try CrashReporter.watchEntries())
         try checkOtherNodes(survivor, key: key, arguments)
         try Output.printAll(losses(survivor.image.state))
+        warnAboutPacks(of: survivor.image.state)
         try NewDirectory.check(
             survivor.image.damage, arguments, advice: "If another node is left, run both: they repair each other")
         guard arguments.has("accept-loss") else {

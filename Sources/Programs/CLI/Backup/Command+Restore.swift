@@ -46,6 +46,9 @@ extension Command {
         }
         let (point, reader) = try source.read(copies: copies)
         var image = point.image
+        if source.isBucket {
+            warnAbout(missing: try namingErrors(with: source.location) { try reader.missingPacks(of: image.state) })
+        }
         try NewDirectory.check(image.damage, arguments, advice: "Another copy of the backup may be intact")
         if arguments.has("keep-records") { image.state.disableTimeRetention() }
         let held = image.state.holdExpiry()
@@ -78,6 +81,7 @@ extension Command {
 
             """)
         warnAboutPausedExpiry(held)
+        warnAboutPacks(of: image.state)
         return 0
     }
 
@@ -97,6 +101,24 @@ extension Command {
         }
         let peers = try arguments.text("peers").split(separator: ",").sorted()
         return point.newCluster(inputs: peers.joined(separator: ",") + "\(arguments.has("keep-records"))" + changes)
+    }
+
+    /// Says that a copy of `state` lacks the records in packs. It says nothing if there are none.
+    static func warnAboutPacks(of state: Broker) {
+        let usage = state.remoteUsage
+        if usage.packs == 0 { return }
+        Console.error(
+            "warning: \(NumberText.bytes(usage.bytes)) of old records were not copied. They are only in the bucket, in "
+                + "\(usage.packs) packs. A cluster from this copy needs the same object-store settings to read "
+                + "them, and loses the packs that the old cluster deletes")
+    }
+
+    private static func warnAbout(missing packs: [PackID]) {
+        for pack in packs.prefix(20) { Console.error("missing: the object \(pack.name)") }
+        if packs.isEmpty { return }
+        Console.error(
+            "warning: \(packs.count) packs are missing. Consumers wait at their records until you put the objects "
+                + "back, or delete the records")
     }
 
     private static func warnAboutPausedExpiry(_ queues: [QueueName]) {

@@ -5,15 +5,15 @@ import HoldfastPorts
 
 /// The leader's task that copies the log to the bucket. Its rule: upload, then log it, and only then delete anything.
 ///
-/// The task logs a writer, makes sure that no other cluster uses the history, and then runs a `PartUploader` and a
-/// `BaseKeeper`. After a gap and in a new history, it replaces both.
+/// The task logs a writer, makes sure that no other cluster uses the history, and then runs a `PartUploader`, a
+/// `BaseKeeper` and a `PackWriter`. After a gap and in a new history, it replaces them.
 final class BackupTask: CommitWaiter {
     private struct Proposal {
         let command: HistoryCommand
         let then: (()) -> Void
     }
 
-    private var workers: (parts: PartUploader, bases: BaseKeeper)?
+    private var workers: (parts: PartUploader, bases: BaseKeeper, packs: PackWriter)?
     /// Commands that the leader has not accepted yet, in order.
     private var unsent: [Proposal] = []
     /// Callbacks of the commands that are in the log, in order. The first `appliedCount` of them are due.
@@ -68,6 +68,7 @@ final class BackupTask: CommitWaiter {
         if let parts = workers?.parts, parts.next < replica.storage.log.firstIndex { skipDeletedEntries() }
         workers?.bases.tick()
         workers?.parts.tick(wanted: workers?.bases.wantedMark ?? 0)
+        workers?.packs.tick()
         while leader.acceptsProposals, !unsent.isEmpty {
             let proposal = unsent.removeFirst()
             sent.append(proposal.then)
@@ -169,6 +170,7 @@ final class BackupTask: CommitWaiter {
 
     private func startWorkers() {
         let parts = PartUploader(task: self, backup: backup, replica: replica)
-        workers = (parts, BaseKeeper(task: self, parts: parts, backup: backup, replica: replica))
+        let bases = BaseKeeper(task: self, parts: parts, backup: backup, replica: replica)
+        workers = (parts, bases, PackWriter(history, leader: leader, backup: backup, replica: replica))
     }
 }

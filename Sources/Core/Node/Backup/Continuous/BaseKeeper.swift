@@ -13,6 +13,8 @@ final class BaseKeeper {
     private var checkTick: Int
     /// A base whose state is stored, and whose manifest waits for the mark.
     private var waiting: (kept: KeptBase, manifest: BackupManifest)?
+    /// The partitions' packs at the beginning of the current sweep.
+    private var livePacks: [[Pack]] = []
 
     private unowned let task: BackupTask
     private unowned let replica: Replica
@@ -111,19 +113,31 @@ final class BaseKeeper {
         let cutoff = replica.clusterClock.agreedMilliseconds - settings.keepTime.wholeMilliseconds
         // A base with a time in the future has it from a wrong clock. It expires with the bases after it.
         let old = task.history.bases.filter { $0.madeAtMs <= nowMs }.prefix { $0.madeAtMs <= cutoff }
-        guard old.count > 1, let kept = old.last else { return list(task.history, after: nil, pages: [], count: 0) }
-        task.log(.expire(before: kept.base.last)) { [unowned self] in
-            list(task.history, after: nil, pages: [], count: 0)
-        }
+        guard old.count > 1, let kept = old.last else { return sweep() }
+        task.log(.expire(before: kept.base.last)) { [unowned self] in sweep() }
     }
 
-    /// Lists the history. `state` is from before the first page, so the list has all objects that `state` needs.
-    private func list(_ state: BackupHistory, after: String?, pages: [BackupListing], count: Int) {
+    private func sweep() {
+        let state = task.history
+        livePacks = replica.broker.packsByPartition
+        let earlier = PackSweep.histories(of: livePacks).filter { $0 != state.id }
+        list(([state.id] + earlier)[...], state, after: nil, pages: [], count: 0)
+    }
+
+    /// Lists the history, and then the packs of earlier ones. `state` is from before the first page, so the list has
+    /// all objects that `state` needs.
+    private func list(
+        _ histories: ArraySlice<HistoryID>, _ state: BackupHistory, after: String?, pages: [BackupListing], count: Int
+    ) {
+        guard let id = histories.first else { return plan(state, pages) }
         guard count < settings.sweepObjects else { return plan(state, pages, isWhole: false) }
-        requests.list(state.id.prefix, after: after, giveUp: giveUp) { [unowned self] page in
-            inBackground({ BackupListing(state.id, page.objects) }) { [unowned self] listed in
-                guard page.isTruncated, let last = page.objects.last else { return plan(state, pages + [listed]) }
-                list(state, after: last.name, pages: pages + [listed], count: count + page.objects.count)
+        requests.list(id == state.id ? id.prefix : id.packsPrefix, after: after, giveUp: giveUp) {
+            [unowned self] page in
+            inBackground({ BackupListing(id, page.objects) }) { [unowned self] listed in
+                let last = page.isTruncated ? page.objects.last?.name : nil
+                list(
+                    histories.dropFirst(last == nil ? 1 : 0), state, after: last, pages: pages + [listed],
+                    count: count + page.objects.count)
             }
         }
     }
@@ -132,28 +146,46 @@ final class BaseKeeper {
     private func plan(_ state: BackupHistory, _ pages: [BackupListing], isWhole: Bool = true) {
         let first = replica.storage.log.firstIndex
         let partBytes = settings.partBytes
-        inBackground({ () -> (sweep: BackupSweep, merges: [ClosedRange<UInt64>])? in
+        let live = livePacks
+        livePacks = []
+        inBackground({ () -> (sweep: BackupSweep, packs: PackSweep, merges: [ClosedRange<UInt64>])? in
             var listing = BackupListing(state.id)
-            for page in pages { listing.add(page) }
+            for page in pages where page.history == state.id { listing.add(page) }
             if listing.hasForeignObjects(for: state) { return nil }
             let sweep = BackupSweep(listing, state)
-            return (sweep, sweep.merges(from: first, partBytes: partBytes))
+            return (sweep, PackSweep(pages, live: live, state), sweep.merges(from: first, partBytes: partBytes))
         }) { [unowned self] plan in
-            guard let (sweep, merges) = plan else { return task.beginHistory(reason: .clone) }
+            guard let (sweep, packs, merges) = plan else { return task.beginHistory(reason: .clone) }
             if isWhole {
+                report(missing: packs.missing)
                 if let damage = sweep.damage { context.report(.backup(.missing(damage))) }
                 backup.missing = sweep.isNewestDamaged ? nil : sweep.damage
                 if sweep.isNewestDamaged { return task.beginHistory(reason: .damage) }
             }
-            let deleted = sweep.manifests.count + sweep.garbage.count
+            if !live.isEmpty { showLife(in: state.id) }
+            let deleted = sweep.manifests.count + sweep.garbage.count + packs.garbage.count
             delete(sweep.manifests[...]) { [unowned self] in
-                delete(sweep.garbage[...]) { [unowned self] in
+                delete((sweep.garbage + packs.garbage)[...]) { [unowned self] in
                     if isWhole { return merge(merges[...], deleted: deleted, merged: 0) }
                     let text = "the history has more than \(settings.sweepObjects) objects; lower backup-keep-hours"
                     endSweep(ObjectStoreError(.refused, text))
                 }
             }
         }
+    }
+
+    /// A new history would not bring a pack back, so there is only an alarm.
+    private func report(missing packs: [PackID]) {
+        backup.tiering.missingCount = packs.count
+        backup.tiering.missing = packs.first?.name
+        if let name = packs.first?.name { context.report(.backup(.missing("the object \(name)"))) }
+    }
+
+    /// Stores an object, which the next sweep deletes. `holdfast backup prune` would otherwise take an idle cluster
+    /// without followers for a lost one, and delete its packs.
+    private func showLife(in history: HistoryID) {
+        let name = BackupObject.probe(context.entropy.next()).name(in: history)
+        requests.put(name, [BackupObject.placeholder], giveUp: { _ in }, then: {})
     }
 
     private func delete(_ objects: ArraySlice<BackupObject>, then: @escaping () -> Void) {
@@ -185,6 +217,7 @@ final class BaseKeeper {
     private func endSweep(_ failure: ObjectStoreError?) {
         if let failure, backup.sweepFailure == nil { context.report(.backup(.failing(failure))) }
         backup.sweepFailure = failure
+        livePacks = []
         let pause = failure == nil ? settings.baseInterval : settings.baseInterval / 8
         // A base gets its turn before the next sweep.
         backup.sweepTick = max(context.tick(in: pause), context.ticks + 2)

@@ -3,8 +3,9 @@ import HoldfastBytes
 import HoldfastLogStore
 
 extension BackupReader {
-    /// Reads every object of the history, and applies the entries after each base. Afterwards, `problems` names all
-    /// damaged and missing objects. Returns the manifest of the newest intact base.
+    /// Reads every object of the history, and applies the entries after each base. Of the packs, it reads those of the
+    /// last entry. Afterwards, `problems` names all damaged and missing objects. Returns the manifest of the newest
+    /// intact base.
     package func verify() throws -> BackupManifest? {
         try requireBase()
         let bases = catalog.bases
@@ -33,7 +34,10 @@ extension BackupReader {
         try checkNewestParts()
         try checkOtherParts()
         _ = try removals(limit: .max)
-        if let history = newest?.state?.backups.history, history.id == catalog.history { try checkBases(of: history) }
+        if let state = newest?.state, let history = state.backups.history, history.id == catalog.history {
+            try checkBases(of: history)
+            try checkPacks(of: state)
+        }
         return newest?.manifest
     }
 

@@ -51,7 +51,7 @@ enum RedriveTarget: Equatable {
         let bytes = settings.retentionBytes
         let isOld = age >= 0 && timestamp <= now - age / 10 * 9
         let isCrowdedOut =
-            bytes >= 0 && state.byteCount >= bytes / 10 * 9
+            bytes >= 0 && state.byteCount + state.remoteByteCount >= bytes / 10 * 9
             && offset - state.logStartOffset <= (state.endOffset - state.logStartOffset) / 10
         if settings.deletesOldRecords, isOld || isCrowdedOut { return nil }
         self = .original(key, offset: offset)

@@ -1,0 +1,194 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRecords
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import HoldfastTestSupport
+import Testing
+
+@testable import HoldfastNode
+
+/// Three nodes with a bucket, and a topic all of whose records are due for packs of 4 to 8 KiB.
+private final class PackRig {
+    let cluster: SimulatedCluster
+    let bucket: SimulatedBucket
+    let writer: Writer
+    let key = PartitionKey(topic: 0, partition: 0)
+    private(set) var values: [String] = []
+
+    init() throws {
+        var settings = NodeSettings()
+        settings.log.segmentBytes = 16 * 1024
+        settings.cacheBytes = 4 * 1024
+        settings.rewriteCheckInterval = .milliseconds(100)
+        settings.minimumFreeBytes = 1 << 20
+        settings.backup.uploadInterval = .milliseconds(100)
+        settings.backup.baseInterval = .seconds(1)
+        settings.backup.keepTime = .seconds(2)
+        settings.backup.alarmAge = .seconds(1)
+        settings.tiering.minimumPackBytes = 4 * 1024
+        settings.tiering.maximumPackBytes = 8 * 1024
+        settings.tiering.rowBytes = 4 * 1024
+        settings.tiering.checkInterval = .milliseconds(100)
+        cluster = try SimulatedCluster(count: 3, seed: 1, settings: settings, hasBucket: true)
+        bucket = try #require(cluster.bucket)
+        writer = try Writer(cluster)
+        cluster.run(milliseconds: 500)
+        let changes = [
+            ConfigChange(name: "remote.storage.enable", value: "true"),
+            ConfigChange(name: "local.retention.bytes", value: "0"), ConfigChange(name: "retention.ms", value: "-1"),
+        ]
+        try run(.topics(.configure(topic: 0, changes: changes, replacesAll: false)))
+        try #require(try leader().broker.settings(ofTopic: 0).makesPacks)
+    }
+
+    func leader() throws -> Replica {
+        try #require(cluster.run(until: { self.cluster.leader?.node?.replica.leader != nil }))
+        return try #require(cluster.leader?.node?.replica)
+    }
+
+    func partition() throws -> PartitionState { try #require(try leader().broker.partition(key)) }
+    func tiering() throws -> Tiering { try #require(try leader().continuousBackup).tiering }
+    func history() throws -> HistoryID { try #require(try leader().broker.backups.history).id }
+    var packNames: [String] { bucket.names.filter(Self.isPack) }
+    func liveNames() throws -> [String] { try partition().packs.map(\.id.name).sorted() }
+
+    static func isPack(_ name: String) -> Bool { name.dropFirst(16).hasPrefix("/packs/") }
+
+    func run(_ command: Command) throws {
+        _ = try leader().leader?.propose(command, waiter: writer, ticket: 1)
+        cluster.run(milliseconds: 50)
+    }
+
+    /// Produces records of 2,000 bytes, and lets a second pass.
+    func produce(_ count: Int) throws {
+        _ = try leader()
+        let new = (values.count..<values.count + count).map { "\(1_000 + $0)" + String(repeating: "x", count: 1_996) }
+        try writer.produce(new)
+        values += new
+        cluster.run(milliseconds: 1_000)
+    }
+
+    /// Checks that the packs have exactly the records before the local start. Returns their number.
+    func checkPacks() throws -> Int {
+        var found: [String] = []
+        for pack in try partition().packs {
+            let object = try #require(bucket.contents(pack.id.name))
+            for row in try PackIndex(decoding: object.dropFirst(pack.byteCount), of: pack).rows {
+                for batch in try RecordBatch.split(object.slice(row.position, row.length)) {
+                    found += try RecordBatch.allRecords(of: batch).map { $0.value?.text ?? "" }
+                }
+            }
+        }
+        #expect(found == Array(values.prefix(Int(try partition().localStartOffset))))
+        return found.count
+    }
+}
+
+@Suite struct PackWriterTests {
+    @Test func oldRecordsLeaveTheDisksThroughFaultsAndElections() throws {
+        let rig = try PackRig()
+        rig.bucket.faults.timeout = 50
+        rig.bucket.faults.failedPerMille = 50
+        rig.bucket.faults.latePerMille = 50
+        for _ in 0..<4 {
+            try rig.produce(25)
+            let member = try #require(rig.cluster.leader)
+            rig.cluster.crash(member, losesPower: false)
+            try rig.cluster.start(member)
+        }
+        rig.bucket.faults = SimulatedBucket.Faults()
+        rig.cluster.run(milliseconds: 12_000)
+        #expect(try rig.checkPacks() >= 96)
+        #expect(try rig.packNames == rig.liveNames(), "the sweep deletes the packs that were never logged")
+        let digest = try rig.leader().broker.digest()
+        for replica in rig.cluster.members.compactMap({ $0.node?.replica }) {
+            #expect(replica.broker.digest() == digest && replica.storage.log.firstIndex > 50)
+        }
+    }
+
+    @Test func aPackIsLoggedOnlyWhenItWasReadBack() throws {
+        let rig = try PackRig()
+        rig.bucket.onEffect = { [unowned bucket = rig.bucket] request in
+            guard request.operation == .get, var bytes = bucket.contents(request.name)?.array else { return }
+            bytes[100] = 0
+            bucket.write(request.name, ByteSlice(bytes))
+        }
+        try rig.produce(30)
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(try rig.checkPacks() == 0 && rig.tiering().lastingFailure != nil)
+        #expect(rig.packNames.count == TieringSettings().packsInFlight)
+        rig.bucket.onEffect = nil
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(try rig.checkPacks() >= 26 && rig.tiering().failure == nil)
+    }
+
+    @Test func theSweepSparesAPackThatWaitsForAnEarlierOne() throws {
+        let rig = try PackRig()
+        var first: String?
+        rig.bucket.aim = { request in
+            guard request.operation == .put, PackRig.isPack(request.name) else { return nil }
+            first = first ?? request.name
+            return request.name == first ? .failed : nil
+        }
+        try rig.produce(20)
+        rig.cluster.run(milliseconds: 3_000)
+        #expect(try rig.checkPacks() == 0 && rig.packNames.count == 2)
+        rig.bucket.aim = nil
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(try rig.checkPacks() >= 16)
+    }
+
+    @Test func aDeletedTopicKeepsItsPacksForTheOlderBases() throws {
+        let rig = try PackRig()
+        try rig.produce(12)
+        let names = try rig.liveNames()
+        try rig.run(.topics(.delete(0)))
+        rig.cluster.run(milliseconds: 1_500)
+        #expect(!names.isEmpty && rig.packNames == names)
+        rig.cluster.run(milliseconds: 6_000)
+        #expect(rig.packNames == [])
+    }
+
+    @Test func theSweepAndVerifyFindLostAndDamagedPacks() throws {
+        let rig = try PackRig()
+        try rig.produce(16)
+        let packs = try rig.partition().packs
+        try #require(packs.count >= 2)
+        rig.bucket.remove(packs[0].id.name)
+        var bytes = try #require(rig.bucket.contents(packs[1].id.name)).array
+        bytes[100] = 0
+        rig.bucket.write(packs[1].id.name, ByteSlice(bytes))
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(try rig.tiering().missing == packs[0].id.name && rig.tiering().missingCount == 1)
+        let reader = try BackupStore(WaitingBucket(rig.bucket)).reader()
+        _ = try reader.verify()
+        #expect(
+            reader.problems == ["missing: the object \(packs[0].id.name)", "damaged: the object \(packs[1].id.name)"])
+        #expect(try reader.missingPacks(of: RestorePoint(.newest, from: reader).image.state) == [packs[0].id])
+    }
+
+    @Test func aNewHistoryKeepsThePacksOfTheOldOne() throws {
+        let rig = try PackRig()
+        try rig.produce(16)
+        let old = try rig.history()
+        let packs = try rig.partition().packs
+        try #require(packs.count >= 2)
+        try rig.run(.records(.delete(rig.key, before: packs[0].endOffset)))
+        let foreign = BackupObject.writer(WriterID(index: 1 << 40, token: 1), after: 0)
+        rig.bucket.write(foreign.name(in: old), BackupObject.placeholder)
+        rig.cluster.run(milliseconds: 2_000)
+        try rig.produce(8)
+        rig.cluster.run(milliseconds: 5_000)
+        let new = try rig.history()
+        #expect(try new != old && rig.partition().packs.last?.id.history == new && rig.tiering().missing == nil)
+        let store = WaitingBucket(rig.bucket)
+        let pruning = try BackupStore(store, only: old).pruning(of: old)
+        #expect(pruning.names.filter(PackRig.isPack) == [packs[0].id.name] && pruning.keptPacks == packs.count - 1)
+        for name in rig.bucket.names where name.hasPrefix(new.basesPrefix) { rig.bucket.remove(name) }
+        let cautious = try BackupStore(store, only: old).pruning(of: old)
+        #expect(cautious.unreadable == new && cautious.deletedPacks == 0)
+    }
+}
