@@ -53,7 +53,8 @@ package final class FairQueue {
 
     /// Lets other jobs use the place of a running job until `wait` calls its argument. `rest` runs when the job has a
     /// place again.
-    package func suspend<Value>(during wait: (@escaping (Value) -> Void) -> Void, then rest: @escaping (Value) -> Void) {
+    package func suspend<Value>(during wait: (@escaping (Value) -> Void) -> Void, then rest: @escaping (Value) -> Void)
+    {
         freeSlots += 1
         wait { [weak self] value in
             self?.resumed.append { rest(value) }

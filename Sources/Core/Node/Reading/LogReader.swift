@@ -64,7 +64,8 @@ final class LogReader {
         ranges.contains { !isInMemory($0.index) } ? ranges.map { $0.index } : []
     }
 
-    private func openLocated(_ ranges: [StoredRange], _ packed: [ByteSlice?], _ respond: @escaping (StoredRead) -> Void) {
+    private func openLocated(_ ranges: [StoredRange], _ packed: [ByteSlice?], _ respond: @escaping (StoredRead) -> Void)
+    {
         let read = StoredRead(ranges)
         for (position, range) in ranges.enumerated() {
             if range.packedPartition == nil { locate(range, for: read) } else { read.append(packed: packed[position]) }

@@ -2,7 +2,8 @@ import HoldfastBroker
 import HoldfastBytes
 
 /// Cursor that locates and reads the stored batches of a partition from an offset on. It loads the needed part of the
-/// offset index from disk, and packs from the bucket. Each function calls its callback at once if everything is in memory.
+/// offset index from disk, and packs from the bucket. Each function calls its callback at once if everything is in
+/// memory.
 final class PartitionCursor {
     enum Location {
         /// Ranges with the batches from the offset on; never empty.
@@ -44,7 +45,8 @@ final class PartitionCursor {
             indexLoads += 1
             reader.loadOffsetIndex(key, at: place) { [self] loaded in
                 // The records may have moved to a pack meanwhile.
-                guard loaded?.holds(offset) == true || reader.machine.broker.partition(key)?.pack(holding: offset) != nil
+                guard
+                    loaded?.holds(offset) == true || reader.machine.broker.partition(key)?.pack(holding: offset) != nil
                 else { return respond(.unreadable) }
                 offsetIndex = loaded
                 locate(before: end, maximumBytes: maximumBytes, respond)

@@ -47,9 +47,12 @@ package final class RestoreResource: AdminHandler {
                 return sendPosition(of: number, respond)
             }
             let (policy, policyWarning) = try policy(for: plan, manager)
-            let settings = plan.settings.filter { $0.name != ConfigCatalog.remoteStorageName || $0.value != "true" || broker.backups.history != nil }
+            let settings = plan.settings.filter {
+                $0.name != ConfigCatalog.remoteStorageName || $0.value != "true" || broker.backups.history != nil
+            }
             let isLocal = settings.count < plan.settings.count
-            let warning = isLocal ? "this cluster has no bucket, so its disks keep all records of the topic" : policyWarning
+            let warning =
+                isLocal ? "this cluster has no bucket, so its disks keep all records of the topic" : policyWarning
             context.audit.record(event, isTrusted: true)
             let created: Responder = { [self] response in
                 guard response.status == 200 else { return respond(response) }

@@ -60,7 +60,8 @@ struct BackupTopic {
                     let payload = try point.entry(at: entry).payload[0]
                     while let range = cursors[number].range, range.index == entry {
                         let batches = range.batches(in: payload.slice(range.position, range.length))
-                        try forEachRestorable(in: batches, of: cursors[number].partition, from: cursors[number].offset) {
+                        try forEachRestorable(in: batches, of: cursors[number].partition, from: cursors[number].offset)
+                        {
                             try body(UInt32(number), $0)
                         }
                         try cursors[number].move(to: range.nextOffset)

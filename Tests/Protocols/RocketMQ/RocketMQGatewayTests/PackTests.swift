@@ -14,6 +14,8 @@ import HoldfastSimulator
 import HoldfastTestSupport
 import Testing
 
+@testable import HoldfastRocketMQGateway
+
 /// The topic "old" has the messages a, b and c in a pack, and d in the log. The client is connected to a follower.
 struct PackTests {
     private let cluster: RocketMQCluster

@@ -199,7 +199,8 @@ extension RestorePoint {
                 throw Self.lack(of: pack, "missing")
             }
             guard bytes.count == pack.objectByteCount,
-                let index = Result(catching: { try PackIndex(decoding: bytes.dropFirst(pack.byteCount), of: pack) }).value,
+                let index = Result(catching: { try PackIndex(decoding: bytes.dropFirst(pack.byteCount), of: pack) })
+                    .value,
                 PackIndex.areIntact(index.rows[...], in: bytes)
             else { throw Self.lack(of: pack, "damaged") }
             try body(pack, bytes.slice(0, pack.byteCount))
@@ -214,7 +215,9 @@ extension RestorePoint {
             let name = pack.id.name
             if listed.insert(pack.id.history).inserted {
                 let folder = name.prefix(through: name.lastIndex(of: "/") ?? name.startIndex)
-                for object in try reader.downloads.store.list(prefix: String(folder)) { names.insert(ByteString(object.name)) }
+                for object in try reader.downloads.store.list(prefix: String(folder)) {
+                    names.insert(ByteString(object.name))
+                }
             }
             guard names.contains(ByteString(name)) else { throw Self.lack(of: pack, "missing") }
         }

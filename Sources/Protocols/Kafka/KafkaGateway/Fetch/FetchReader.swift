@@ -186,7 +186,9 @@ struct FetchReader {
         }
         let remaining = min(Int(partition.maxBytes), limit - bytes - expectedBytes)
         guard remaining > 0 || bytes + expectedBytes == 0 else { return checkOffset(partition, state, &result) }
-        if partition.fetchOffset < state.localStartOffset { bucket = gateway.hub.batches.load(key, at: partition.fetchOffset) }
+        if partition.fetchOffset < state.localStartOffset {
+            bucket = gateway.hub.batches.load(key, at: partition.fetchOffset)
+        }
         guard bucket == .ready else { return }
         let outcome = gateway.hub.batches.locate(
             key, with: grant, from: partition.fetchOffset, before: isCommitted ? state.lastStableOffset : .max,

@@ -60,7 +60,9 @@ final class RecordReader {
         if let cursor = cursors.take(cacheKey, at: offset) {
             return decode(cursor, limits, cacheKey, grant, completion)
         }
-        if batches.load(key, at: offset) == .ready { return readBatches(from: offset, limits, cacheKey, grant, completion) }
+        if batches.load(key, at: offset) == .ready {
+            return readBatches(from: offset, limits, cacheKey, grant, completion)
+        }
         jobs.suspend(during: { batches.whenLoaded(key, at: offset, $0) }) { [self] (isLoaded: Bool) in
             guard isLoaded else { return completion(.failure(.unreadable)) }
             readBatches(from: offset, limits, cacheKey, grant, completion)

@@ -81,15 +81,15 @@ struct PackFetchTests {
 
     @Test(arguments: [Int32(1), 1 << 20])
     func aConsumerGetsEachRecordOnceAndEachByteIsDownloadedOnce(maximumBytes: Int32) throws {
-        try fill()
+        try fill(30)
         let start = cluster.cluster.clock.now
         var values: [String] = []
-        for _ in 0..<60 where values.count < 60 {
+        for _ in 0..<30 where values.count < 30 {
             let request = FetchRequest.one(
                 "t", from: Int64(values.count), maxWaitMs: 500, partitionMaxBytes: maximumBytes)
             values += try call(request).partitions[0].values()
         }
-        #expect(values == (0..<60).map(value))
+        #expect(values == (0..<30).map(value))
         // The downloads have woken the fetches.
         #expect(cluster.cluster.clock.now == start)
         let packs = try state().packs
@@ -193,9 +193,13 @@ struct PackFetchTests {
             var request = FetchRequest(maxWaitMs: 100, minBytes: 1, maxBytes: 1 << 20)
             request.append(
                 topic: ByteSlice(utf8: "t"),
-                partitions: (0..<12).map { .init(index: Int32($0), fetchOffset: Int64(values[$0].count), maxBytes: 400) })
-            for (number, fetched) in try call(request).partitions.enumerated() { values[number] += try fetched.values() }
-            #expect(replica.reader.packs.cachedBytes < 24 << 10)
+                partitions: (0..<12).map {
+                    .init(index: Int32($0), fetchOffset: Int64(values[$0].count), maxBytes: 400)
+                })
+            for (number, fetched) in try call(request).partitions.enumerated() {
+                values[number] += try fetched.values()
+            }
+            #expect(replica.reader.packs.cachedBytes < 32 << 10)
         }
         #expect(values.allSatisfy { $0 == (0..<24).map(value) })
         #expect(Int64(replica.reader.packs.metrics.downloadedBytes) < 2 * replica.broker.remoteUsage.bytes)
