@@ -33,12 +33,22 @@ package final class SimulatedBucket {
         /// Share of the requests that time out, and take effect `lateness` after that.
         package var latePerMille = 0
         package var lateness: ClosedRange<UInt64> = 1...5_000
+        package var stall: UInt64 = 2_000
 
         package init() {}
     }
 
     /// Outcome of a request that a fault has hit.
-    package enum Mishap: Sendable { case outage, failed, unanswered, late }
+    package enum Mishap: Sendable {
+        case outage, failed, unanswered, late
+        // Only `aim` chooses the rest.
+        /// The request fails with 404, without an effect.
+        case notFound
+        /// One bit is wrong in what a put stores, or in what a get returns.
+        case damaged
+        /// The request succeeds, but its answer takes `Faults.stall` longer.
+        case stalled
+    }
 
     package var faults = Faults()
     /// Maximum number of objects in a page of a list.
@@ -104,15 +114,17 @@ package final class SimulatedBucket {
         return ObjectPage(objects: listed, isTruncated: found.count > pageSize)
     }
 
-    /// Decides the fate of a request. `answer` gets the result, and the time at which it reaches the sender.
+    /// Decides the fate of a request. `effect` is told whether to damage the bytes. `answer` gets the result, and the
+    /// time at which it reaches the sender.
     func send<Value>(
-        _ request: Request, effect: @escaping (SimulatedBucket) -> Result<Value, ObjectStoreError>,
+        _ request: Request, effect: @escaping (SimulatedBucket, _ damages: Bool) -> Result<Value, ObjectStoreError>,
         answer: @escaping (Instant, Result<Value, ObjectStoreError>) -> Void
     ) {
         let mishap = aim?(request) ?? drawMishap()
         onRequest?(request, mishap)
         let arrival = clock.now + .milliseconds(random.between(faults.latency))
-        let reply = arrival + .milliseconds(random.between(faults.latency))
+        let stall = mishap == .stalled ? faults.stall : 0
+        let reply = arrival + .milliseconds(random.between(faults.latency) + stall)
         let timeout = clock.now + .milliseconds(faults.timeout)
         func fail(at time: Instant, _ kind: ObjectStoreError.Kind, _ reason: String) {
             answer(time, .failure(ObjectStoreError(kind, "\(request.operation) \(request.name): \(reason)")))
@@ -120,15 +132,23 @@ package final class SimulatedBucket {
         if mishap == .outage, faults.isSilent { return fail(at: timeout, .unreachable, "no answer") }
         if mishap == .outage { return fail(at: reply, faults.outage ?? .unreachable, "the bucket is out of service") }
         if mishap == .failed { return fail(at: reply, .unreachable, "internal error") }
-        let isAnswered = mishap == nil && reply <= timeout
+        if mishap == .notFound { return fail(at: reply, .notFound, "the object does not exist") }
+        let isAnswered = mishap == .stalled || (mishap == nil || mishap == .damaged) && reply <= timeout
         if !isAnswered { fail(at: timeout, .unreachable, "no answer") }
         let due = mishap == .late ? timeout + .milliseconds(random.between(faults.lateness)) : arrival
         let run = { [unowned self] in
             onEffect?(request)
-            let result = effect(self)
+            let result = effect(self, mishap == .damaged)
             if isAnswered { answer(reply, result) }
         }
         underWay.insert((due, run), at: underWay.lowerBound { $0.due <= due })
+    }
+
+    /// Returns a copy with one wrong bit.
+    func damaged(_ bytes: ByteSlice) -> ByteSlice {
+        var copy = bytes.array
+        if !copy.isEmpty { copy[random.below(bytes.count)] ^= 1 }
+        return ByteSlice(copy)
     }
 
     private func drawMishap() -> Mishap? {

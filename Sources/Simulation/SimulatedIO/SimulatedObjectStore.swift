@@ -39,31 +39,32 @@ package final class SimulatedObjectStore: ObjectStore {
         var writer = ByteWriter(capacity: pieces.reduce(0) { $0 + $1.count })
         for piece in pieces { writer.bytes(piece) }
         let bytes = writer.finish()
-        send(.put, name, bytes, done) { .success($0.write(name, bytes)) }
+        send(.put, name, bytes, done) { .success($0.write(name, $1 ? $0.damaged(bytes) : bytes)) }
     }
 
     package func get(_ name: String, offset: UInt64, count: Int, done: @escaping Completion<ByteSlice>) {
         guard count > 0 else { fatalError("get \(name): \(count) bytes") }
-        send(.get, name, .empty, done) { bucket in
+        send(.get, name, .empty, done) { bucket, damages in
             guard let bytes = bucket.contents(name) else {
                 return .failure(ObjectStoreError(.notFound, "get \(name): the object does not exist"))
             }
             let rest = bytes.dropFirst(Int(min(offset, UInt64(bytes.count))))
-            return .success(rest.slice(0, min(count, rest.count)))
+            let part = rest.slice(0, min(count, rest.count))
+            return .success(damages ? bucket.damaged(part) : part)
         }
     }
 
     package func list(prefix: String, after: String?, done: @escaping Completion<ObjectPage>) {
-        send(.list, prefix, .empty, done) { .success($0.page(prefix: prefix, after: after)) }
+        send(.list, prefix, .empty, done) { bucket, _ in .success(bucket.page(prefix: prefix, after: after)) }
     }
 
     package func delete(_ name: String, done: @escaping Completion<Void>) {
-        send(.delete, name, .empty, done) { .success($0.remove(name)) }
+        send(.delete, name, .empty, done) { bucket, _ in .success(bucket.remove(name)) }
     }
 
     private func send<Value>(
         _ operation: SimulatedBucket.Operation, _ name: String, _ bytes: ByteSlice, _ done: @escaping Completion<Value>,
-        effect: @escaping (SimulatedBucket) -> Result<Value, ObjectStoreError>
+        effect: @escaping (SimulatedBucket, _ damages: Bool) -> Result<Value, ObjectStoreError>
     ) {
         let token = nextToken
         nextToken += 1

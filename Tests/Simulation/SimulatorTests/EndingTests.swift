@@ -4,7 +4,7 @@ import Testing
 
 /// The checks I24 to I26 in a short run without faults.
 @Suite struct EndingTests {
-    @Test(arguments: Ending.allCases, ["", "backup"])
+    @Test(arguments: Ending.allCases, ["", "backup; backup.tiering = no", "backup; backup.tiering = yes"])
     func spaceIsFreedAndTheLogRests(ending: Ending, workloads: String) {
         let choices =
             "machines = 3; faults =; frequent-faults =; features =; workloads = \(workloads); link-bandwidth = none; "

@@ -10,7 +10,7 @@ import Testing
 struct MemoryTests {
     @Test(arguments: [
         "workloads = transactions groups compaction upgrade", "workloads = queues dedup", "workloads = rocketmq",
-        "workloads = backup",
+        "workloads = backup; backup.tiering = yes",
     ])
     func aFinishedRunIsFreed(_ workloads: String) throws {
         let features = Feature.allCases.filter { ![.fault, .asyncFlush, .rejectPublish].contains($0) }

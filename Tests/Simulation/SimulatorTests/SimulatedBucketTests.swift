@@ -36,6 +36,19 @@ struct SimulatedBucketTests {
         #expect(kinds.count == 1 && (bucket.contents("a") == bytes) == isStoredLater && bucket.isIdle)
     }
 
+    @Test func aStalledGetOutlastsTheTimeoutAndADamagedOneHasOtherBytes() {
+        bucket.write("a", bytes)
+        var answers: [ByteSlice?] = []
+        for mishap in [SimulatedBucket.Mishap.stalled, .damaged, .notFound] {
+            bucket.aim = { _ in mishap }
+            store.get("a", offset: 0, count: 3) { answers.append($0.value) }
+        }
+        pass(1_999)
+        #expect(answers.count == 2 && answers.contains(nil) && !answers.contains(bytes))
+        pass(1)
+        #expect(answers.last == bytes && answers.compactMap { $0?.count } == [3, 3])
+    }
+
     @Test func aRequestOutlivesItsProcess() {
         var isAnswered = false
         store.put("a", [bytes, bytes]) { _ in isAnswered = true }

@@ -59,6 +59,7 @@ def test_all_other_stored_plans_are_valid():
     ("features = +spool; workloads = transactions groups compaction queues rocketmq dedup upgrade", "spool"),
     ("features = -spool; workloads = swift-client", "client"),
     ("features = -spool; workloads = backup", "operator +restores"),
+    ("features = -spool; workloads = backup; backup.tiering = yes", "tiering operator"),
 ])
 def test_a_seed_and_its_printed_plan_give_the_same_output(choices, event, scratch):
     """Compares two processes, because Swift orders hash tables differently in each."""

@@ -5,7 +5,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastSimulatedIO
 
-/// Checks the continuous backups of all clusters that share a bucket. `Check/Simulator.md` explains the rules.
+/// Checks the backups and the packs of all clusters that share a bucket. `Check/Simulator.md` explains the rules.
 final class BackupCheck {
     /// What is known about one cluster.
     struct Site {
@@ -16,6 +16,7 @@ final class BackupCheck {
         var excused: Set<BackupHistory.Break> = []
         /// Histories that this cluster has begun.
         fileprivate var own: Set<HistoryID> = []
+        fileprivate var packs = PackHistory()
 
         /// Last entry that is not one of the backup's own commands.
         var lastChange: UInt64 { history?.lastChange(through: log.last) ?? log.last }
@@ -32,11 +33,15 @@ final class BackupCheck {
     /// Whether a majority of a site has had an entry on disk.
     var isFlushed: (_ site: Int, _ index: UInt64) -> Bool = { _, _ in true }
     var onViolation: (String) -> Void = { _ in }
+    /// Called for the events of packs that `Coverage` counts.
+    var onCovered: (FaultClass) -> Void = { _ in }
     /// Number of puts so far, without the followers' tests of access.
     private(set) var putCount = 0
 
     private let bucket: SimulatedBucket
     private var objects = BucketHistory()
+    /// Whether any pack was sent to the bucket. Until then, no entry can have one.
+    private var hasPacks = false
     /// Ids that restores have chosen for a new cluster, with their last entries.
     private var newClusters: [(id: ClusterID, last: LogPoint)] = []
 
@@ -61,6 +66,7 @@ final class BackupCheck {
     func onApplied(_ entry: LogEntry, state: Broker, oldest: UInt64, at site: Int) {
         guard sites[site].log.record(entry, state: state, oldest: oldest) else { return }
         let before = exchange(&sites[site].history, with: state.backups.history)
+        if hasPacks { checkPacks(after: entry.index, state, at: site) }
         guard let history = sites[site].history, history != before else { return }
         if history.writers.first?.index == entry.index { sites[site].own.insert(history.id) }
         if let reason = history.lastBreak, !sites[site].excused.contains(reason) {
@@ -85,6 +91,54 @@ final class BackupCheck {
         return nil
     }
 
+    // MARK: Packs
+
+    private func checkPacks(after index: UInt64, _ state: Broker, at site: Int) {
+        do throws(ViolationError) {
+            let added = try sites[site].packs.onApplied(index, PackHistory.partitions(of: state))
+            // A restored cluster has inherited the packs of other histories.
+            for (key, pack, offset) in added where sites[site].own.contains(pack.id.history) {
+                let logged = try sites[site].log.batches(of: key, offset..<pack.endOffset, at: index - 1)
+                if let wrong = PackHistory.check(bucket.contents(pack.id.name), of: pack, from: offset, logged: logged) {
+                    throw ViolationError(wrong)
+                }
+                onCovered(.packLogged)
+            }
+        } catch {
+            onViolation(error.description)
+        }
+    }
+
+    private func onDeleted(_ id: PackID) {
+        for site in sites {
+            guard let history = site.history, history.id == id.history else { continue }
+            if let need = site.packs.need(for: id, in: history) {
+                return onViolation("O4: a node deletes \(id.name), but \(need)")
+            }
+            onCovered(site.packs.isRetired(id) ? .packSwept : .orphanSwept)
+        }
+    }
+
+    /// Names of the packs in a site's history that nothing needs.
+    func garbagePacks(of site: Int) -> [String] {
+        guard let history = sites[site].history else { return [] }
+        return bucket.names.filter { name in
+            guard let id = PackHistory.id(ofObject: name), id.history == history.id else { return false }
+            return sites[site].packs.need(for: id, in: history) == nil
+        }
+    }
+
+    /// Checks that the bucket has the packs of a restored state, if the site promises that restore.
+    private func requirePacks(of state: Broker, at index: UInt64, _ site: Int) throws(ViolationError) {
+        guard let history = sites[site].history, !disturbed.contains(history.id),
+            index >= history.bases.first?.base.last ?? .max
+        else { return }
+        for pack in state.packsByPartition.joined()
+        where pack.id.history == history.id && bucket.contents(pack.id.name) == nil {
+            throw ViolationError("O3: the restore at entry \(index) lacks \(pack.id.name)")
+        }
+    }
+
     // MARK: The bucket
 
     private func onSent(_ request: SimulatedBucket.Request) {
@@ -95,6 +149,7 @@ final class BackupCheck {
         guard bytes != nil, let object = BucketHistory.parse(request.name)?.object else { return }
         if case .probe = object { return }
         putCount += 1
+        if case .pack = object { hasPacks = true }
         if case .part(let part) = object, !isFlushed(site, part.last) {
             onViolation("O1: entry \(part.last) is uploaded before a majority has it on disk")
         }
@@ -104,6 +159,7 @@ final class BackupCheck {
         if request.operation == .put { objects.onChanged(request.name, size: request.bytes.count) }
         guard request.operation == .delete else { return }
         objects.onChanged(request.name, size: nil)
+        if let id = PackHistory.id(ofObject: request.name) { onDeleted(id) }
         for history in sites.compactMap(\.history) where request.name.hasPrefix(history.id.prefix) {
             checkPromise(history) { "O4: a node deletes \(request.name), but the log relies on \($0)" }
         }
@@ -164,6 +220,7 @@ final class BackupCheck {
         var entries: [LogEntry] = []
         try point.image.forEachEntry { entries.append($0) }
         try sites[site].log.check(point.image.state, entries: entries, at: last.index)
+        try requirePacks(of: point.image.state, at: last.index, site)
         let id = point.newCluster(inputs: "")
         if let other = newClusters.first(where: { $0.id == id && $0.last != last }) {
             throw ViolationError("O1: restores at the entries \(other.last.index) and \(last.index) get one cluster id")

@@ -64,6 +64,30 @@ struct CommittedLog {
         }
     }
 
+    /// Bytes of the log with the batches for `offsets`, as they were stored after the entry `index`. Returns nil if they
+    /// are older than the first recorded entry.
+    mutating func batches(of key: PartitionKey, _ offsets: Range<Int64>, at index: UInt64) throws(ViolationError)
+        -> [ByteSlice]?
+    {
+        let state = try state(at: index)
+        var ranges: [StoredRange] = []
+        while case let next = ranges.last?.nextOffset ?? offsets.lowerBound, next < offsets.upperBound {
+            switch state.locate(key, from: next, before: offsets.upperBound, maximumBytes: 1 << 30, into: &ranges) {
+            case .found, .foundPart: continue
+            case .sealed: return nil
+            default: throw ViolationError("O3: after entry \(index), the log lacks offset \(next) of \(key)")
+            }
+        }
+        var pieces: [ByteSlice] = []
+        for range in ranges {
+            guard let entry = entry(range.index) else { return nil }
+            var payload = ByteWriter(capacity: entry.payloadLength)
+            for slice in entry.payload { payload.bytes(slice) }
+            pieces.append(range.batches(in: payload.finish().slice(range.position, range.length)))
+        }
+        return pieces
+    }
+
     /// Applies the recorded entries through `index`.
     private mutating func state(at index: UInt64) throws(ViolationError) -> Broker {
         guard let start, entry(index) != nil else {

@@ -8,6 +8,8 @@ import HoldfastSimulatedIO
 /// has its own random numbers, and the `Nemesis` does not know it: no other rule may depend on the bucket (O5).
 final class BackupWorkload {
     let bucket: SimulatedBucket
+    /// Nil in a run without packs.
+    let tiering: TieringWorkload?
 
     private unowned let simulation: Simulation
     private let plan: BackupPlan
@@ -22,9 +24,11 @@ final class BackupWorkload {
         bucket = SimulatedBucket(seed: random.next(), clock: simulation.time)
         bucket.pageSize = plan.pageSize
         bucket.faults = .init(nil)
+        tiering = plan.tiering.map { TieringWorkload(simulation: simulation, plan: $0) }
         check = BackupCheck(bucket)
         check.sites = [BackupCheck.Site()]
         check.onViolation = { [unowned simulation] in simulation.fail($0) }
+        check.onCovered = { [unowned simulation] in simulation.coverage[$0] += 1 }
         // With changes of the members, the size of a majority at the time of a flush is unknown.
         let majority = simulation.plan.spares > 0 ? 1 : simulation.plan.machines / 2 + 1
         check.isFlushed = { [observer = simulation.observer] in observer.machineCount(thatHaveFlushed: $1) >= majority }
@@ -33,12 +37,14 @@ final class BackupWorkload {
             if let fault, mishap != nil || fault == .bucketSlow { self.simulation.coverage[fault] += 1 }
             checking?(request, mishap)
         }
+        bucket.aim = { [unowned self] in fault == nil ? tiering?.mishap(for: $0) : nil }
         let harmful = FaultClass.dataLossFaults + [.helix, .lowSpace]
         if simulation.plan.faults.contains(where: harmful.contains) { allowGaps() }
     }
 
     func begin() {
         changeFault()
+        tiering?.begin()
         for isNewest in [false, true] {
             simulation.after(random.between(0...simulation.plan.safetyPhase)) { [unowned self] in
                 restore(isNewest: isNewest)
@@ -88,7 +94,7 @@ final class BackupWorkload {
         simulation.logEvent("operator", "restores", "entry \(entry)")
     }
 
-    /// Heals the bucket. All entries so far must then become restorable (O6).
+    /// Heals the bucket. All entries so far must then become restorable, and all garbage packs must go (O6).
     func audit() {
         setFault(nil)
         let goal = check.sites[0].lastChange
@@ -100,5 +106,17 @@ final class BackupWorkload {
         guard hasCaughtUp else { return }
         restore(isNewest: false)
         restore(isNewest: true)
+        awaitSweep()
+    }
+
+    private func awaitSweep() {
+        var garbage = check.garbagePacks(of: 0)
+        // A sweep lists and deletes all older objects first, one request at a time.
+        _ = simulation.wait(within: 3 * Simulation.livenessBound) {
+            garbage.removeAll { bucket.contents($0) == nil }
+            return garbage.first.map { "O6: no sweep deletes \($0), which nothing needs" }
+        } backlog: {
+            bucket.names.count
+        }
     }
 }

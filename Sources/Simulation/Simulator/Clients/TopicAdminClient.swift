@@ -122,6 +122,7 @@ final class TopicAdminClient: KafkaClient {
                 self.forgetLeader()
                 return self.retryLater { [unowned self] in self.audit(topic, then: then) }
             }
+            let before = self.contents.map(\.count)
             do {
                 for partition in response.partitions {
                     let number = Int(partition.index)
@@ -132,6 +133,10 @@ final class TopicAdminClient: KafkaClient {
                 return self.simulation.fail("I16: audit of \(topic.name): \(error)")
             } catch {
                 return self.simulation.fail("audit of \(topic.name): \(error)")
+            }
+            // A fetch has no records while their pack is being downloaded.
+            if self.simulation.plan.hasPacks, self.contents.map(\.count) == before {
+                return self.simulation.after(20_000) { [unowned self] in self.read(topic, then: then) }
             }
             self.read(topic, then: then)
         }

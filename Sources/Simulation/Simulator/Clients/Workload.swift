@@ -176,7 +176,8 @@ final class Workload {
 
     /// Empties the queues and checks the histories of all but the Kafka clients.
     func auditOtherProtocols() {
-        let steps = [
+        let steps: [(() -> Void)?] = [
+            simulation.backup?.tiering?.audit,
             jobs?.audit, mixed?.audit, subscriptions?.audit, deleteSharedQueues, rocketMQ?.audit, dedup?.audit,
             queues?.audit, jobs?.auditLowDisks,
             { [unowned self] in _ = simulation.wait(for: sessions.audit) },

@@ -38,6 +38,9 @@ extension FaultClass: CustomStringConvertible {
         .bucketDown, .bucketRefuses, .bucketSilent, .bucketSlow, .bucketError, .bucketAnswerLost, .bucketLate,
     ]
 
+    /// Faults that the `TieringWorkload` aims at the uploads and downloads of packs.
+    static let packFaults: [FaultClass] = [.packNotFound, .packDamaged, .packStalled]
+
     /// Power failures. In runs with `holdfast.flush=async`, they can destroy data, and so hit only a fixed minority.
     static let powerFaults: [FaultClass] = [
         .powerOne, .powerAll, .crashInRecovery, .crashInSnapshot, .crashInTruncation, .crashInElection,

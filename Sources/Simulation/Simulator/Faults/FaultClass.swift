@@ -209,6 +209,20 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case partsMerged = "parts-merged"
     case backupGap = "backup-gap"
     case backupRestored = "backup-restored"
+    // Faults of single requests for packs. A stalled request succeeds after seconds.
+    case packNotFound = "pack-not-found"
+    case packDamaged = "pack-damaged"
+    case packStalled = "pack-stalled"
+    // A pack is in the log, or deleted from the bucket. An orphan was stored, but no partition has ever had it.
+    case packLogged = "pack-logged"
+    case packSwept = "pack-swept"
+    case orphanSwept = "orphan-swept"
+    // A record in a pack has reached a Kafka consumer, a search by time, a RocketMQ pull, or a subscription.
+    case packFetched = "pack-fetched"
+    case packSearched = "pack-searched"
+    case packPulled = "pack-pulled"
+    case packShared = "pack-shared"
+    case packPopped = "pack-popped"
 }
 
 /// Number of times that each fault has taken effect.

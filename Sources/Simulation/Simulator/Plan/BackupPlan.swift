@@ -10,6 +10,8 @@ struct BackupPlan: Sendable {
     let faults: [FaultClass]
     /// Whether the bucket is silent during the whole recovery phase.
     let isDownInRecovery: Bool
+    /// Nil if no topic keeps old records in the bucket.
+    let tiering: TieringPlan?
 
     init(_ choices: PlanChoices) {
         seed = choices.seed("backup")
@@ -20,5 +22,6 @@ struct BackupPlan: Sendable {
         pageSize = choices.pick("backup.page-size", [7, 50, 1_000])
         faults = choices.subset("backup.faults", of: FaultClass.bucketFaults, perMille: 500)
         isDownInRecovery = choices.flag("backup.down-in-recovery", perMille: 500)
+        tiering = TieringPlan(choices)
     }
 }

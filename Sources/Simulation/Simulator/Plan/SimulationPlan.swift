@@ -22,7 +22,8 @@ package struct SimulationPlan: Sendable {
         case upgrade
         /// Applications that use `HoldfastClient`.
         case swiftClient = "swift-client"
-        /// Continuous backup to a bucket with faults, and an operator who restores from it.
+        /// Continuous backup to a bucket with faults, and an operator who restores from it. Most of these runs
+        /// also keep old records there.
         case backup
 
         package var description: String { rawValue }
@@ -159,6 +160,9 @@ package struct SimulationPlan: Sendable {
     /// Number of extra machines, for members that join later.
     package var spares: Int { faults.contains(where: FaultClass.membershipFaults.contains) ? 2 : 0 }
 
+    /// Whether topics keep their old records in the bucket.
+    var hasPacks: Bool { backup?.tiering != nil }
+
     /// Whether a spool runs beside the cluster.
     package var hasSpool: Bool { mixed.has(.spool) }
 
@@ -190,6 +194,7 @@ package struct SimulationPlan: Sendable {
         groups?.configure(&kafka.groups)
         compaction?.configure(&settings)
         if let backup { settings.backup = backup.settings }
+        backup?.tiering?.configure(&settings)
         if let limit = dedup?.memoryLimit { settings.dedupBytes = limit }
         // As in a server, a virtual host exists only after its creation.
         if mixed.has(.definitionImport) { settings.virtualHosts = ["/"] }

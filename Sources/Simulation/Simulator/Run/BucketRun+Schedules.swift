@@ -20,6 +20,9 @@ extension BucketRun {
         case .steadyLoad: try keepSteadyLoad()
         case .restoreBesideSweep: try restoreBesideSweep()
         case .lifecycleRule: try loseObjects()
+        case .oldRecords: try sweepPacks()
+        case .inheritedPacks: try inheritPacks()
+        case .lostPack: try losePack()
         }
     }
 
@@ -210,6 +213,49 @@ extension BucketRun {
         try awaitBackup(of: 0)
         _ = try restoreWhole(from: try check.reader(of: try history(of: 0).id))
         // If only an old base was hit, the history goes on and stays damaged.
+        lose(site)
+    }
+
+    // MARK: Packs
+
+    /// Packs are written and retired under random faults. In the end, the bucket keeps no retired pack and no orphan.
+    private func sweepPacks() throws {
+        load.hasPacks = true
+        try injectRandomFaults()
+        bucket.faults = .init()
+        try wait { bucket.isIdle ? nil : "the bucket does not finish its late requests" }
+        let pack = try awaitPack(at: 0)
+        let garbage = check.garbagePacks(of: 0) + [pack.id.name]
+        try wait { garbage.first { bucket.contents($0) != nil }.map { "O6: no sweep deletes \($0)" } }
+    }
+
+    /// A site is lost and restored. The new cluster deletes the old records, but no pack of the old history.
+    private func inheritPacks() throws {
+        load.hasPacks = true
+        load.deletes = false
+        let site = try begin()
+        try awaitPack(at: 0)
+        try awaitBackup(of: 0)
+        lose(site)
+        try addSite(from: try restoreWhole(from: try check.reader(of: try history(of: 0).id)))
+        try pass(settings.backup.baseInterval * 2)
+        if let alarm = sites[1].alarms.first { throw ViolationError("O3: a restored cluster misses \(alarm)") }
+        load.deletes = true
+        try awaitPack(at: 1)
+        try pass(settings.backup.baseInterval * 2)
+    }
+
+    /// A lifecycle rule removes a pack with live records.
+    private func losePack() throws {
+        load.hasPacks = true
+        load.deletes = false
+        let site = try begin()
+        let name = try awaitPack(at: 0).id.name
+        log("lifecycle rule", "removes", name)
+        _ = check.lose(name)
+        try wait(within: settings.backup.baseInterval * 3) {
+            site.alarms.contains { $0.hasSuffix(name) } ? nil : "O3: a pack is lost, and no leader reports it"
+        }
         lose(site)
     }
 

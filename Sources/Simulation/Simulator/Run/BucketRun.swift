@@ -22,6 +22,9 @@ package final class BucketRun: CommitWaiter {
         case steadyLoad = "steady-load"
         case restoreBesideSweep = "restore-beside-sweep"
         case lifecycleRule = "lifecycle-rule"
+        case oldRecords = "old-records"
+        case inheritedPacks = "inherited-packs"
+        case lostPack = "lost-pack"
     }
 
     /// A cluster and its producer. Its position in `sites` is also that in `BackupCheck.sites`.
@@ -46,6 +49,8 @@ package final class BucketRun: CommitWaiter {
         var deletes = true
         /// Whether the topic has `holdfast.flush=async`.
         var isRelaxed = false
+        /// Whether the topic keeps most of its records in packs.
+        var hasPacks = false
     }
 
     private static let topic: ByteString = "t"
@@ -82,6 +87,9 @@ package final class BucketRun: CommitWaiter {
         settings.backup.baseInterval = .seconds(1)
         settings.backup.keepTime = .seconds(2)
         settings.backup.partBytes = random.pick([4_096, 65_536, 1 << 20])
+        settings.tiering.minimumPackBytes = 4_096
+        settings.tiering.maximumPackBytes = 16_384
+        settings.tiering.checkInterval = .milliseconds(100)
         check.onViolation = { [unowned self] in violation = violation ?? $0 }
         check.isFlushed = { [unowned self] number, index in
             let site = sites[number]
@@ -246,6 +254,19 @@ package final class BucketRun: CommitWaiter {
 
     // MARK: The producer
 
+    /// Waits until the leader's topic has a pack of the site's own history, and returns it.
+    @discardableResult func awaitPack(at number: Int) throws -> Pack {
+        var found: Pack?
+        let reason = "O6: no old record moves to the bucket"
+        try wait {
+            let id = try history(of: number).id
+            found = sites[number].leader?.node?.replica.broker.packsByPartition.joined().first { $0.id.history == id }
+            return found == nil ? reason : nil
+        }
+        guard let found else { throw ViolationError(reason) }
+        return found
+    }
+
     /// Waits until the cluster has stored `count` more records.
     func awaitRecords(_ count: Int64, at site: Site) throws {
         var first: Int64?
@@ -264,13 +285,18 @@ package final class BucketRun: CommitWaiter {
         guard let (key, state) = Self.partition(in: replica.broker) else {
             var configs = [ConfigEntry(name: "retention.ms", value: "-1")]
             if load.isRelaxed { configs.append(ConfigEntry(name: "holdfast.flush", value: "async")) }
+            if load.hasPacks {
+                configs.append(ConfigEntry(name: ConfigCatalog.remoteStorageName, value: "true"))
+                configs.append(ConfigEntry(name: "local.retention.bytes", value: "2000"))
+            }
             let creation = TopicCommand.create(
                 name: Self.topic, id: TopicID(high: 1, low: 1), partitionCount: 1, configs: configs)
             _ = leader.propose(.topics(creation), waiter: self, ticket: 0)
             return
         }
-        if load.deletes, state.endOffset - state.logStartOffset >= 20 {
-            _ = leader.propose(.records(.delete(key, before: state.endOffset - 10)), waiter: self, ticket: 0)
+        let kept: Int64 = load.hasPacks ? 40 : 10
+        if load.deletes, state.endOffset - state.logStartOffset >= 2 * kept {
+            _ = leader.propose(.records(.delete(key, before: state.endOffset - kept)), waiter: self, ticket: 0)
         }
         guard !replica.diskSpace.areWritesBlocked else { return }
         let size = load.recordBytes.lowerBound + random.below(load.recordBytes.count)

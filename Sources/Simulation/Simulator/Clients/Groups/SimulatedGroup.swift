@@ -4,6 +4,8 @@ import HoldfastSimulatedIO
 
 /// Consumer group of a run: its topic, the processes that join and leave it, and the conditions for a stable group.
 final class SimulatedGroup {
+    static let topicPrefix: ByteString = "read-"
+
     unowned let simulation: Simulation
     let number: Int
     let plan: GroupPlan
@@ -32,7 +34,7 @@ final class SimulatedGroup {
     private static let maximumProcesses = 60
 
     var name: ByteString { "readers-\(number)" }
-    var topic: ByteString { "read-\(number)" }
+    var topic: ByteString { "\(Self.topicPrefix)\(number)" }
     var offsets: CommittedOffsets {
         .init(group: name, number: number, topic: topic, partitions: plan.partitions)
     }

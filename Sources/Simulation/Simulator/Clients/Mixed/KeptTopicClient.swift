@@ -8,7 +8,7 @@ import HoldfastSimulatedIO
 /// Client of a topic that keeps unread records, and whose retention would delete nearly all. It produces, commits for a
 /// fast and a slow group, and checks the rule M10: the topic's start passes no offset that a group has not passed.
 final class KeptTopicClient: KafkaClient {
-    private static let topic: ByteString = "kept-topic"
+    static let topic: ByteString = "kept-topic"
     private static let groups: [ByteString] = ["kept-fast", "kept-slow"]
     private static let maximumRounds = 60
 

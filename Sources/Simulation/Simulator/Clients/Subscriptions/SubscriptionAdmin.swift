@@ -32,6 +32,9 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
         runningRedrive.map { $0.machine.isUp && $0.machine.incarnation == $0.incarnation } ?? false
     }
 
+    /// Whether a reset is under way. One that searches by time may wait for the bucket.
+    var isResetting: Bool { runningReset != nil && runningReset == workload.leader?.node?.replica.leader?.term }
+
     func begin() { step() }
 
     private func step() {
