@@ -171,7 +171,7 @@ SECTIONS = {
         lambda arguments: max(stored(0.7, nodes=4), stored(arguments.gigabytes, nodes=2) + 0.3)),
     "tiering": Section(
         "old records in the bucket: read rate beside a plain download, memory, and a producer beside a waiting reader",
-        lambda arguments: stored(max(arguments.gigabytes, 0.2) + 0.1, nodes=4)),
+        lambda arguments: stored(4 * max(arguments.gigabytes, 0.2) + 0.2, nodes=1)),
     "long-log": Section(
         "one node with millions of small entries in its log: restart and memory",
         lambda arguments: stored(arguments.entries * 300 / 1e9, nodes=1)),

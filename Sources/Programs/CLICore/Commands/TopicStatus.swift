@@ -12,7 +12,7 @@ struct TopicStatus {
     /// Reason why the admin API has given no answer; nil if it has, or if it was not asked.
     private var problem: String?
 
-    /// Asks the admin API only if Kafka's protocol shows that there may be something to tell. Many users lack that port.
+    /// Asks the admin API only if Kafka's protocol shows that it may have more. Many users lack that port.
     init(
         ofTopic name: String, _ ranges: [OffsetRange], _ configs: [TopicConfig], _ admin: Admin, _ arguments: Arguments
     ) async throws {
