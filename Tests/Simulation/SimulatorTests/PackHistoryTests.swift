@@ -47,7 +47,8 @@ struct PackHistoryTests {
         var changes = BrokerChanges()
         index += 1
         _ = try state.apply(
-            index: index, term: 1, timestamp: 0, payload: Command.backups(.history(command)).encode(), changes: &changes)
+            index: index, term: 1, timestamp: 0, payload: Command.backups(.history(command)).encode(), changes: &changes
+        )
         return try #require(state.backups.history)
     }
 

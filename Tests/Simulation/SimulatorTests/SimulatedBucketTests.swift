@@ -41,7 +41,9 @@ struct SimulatedBucketTests {
         var answers: [ByteSlice?] = []
         for mishap in [SimulatedBucket.Mishap.stalled, .damaged, .notFound] {
             bucket.aim = { _ in mishap }
-            store.get("a", offset: 0, count: 3) { answers.append($0.value) }
+            store.get("a", offset: 0, count: 3) {
+                if case .success(let bytes) = $0 { answers.append(bytes) } else { answers.append(nil) }
+            }
         }
         pass(1_999)
         #expect(answers.count == 2 && answers.contains(nil) && !answers.contains(bytes))

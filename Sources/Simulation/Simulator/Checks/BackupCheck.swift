@@ -99,7 +99,8 @@ final class BackupCheck {
             // A restored cluster has inherited the packs of other histories.
             for (key, pack, offset) in added where sites[site].own.contains(pack.id.history) {
                 let logged = try sites[site].log.batches(of: key, offset..<pack.endOffset, at: index - 1)
-                if let wrong = PackHistory.check(bucket.contents(pack.id.name), of: pack, from: offset, logged: logged) {
+                if let wrong = PackHistory.check(bucket.contents(pack.id.name), of: pack, from: offset, logged: logged)
+                {
                     throw ViolationError(wrong)
                 }
                 onCovered(.packLogged)

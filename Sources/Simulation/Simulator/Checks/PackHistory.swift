@@ -88,7 +88,8 @@ struct PackHistory {
             let rows = try PackIndex(decoding: object.dropFirst(min(pack.byteCount, object.count)), of: pack).rows
             guard PackIndex.areIntact(rows[...], in: object) else { return "O3: \(pack.id.name) is damaged" }
             let offsets = offset..<pack.endOffset
-            guard let logged, try batches(in: logged, offsets) != batches(in: [object.slice(0, pack.byteCount)], offsets)
+            guard let logged,
+                try batches(in: logged, offsets) != batches(in: [object.slice(0, pack.byteCount)], offsets)
             else { return nil }
             return "O3: \(pack.id.name) has other batches than the log had"
         } catch {

@@ -43,7 +43,8 @@ final class OldRecordCursor {
             let replica = machine.node?.replica
         else { return nil }
         let topic = OldTopic.allCases[passes % OldTopic.allCases.count]
-        guard let (key, state) = topic.partition(in: replica.broker), max(offset, state.logStartOffset) < state.endOffset
+        guard let (key, state) = topic.partition(in: replica.broker),
+            max(offset, state.logStartOffset) < state.endOffset
         else {
             passes += 1
             offset = 0
@@ -103,7 +104,8 @@ final class OldRecordFetcher: KafkaClient {
             maxWaitMs: Int32(wait.converted(from: .microseconds, to: .milliseconds)), minBytes: 1, maxBytes: bytes,
             isolationLevel: random.pick([0, 1]))
         request.append(
-            topic: ByteSlice(visit.topic.name), partitions: [.init(index: 0, fetchOffset: visit.offset, maxBytes: bytes)])
+            topic: ByteSlice(visit.topic.name),
+            partitions: [.init(index: 0, fetchOffset: visit.offset, maxBytes: bytes)])
         let deadline = simulation.now + wait + Self.lateness
         call(request, to: visit.machine.number, extraTime: 3 * Self.lateness, as: FetchResponse.self) {
             [unowned self] response in

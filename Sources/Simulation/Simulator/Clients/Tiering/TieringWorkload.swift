@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastLogStore
 import HoldfastNode
 import HoldfastSimulatedIO
 
@@ -102,7 +103,8 @@ final class TieringWorkload: CommitWaiter {
         let isClosing = simulation.workload.isClosing
         let changes: [ConfigChange]
         if settings.storesRemotely {
-            let isFull = broker.topic(number: topic)?.partitions.contains { $0.packs.count >= Self.maximumPacks } == true
+            let isFull =
+                broker.topic(number: topic)?.partitions.contains { $0.packs.count >= Self.maximumPacks } == true
             let toggles = !isClosing && random.chance(perMille: settings.makesPacks ? 20 : 300)
             guard isFull ? settings.makesPacks : toggles else { return nil }
             changes = [ConfigChange(name: "remote.log.copy.disable", value: "\(settings.makesPacks)")]
