@@ -64,8 +64,8 @@ struct CommittedLog {
         }
     }
 
-    /// Bytes of the log with the batches for `offsets`, as they were stored after the entry `index`. Returns nil if they
-    /// are older than the first recorded entry.
+    /// Bytes of the log with the batches for `offsets`, as they were stored after the entry `index`. Returns nil if
+    /// they are older than the first recorded entry.
     mutating func batches(of key: PartitionKey, _ offsets: Range<Int64>, at index: UInt64) throws(ViolationError)
         -> [ByteSlice]?
     {

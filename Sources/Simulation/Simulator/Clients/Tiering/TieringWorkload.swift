@@ -4,8 +4,8 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastSimulatedIO
 
-/// Operator of a run with packs. It gives `remote.storage.enable` to the topics of the other workloads, whose own checks
-/// then cover old records. It also writes and cuts the `OldTopic`s, which two readers read again and again.
+/// Operator of a run with packs. It gives `remote.storage.enable` to the topics of the other workloads, whose own
+/// checks then cover old records. It also writes and cuts the `OldTopic`s, which two readers read again and again.
 final class TieringWorkload: CommitWaiter {
     /// Number of packs in a partition at which its topic gets no more. The final readers must end in bounded time.
     private static let maximumPacks = 8
