@@ -1,10 +1,11 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastLogStore
 import HoldfastNode
 import HoldfastSimulatedIO
 
-/// Operator of a run with packs. It gives `remote.storage.enable` to the topics of the other workloads, whose own checks
-/// then cover old records. It also writes and cuts the `OldTopic`s, which two readers read again and again.
+/// Operator of a run with packs. It gives `remote.storage.enable` to the topics of the other workloads, whose own
+/// checks then cover old records. It also writes and cuts the `OldTopic`s, which two readers read again and again.
 final class TieringWorkload: CommitWaiter {
     /// Number of packs in a partition at which its topic gets no more. The final readers must end in bounded time.
     private static let maximumPacks = 8
@@ -102,7 +103,8 @@ final class TieringWorkload: CommitWaiter {
         let isClosing = simulation.workload.isClosing
         let changes: [ConfigChange]
         if settings.storesRemotely {
-            let isFull = broker.topic(number: topic)?.partitions.contains { $0.packs.count >= Self.maximumPacks } == true
+            let isFull =
+                broker.topic(number: topic)?.partitions.contains { $0.packs.count >= Self.maximumPacks } == true
             let toggles = !isClosing && random.chance(perMille: settings.makesPacks ? 20 : 300)
             guard isFull ? settings.makesPacks : toggles else { return nil }
             changes = [ConfigChange(name: "remote.log.copy.disable", value: "\(settings.makesPacks)")]
