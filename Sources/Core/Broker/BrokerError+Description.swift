@@ -50,7 +50,9 @@ extension BrokerError: CustomStringConvertible {
         case .groupNotEmpty: "the group has members"
         case .offsetsExhausted: "the partition has used up all offsets"
         case .tooMany(let things, let limit): "the cluster's limit of \(limit) \(things) is reached"
-        case .topicIsQueue: "the topic is a queue: it has one partition, and only holdfast.dedup.* can be set"
+        case .topicIsQueue:
+            "the topic is a queue: it has one partition, and only holdfast.dedup.* can be set; "
+                + "a stream also takes remote.* and local.retention.*"
         case .topicIsFIFO:
             "more partitions would break the order of this FIFO topic; stop its producers, let its consumers finish, "
                 + "and set holdfast.message.type=normal while you add partitions"

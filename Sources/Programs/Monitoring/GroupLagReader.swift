@@ -49,10 +49,13 @@ package final class GroupLagReader: AdminHandler {
 
     /// Maximum number of concurrent disk reads.
     private static let maximumPendingReads = 16
+    /// Maximum number of concurrent downloads of a pack's index. They are counted apart, because a bucket may hang.
+    private static let maximumPendingDownloads = 4
     private static let maximumMarkers = 100_000
 
     package let context: AdminContext
     private var pendingReads = 0
+    private var pendingDownloads = 0
     /// Cache of whether the batch at a position is a transaction marker. Only batches of a marker's size have an entry.
     private var markers: [BatchPosition: Bool] = [:]
 
@@ -72,7 +75,7 @@ package final class GroupLagReader: AdminHandler {
     private func records(behind position: GroupPosition, in partition: PartitionState) -> Int64 {
         let count = position.waitingCount(in: partition)
         let first = BatchPosition(key: position.key, offset: partition.endOffset - count)
-        return count > 0 && isMarker(first) ? count - 1 : count
+        return count > 0 && (partition.isPackedGap(at: first.offset) || isMarker(first)) ? count - 1 : count
     }
 
     /// Whether the batch at `position` is a transaction marker. If the batch is not in memory, returns false and starts
@@ -193,7 +196,11 @@ package final class GroupLagReader: AdminHandler {
     /// loading the index for a later call.
     private func age(ofBatchAt offset: Int64, _ key: PartitionKey) -> Int64? {
         let range = replica.reader.locateInMemory(key, at: offset)
-        if range == nil, pendingReads < Self.maximumPendingReads {
+        if range == nil, broker.partition(key)?.pack(holding: offset) != nil {
+            guard pendingDownloads < Self.maximumPendingDownloads else { return nil }
+            pendingDownloads += 1
+            replica.reader.prefetchIndex(key, at: offset) { [self] in pendingDownloads -= 1 }
+        } else if range == nil, pendingReads < Self.maximumPendingReads {
             pendingReads += 1
             replica.reader.prefetchIndex(key, at: offset) { [self] in pendingReads -= 1 }
         }

@@ -7,9 +7,10 @@ from contextlib import closing
 import confluent_kafka
 import pytest
 from kafka import KafkaAdminClient
+from pika.exceptions import AMQPConnectionError
 
 import remoting
-from amqp_client import Client
+from amqp_client import Client, Consumer
 from api_client import Api
 from backups import SMALL, restore, restored
 from browser import chromium
@@ -49,11 +50,16 @@ def command(cluster, *words, code=0):
     return holdfast(cluster, *words, "--bootstrap", cluster.bootstrap, code=code)
 
 
-def create(cluster, *settings):
+def create(cluster, *settings, is_stream=False):
     """Creates the topic old. The cluster refuses that until it has logged the history of its bucket."""
     wait_until(lambda: cluster.nodes[0].status()["continuousBackup"]["history"], SECONDS, "the history")
-    flags = [f"--config={setting}" for setting in ("remote.storage.enable=true", *settings)]
-    command(cluster, "topic", "create", "old", *flags)
+    settings = ("remote.storage.enable=true", *settings)
+    if is_stream:
+        with Client(cluster.wait_ready(SECONDS).amqp_port) as client:
+            client.channel.queue_declare("old", durable=True, arguments={"x-queue-type": "stream"})
+        command(cluster, "topic", "configure", "old", *settings)
+    else:
+        command(cluster, "topic", "create", "old", *(f"--config={setting}" for setting in settings))
 
 
 def api_of(cluster):
@@ -175,6 +181,35 @@ class PullReader(Reader):
         self.connection = None
 
 
+class StreamReader(Reader):
+    """Consumes the stream old by AMQP, at `node` or at the leader."""
+
+    def __init__(self, cluster, node=None):
+        self.cluster, self.node, self.client, self.consumer = cluster, node, None, None
+
+    def step(self):
+        try:
+            if not self.client:
+                self.client = Client((self.node or self.cluster.wait_ready(SECONDS)).amqp_port)
+                self.consumer = Consumer(self.client, "old", prefetch=200,
+                                         arguments={"x-stream-offset": self.count or "first"})
+            self.client.connection.process_data_events(0.05)
+            messages, self.consumer.received = self.consumer.received, []
+            if messages:
+                self.consumer.channel.basic_ack(messages[-1].tag, multiple=True)
+        except AMQPConnectionError:
+            self.close()
+            return []
+        for message in messages:
+            self.check(message.headers["x-stream-offset"], message.body)
+        return messages
+
+    def close(self):
+        if self.client:
+            self.client.__exit__()
+        self.client = None
+
+
 def read_all(cluster, count=COUNT):
     with closing(KafkaReader(cluster)) as reader:
         reader.read_to(count)
@@ -240,28 +275,34 @@ def read_through_faults(reader, cluster, bucket, count):
     await_alarms_end(cluster)
 
 
+@pytest.mark.parametrize("kind", ["topic", "stream"])
 @pytest.mark.parametrize("megabytes", [pytest.param(16, marks=pytest.mark.slow(seconds=40)),
                                        pytest.param(64, marks=[pytest.mark.long, pytest.mark.slow(seconds=120)])])
-def test_a_topic_of_ten_times_the_disks_survives_faults(megabytes, bucket, small_disk, new_cluster):
+def test_a_topic_of_ten_times_the_disks_survives_faults(megabytes, kind, bucket, small_disk, new_cluster):
+    is_stream = kind == "stream"
     disk = megabytes << 20
     count = 10 * disk // VALUE_BYTES + 1
     cluster, _ = on_small_disks(
         new_cluster, small_disk, megabytes, *bucket.serve_options, *QUICK, f"--pack-bytes={disk // 16}",
         f"--min-free-bytes={disk // 4}", f"--snapshot-bytes={disk // 8}", segment_bytes=disk // 16)
-    create(cluster, f"local.retention.bytes={disk // 16}")
+    create(cluster, f"local.retention.bytes={disk // 16}", is_stream=is_stream)
     write_through_faults(cluster, bucket, count)
     partition = await_local_start(cluster, count - disk // 3 // VALUE_BYTES)
     assert partition["start"] == 0 and partition["bytes"] + partition["remoteBytes"] >= 10 * disk
-    for kind in (KafkaReader, PullReader):
-        with closing(kind(cluster)) as reader:
+    for make_reader in (KafkaReader, StreamReader if is_stream else PullReader):
+        with closing(make_reader(cluster)) as reader:
             read_through_faults(reader, cluster, bucket, count)
 
     # The new node has an ordinary disk, and serves old records as a follower.
     node = cluster.grow()
     assert metric(node, "holdfast_pack_downloaded_bytes_total") == 0
     cluster.wait_ready(SECONDS)
-    with remoting.Connection(node.rocketmq_port) as connection:
-        assert connection.read("old", 1)[0].body == value(0)
+    if is_stream:
+        with closing(StreamReader(cluster, node)) as reader:
+            reader.read_to(1)
+    else:
+        with remoting.Connection(node.rocketmq_port) as connection:
+            assert connection.read("old", 1)[0].body == value(0)
     node.kill()
     assert sum(path.stat().st_size for path in node.data.rglob("*") if path.is_file()) <= disk
 
@@ -377,8 +418,25 @@ def test_settings_that_would_lose_old_records_are_refused(cluster, bucket, new_c
     for off in ("remote.storage.enable=false", "--delete=remote.storage.enable"):
         assert "remote.log.delete.on.disable" in command(own, "topic", "configure", "old", off, code=1)
     with Client(own.leader().amqp_port) as client:
-        for queue in (client.queue(), client.queue(queue_type="stream")):
-            assert "is a queue" in command(own, "topic", "configure", queue, on, code=1)
+        assert "is a queue" in command(own, "topic", "configure", client.queue(), on, code=1)
+        stream = client.queue(queue_type="stream")
+        command(own, "topic", "configure", stream, on)
+        assert "remote.log.delete.on.disable" in command(own, "topic", "configure", stream, off, code=1)
+
+
+def test_a_restored_stream_has_its_old_messages_and_its_settings(bucket, new_cluster, scratch):
+    cluster = new_cluster(nodes=1, format_options=SMALL["format_options"], serve_options=(
+        *SMALL["serve_options"], *bucket.serve_options, *QUICK, "--pack-bytes=64KiB"))
+    create(cluster, "local.retention.bytes=1", is_stream=True)
+    Writer(cluster).write(50)
+    await_local_start(cluster, 20)
+    await_upload(cluster)
+    holdfast(cluster, "restore-topic", "old", "--as", "copy", "--from", bucket.url, *bucket.flags, "--download-dir",
+             scratch / "download", "--admin", cluster.admin)
+    api_of(cluster).until(lambda topic: topic["partitions"][0]["localStart"] > 0, "/topic", name="copy")
+    with Client(cluster.leader().amqp_port) as client:
+        messages = Consumer(client, "copy", arguments={"x-stream-offset": "first"}).wait(50)
+    assert [one.body for one in messages] == [value(number) for number in range(50)]
 
 
 @pytest.mark.slow(seconds=10)

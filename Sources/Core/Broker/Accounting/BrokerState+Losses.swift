@@ -88,9 +88,10 @@ extension BrokerState {
     mutating func deleteRecords(_ key: PartitionKey, before offset: Int64) -> ApplyResult {
         let start = logStart(of: key)
         let messages = messageCount(ofQueue: key.topic)
-        retirePacks(of: key, before: offset)
+        let formerPacks = packs(of: key)
         let result = directory.deleteRecords(key, before: offset)
         directory.dropSettled(of: key.topic)
+        retirePacks(formerPacks, of: key)
         var purged = QueueLosses()
         purged.drop(messages - messageCount(ofQueue: key.topic), .purged)
         if !purged.isEmpty { add(purged, failed: 0, toQueue: key.topic) }

@@ -10,6 +10,11 @@ package enum ConfigCatalog {
     /// Name of the setting with which a topic keeps its old records in the bucket (KIP-405).
     package static let remoteStorageName: ByteString = "remote.storage.enable"
     static let deleteOnDisableName: ByteString = "remote.log.delete.on.disable"
+    /// Names of all settings for old records in the bucket. A stream takes them, too.
+    package static let tieringNames: [ByteString] = [
+        "local.retention.bytes", "local.retention.ms", "remote.log.copy.disable", deleteOnDisableName,
+        remoteStorageName,
+    ]
 
     /// All settings of topics, sorted by name.
     package static let ofTopics: [ConfigDefinition] = [

@@ -11,20 +11,25 @@ extension BrokerState {
         return refusal.map { .refused($0) } ?? .done
     }
 
-    /// Retires the packs that a deletion of the records before `offset` (-1: all records) will remove.
-    mutating func retirePacks(of key: PartitionKey, before offset: Int64) {
-        guard let partition = partition(key), !partition.packs.isEmpty, offset <= partition.endOffset else { return }
-        let packs = partition.packs.prefix { offset == -1 || $0.endOffset <= offset }
+    func packs(of key: PartitionKey) -> [Pack] {
+        guard let slot = directory.slot(key.topic), Int(key.partition) < directory.topics[slot].partitions.count else {
+            return []
+        }
+        return directory.topics[slot].partitions[Int(key.partition)].packs
+    }
+
+    /// Retires those of the partition's `former` packs that its log start has passed.
+    mutating func retirePacks(_ former: [Pack], of key: PartitionKey) {
+        guard !former.isEmpty, let start = partition(key)?.logStartOffset else { return }
         let entry = appliedIndex
-        backups.history?.retire(packs, at: entry)
+        backups.history?.retire(former.prefix { $0.endOffset <= start }, at: entry)
     }
 
     /// Retires the packs of a topic that is about to be deleted.
     mutating func retirePacks(ofTopic topic: UInt32) {
         guard let slot = directory.slot(topic), directory.topics[slot].settings.storesRemotely else { return }
-        for number in directory.topics[slot].partitions.indices {
-            retirePacks(of: PartitionKey(topic: topic, partition: UInt32(number)), before: -1)
-        }
+        let entry = appliedIndex
+        for packs in directory.topics[slot].partitions.map(\.packs) { backups.history?.retire(packs[...], at: entry) }
     }
 
     /// Deletes the records in the packs of a topic, if the topic no longer has `remote.storage.enable`.
@@ -46,7 +51,9 @@ extension BrokerState {
         case .topics(.create(let name, _, _, let overrides, _)):
             return remoteStorageRefusal(name, overrides, wasEnabled: false, defaults: configs.topicDefaults)
         case .topics(.configure(let number, let changes, let replacesAll)):
-            guard let slot = directory.slot(number), directory.topics[slot].queue == nil else { return nil }
+            guard let slot = directory.slot(number),
+                directory.topics[slot].queue?.takesSetting(ConfigCatalog.remoteStorageName) != false
+            else { return nil }
             let topic = directory.topics[slot]
             return remoteStorageRefusal(
                 topic.name, topic.overrides.applying(changes, replacesAll: replacesAll),

@@ -16,6 +16,9 @@ extension PartitionState {
         packs[packs.lowerBound { $0.endOffset <= offset }...].first { $0.maxTimestamp >= timestamp }
     }
 
+    /// Whether `offset` is in a pack, and is known to have only a transaction marker or an aborted record.
+    package func isPackedGap(at offset: Int64) -> Bool { offset >= committedEnd && pack(holding: offset) != nil }
+
     /// Moves the oldest local records to `pack`. Returns an error if the pack does not continue the partition.
     /// `generation` is from before the leader read the batches.
     mutating func add(_ pack: Pack, generation: UInt64) -> BrokerError? {

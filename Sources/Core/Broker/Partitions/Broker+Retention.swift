@@ -132,7 +132,8 @@ extension PartitionState {
         var kept = byteCount - sharedByteCount - packedByteCount + remoteByteCount
         for pack in packs {
             kept -= Int64(pack.byteCount)
-            guard limit.isTooOld(pack.maxTimestamp, through: pack.storedIndex) || kept >= limit.bytes else {
+            let allowed = limit.bytes.saturatingAdding(limit.transactions?.overheadBytes(from: pack.endOffset) ?? 0)
+            guard limit.isTooOld(pack.maxTimestamp, through: pack.storedIndex) || kept >= allowed else {
                 return max(logStartOffset, pack.baseOffset)
             }
             visit(BatchGroup(pack), pack.storedIndex, kept)

@@ -49,7 +49,9 @@ extension Broker {
     /// Timestamp of the partition's first record, in milliseconds since 1970; nil if it has none. If the result is not
     /// exact, it is the timestamp of a later record in the same log segment.
     package func firstTimestamp(of key: PartitionKey) -> (time: Int64, isExact: Bool)? {
-        guard let run = partition(key)?.run(0) else { return nil }
+        guard let partition = partition(key) else { return nil }
+        if let pack = partition.packs.first { return (pack.maxTimestamp, false) }
+        let run = partition.run(0)
         return run.checkpoints.first.map { ($0.maxTimestamp, false) } ?? run.first.map { ($0.maxTimestamp, true) }
     }
 

@@ -15,7 +15,9 @@ extension BrokerState {
                 let done = step.moves.filter { $0.targets.contains { hasTaken($0, refusing) } }
                 let streamStart = logStart(ofStreamWithGroups: step.queue)
                 if step.queue != QueueUpdate.Step.noQueue { changes.insert(PartitionKey(queue: step.queue)) }
+                let formerPacks = packs(of: PartitionKey(queue: step.queue))
                 directory.apply(step, moved: done.map(\.offsets))
+                retirePacks(formerPacks, of: PartitionKey(queue: step.queue))
                 countLosses(of: step, moves: done)
                 if let streamStart { countMissed(in: PartitionKey(queue: step.queue), from: streamStart) }
             }

@@ -105,6 +105,13 @@ package struct QueueState: Equatable, Sendable {
         if declaration.argumentBytes > 0, QueueType(declaration.arguments) == .stream { marks = .isStream }
     }
 
+    /// Whether the setting `name` of the queue's topic can be changed. All others are fixed.
+    func takesSetting(_ name: ByteString) -> Bool {
+        if marks.contains(.isInternal) { return false }
+        return DedupSettings.names.contains(name)
+            || marks.contains(.isStream) && ConfigCatalog.tieringNames.contains(name)
+    }
+
     /// Applies a step, except for its moves. `stored` has the offsets from the log start to the end of the partition.
     mutating func apply(_ step: QueueUpdate.Step, stored: Range<Int64>) {
         deliveredLimit = max(deliveredLimit, step.deliveredLimit)

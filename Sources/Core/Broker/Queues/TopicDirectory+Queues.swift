@@ -159,7 +159,7 @@ extension TopicDirectory {
             guard let queue = topics[slot].queue else { return }
             snapshot.writer.write(queue, topics[slot].number, topics[slot].id, topics[slot].recreatedAt)
             topics[slot].partitions[0].encode(into: &snapshot)
-            snapshot.writer.write(topics[slot].overrides.filter { DedupSettings.names.contains($0.name) })
+            snapshot.writer.write(topics[slot].overrides.filter { queue.takesSetting($0.name) })
         }
     }
 

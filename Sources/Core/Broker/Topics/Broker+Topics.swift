@@ -61,9 +61,12 @@ extension Broker {
 
     /// Whether `changes` to the settings of a topic let retention or compaction remove more of its records.
     package func removesMore(fromTopic number: UInt32, after changes: [ConfigChange], replacesAll: Bool) -> Bool {
-        guard let topic = topic(number: number), topic.queue == nil else { return false }
+        guard let topic = topic(number: number), topic.queue == nil || topic.settings.storesRemotely else {
+            return false
+        }
         let overrides = topic.overrides.applying(changes, replacesAll: replacesAll)
-        return TopicSettings(overrides, defaults: state.configs.topicDefaults).removesMore(than: topic.settings)
+        let defaults = topic.queue == nil ? state.configs.topicDefaults : []
+        return TopicSettings(overrides, defaults: defaults).removesMore(than: topic.settings)
     }
 
     package func partitionCount(ofTopic number: UInt32) -> Int? {

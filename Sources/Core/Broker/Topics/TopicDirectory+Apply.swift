@@ -120,18 +120,23 @@ extension TopicDirectory {
     ) -> ApplyResult {
         guard let slot = slot(topic) else { return .refused(.unknownTopic) }
         topics[slot].overrides = topics[slot].overrides.applying(changes, replacesAll: replacesAll)
-        if topics[slot].queue != nil { return .done }
-        topics[slot].settings = TopicSettings(topics[slot].overrides, defaults: defaults)
+        let new = TopicSettings(topics[slot].overrides, defaults: defaults)
+        if topics[slot].queue == nil {
+            topics[slot].settings = new
+        } else {
+            topics[slot].settings.copyTiering(from: new)
+        }
         return .done
     }
 
     private func validateConfigure(_ topic: UInt32, changes: [ConfigChange], replacesAll: Bool) -> BrokerError? {
         guard let slot = slot(topic) else { return .unknownTopic }
-        let isInternal = topics[slot].queue?.marks.contains(.isInternal) == true
-        let suitsQueue =
-            !replacesAll && !isInternal && !changes.isEmpty
-            && changes.allSatisfy { DedupSettings.names.contains($0.name) }
-        return topics[slot].queue != nil && !suitsQueue ? .topicIsQueue : changes.map(\.name).duplicateNameError
+        if let queue = topics[slot].queue,
+            replacesAll || changes.isEmpty || !changes.allSatisfy({ queue.takesSetting($0.name) })
+        {
+            return .topicIsQueue
+        }
+        return changes.map(\.name).duplicateNameError
     }
 
     /// Calculates the settings of all topics again, because their defaults have changed.

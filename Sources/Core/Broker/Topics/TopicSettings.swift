@@ -56,6 +56,14 @@ package struct TopicSettings: Hashable, Sendable {
     /// Size of a partition's local records above which the oldest move to packs, in bytes; nil for no limit.
     var localBytes: Int64? { localLimit(localRetentionBytes, of: retentionBytes) }
 
+    /// Takes the values of `ConfigCatalog.tieringNames` from `other`.
+    mutating func copyTiering(from other: TopicSettings) {
+        storesRemotely = other.storesRemotely
+        isCopyDisabled = other.isCopyDisabled
+        localRetentionMilliseconds = other.localRetentionMilliseconds
+        localRetentionBytes = other.localRetentionBytes
+    }
+
     /// Records that retention deletes at the same limit are not worth a pack.
     private func localLimit(_ local: Int64, of whole: Int64) -> Int64? {
         let limit = local == -2 ? whole : local

@@ -6,7 +6,7 @@ import HoldfastNode
 struct ReadCache {
     fileprivate enum State {
         case idle
-        /// A read from the disk, or decoding on another thread, is under way.
+        /// A download, a read from the disk, or decoding on another thread is under way.
         case reading
         /// The batches are read, and wait until the queue has the work budget to decode them.
         case read(CommittedBatches)
@@ -95,7 +95,9 @@ final class MessageReader {
         context.charge(Steps.message)
         let key = queue.key
         if let found = find(offset, in: queue, isNext: isNext) { return found }
-        guard let start = context.broker.partition(key)?.logStartOffset, !queue.cache.isReading else { return .pending }
+        guard let (start, localStart) = context.broker.partition(key).map({ ($0.logStartOffset, $0.localStartOffset) }),
+            !queue.cache.isReading
+        else { return .pending }
         if offset < start { return .gap(offset..<start) }
         guard !context.isBudgetSpent else {
             scheduler.markDue(queue)
@@ -103,6 +105,10 @@ final class MessageReader {
         }
         let offsets = isNext ? offsetsToRank(around: offset, in: queue) : offset..<Int64.max
         let first = max(offsets.lowerBound, start)
+        if first < localStart, context.replica.reader.load(key, at: first) != .ready {
+            awaitBucket(at: first, for: queue)
+            return .pending
+        }
         guard records.isInMemory(key, at: first) || acquirePermit(for: queue) else { return .pending }
         if isNext { changeCache(of: queue) { $0.ranked.remove(at: offset) } }
         read(queue, key, from: first, to: min(offsets.upperBound, queue.messages.end))
@@ -125,13 +131,14 @@ final class MessageReader {
     }
 
     /// Timestamp of the oldest unsettled message. For old log segments, the offset index gives only an estimate that
-    /// may be too late. With `reads`, the message is then read, so that a later call returns the exact time.
+    /// may be too late. With `reads`, the message is then read, so that a later call returns the exact time. A
+    /// report downloads no pack.
     func oldestTimestamp(of queue: LeaderQueue, reads: Bool) -> Int64? {
         let key = queue.key
         guard let (estimate, isExact) = context.broker.firstTimestamp(of: key),
             let offset = context.broker.partition(key)?.logStartOffset
         else { return nil }
-        if isExact { return estimate }
+        if isExact || context.broker.partition(key)?.packs.isEmpty == false { return estimate }
         if queue.cache.oldest?.offset != offset, reads, !context.isBudgetSpent, offset < queue.messages.end,
             case .message(let stored) = lookUp(offset, in: queue)
         {
@@ -225,6 +232,18 @@ final class MessageReader {
     }
 
     // MARK: Reading
+
+    /// Waits without a permit, so that a slow bucket holds up no other queue. Only streams have packs. After a failure,
+    /// the stream's timer serves the cursor again.
+    private func awaitBucket(at offset: Int64, for cursor: LeaderQueue) {
+        releasePermit(of: cursor)
+        cursor.cache.state = .reading
+        context.replica.reader.whenLoaded(cursor.key, at: offset) { [self] isLoaded in
+            guard context.isOpen, !cursor.isDeleted else { return }
+            cursor.cache.state = .idle
+            if isLoaded { scheduler.markDue(cursor) }
+        }
+    }
 
     private func read(_ queue: LeaderQueue, _ key: PartitionKey, from offset: Int64, to end: Int64) {
         queue.cache.state = .reading

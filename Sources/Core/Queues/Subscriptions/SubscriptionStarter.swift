@@ -30,6 +30,14 @@ final class SubscriptionStarter {
         }
     }
 
+    /// Jobs that search their next partition by time, one after the other. Each search may decompress much data.
+    private final class Searches {
+        var jobs = Deque<(job: Job, time: Int64)>()
+        var isRunning = false
+
+        var canBegin: Bool { !isRunning && !jobs.isEmpty }
+    }
+
     private static let maximumGroupBytes = 255
     private static let maximumReplies = 100_000
 
@@ -39,9 +47,9 @@ final class SubscriptionStarter {
     /// Jobs that make a subscription. Further requests for it join the job.
     private var creations: [Key: Job] = [:]
     private var ready = Deque<Job>()
-    /// Jobs that search their next partition by time, one after the other. Each search may decompress much data.
-    private var searching = Deque<(job: Job, time: Int64)>()
-    private var isSearchRunning = false
+    private let local = Searches()
+    /// Searches in partitions with packs. They may wait for the bucket, and must not hold up the others.
+    private let packed = Searches()
     /// Totals of all jobs that have not ended.
     private var pending = (partitions: 0, replies: 0)
 
@@ -51,7 +59,7 @@ final class SubscriptionStarter {
         self.agenda = agenda
     }
 
-    var hasWork: Bool { !ready.isEmpty || !searching.isEmpty && !isSearchRunning }
+    var hasWork: Bool { !ready.isEmpty || local.canBegin || packed.canBegin }
 
     /// Makes or resets a subscription. Without a reset, `start` is the `wish` of `GroupRecord.start`. Nil is the
     /// default of `kind`.
@@ -96,8 +104,8 @@ final class SubscriptionStarter {
         while agenda.mayContinue {
             if let job = ready.popFirst() {
                 advance(job)
-            } else if !isSearchRunning, let (job, time) = searching.first {
-                search(job, for: time)
+            } else if local.canBegin || packed.canBegin {
+                search(local.canBegin ? local : packed)
             } else {
                 return
             }
@@ -114,7 +122,9 @@ final class SubscriptionStarter {
             case nil: job.offsets.append(nil)
             case .offset(let offset): job.offsets.append(offset)
             case .end: job.offsets.append(context.broker.partition(key)?.lastStableOffset)
-            case .timestamp(let time): return searching.append((job, time))
+            case .timestamp(let time):
+                let searches = context.broker.partition(key)?.packs.isEmpty == false ? packed : local
+                return searches.jobs.append((job, time))
             }
         }
         let command = SubscriptionCommand.start(
@@ -139,16 +149,17 @@ final class SubscriptionStarter {
         return group.start(in: key, wish: SubscriptionStart(defaultOf: job.kind), now: job.now)
     }
 
-    /// Searches the next partition of the first job in `searching`.
-    private func search(_ job: Job, for time: Int64) {
+    /// Searches the next partition of the first job in `searches`.
+    private func search(_ searches: Searches) {
+        guard let (job, time) = searches.jobs.first else { return }
         let key = nextPartition(of: job)
         let last = context.broker.partition(key)?.lastStableOffset
         context.charge(Steps.request)
-        isSearchRunning = true
+        searches.isRunning = true
         TimestampLookup(context.replica, key, reaching: max(time, 0)) { [self] outcome in
             guard context.isOpen else { return }
-            isSearchRunning = false
-            searching.removeFirst()
+            searches.isRunning = false
+            searches.jobs.removeFirst()
             switch outcome {
             case .found(let record): job.offsets.append(record.offset)
             case .none: job.offsets.append(last)
@@ -167,7 +178,8 @@ final class SubscriptionStarter {
     /// Forgets the jobs that are not in the log, and returns their replies.
     func close() -> [SubscriptionReply<Void>] {
         creations = [:]
-        return (Array(ready.takeAll()) + searching.takeAll().map(\.job)).flatMap(\.replies)
+        let searching = [local, packed].flatMap { $0.jobs.takeAll().map(\.job) }
+        return (Array(ready.takeAll()) + searching).flatMap(\.replies)
     }
 }
 

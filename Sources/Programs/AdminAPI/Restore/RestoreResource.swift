@@ -60,7 +60,7 @@ package final class RestoreResource: AdminHandler {
                     return respond(AdminError(.unknownTopic).response)
                 }
                 respondToErrors(respond) { () throws(AdminError) in
-                    propose(try commands(for: plan, name, number)[...], rights, respond) { [self] in
+                    propose(try commands(for: plan, settings, name, number)[...], rights, respond) { [self] in
                         sendPosition(of: number, warning: warning, respond)
                     }
                 }
@@ -86,10 +86,14 @@ package final class RestoreResource: AdminHandler {
 
     /// Commands that prepare a new topic or queue. The progress comes last, because no record is stored without it. So
     /// a group's right alone never opens a record, and no restore ends without its settings.
-    private func commands(for plan: RestorePlan, _ name: ByteString, _ topic: UInt32) throws(AdminError) -> [Command] {
+    private func commands(
+        for plan: RestorePlan, _ settings: [ConfigEntry], _ name: ByteString, _ topic: UInt32
+    ) throws(AdminError) -> [Command] {
         var commands: [Command] = []
         if TopicName.isOfGroup(name) { commands.append(.topics(.addSources(topic: topic, names: plan.sources))) }
-        if let changes = plan.queue?.changes(to: plan.settings), !changes.isEmpty {
+        let tiering = settings.filter { ConfigCatalog.tieringNames.contains($0.name) }
+            .map { ConfigChange(name: $0.name, value: $0.value) }
+        if let changes = plan.queue.map({ $0.changes(to: settings) + tiering }), !changes.isEmpty {
             do { commands.append(try hub.topics.planConfigs(of: name, changes)) } catch { throw AdminError(error) }
         }
         let progress = RestoreProgress(topic: topic, source: plan.source, isCopy: plan.isCopy)

@@ -102,7 +102,8 @@ struct PackHistory {
         for var rest in pieces {
             while !rest.isEmpty {
                 let header = try RecordBatch.framedHeader(rest)
-                if header.lastOffset >= offsets.lowerBound, header.baseOffset < offsets.upperBound {
+                // A move during the upload may drop a stream's empty batches, or add some.
+                if header.recordCount > 0, header.lastOffset >= offsets.lowerBound, header.baseOffset < offsets.upperBound {
                     batches.append(rest.slice(0, header.totalLength))
                 }
                 rest = rest.dropFirst(header.totalLength)

@@ -53,7 +53,9 @@ package final class PackReader {
     private var downloads: [PackPiece: Download] = [:]
     /// The values of `downloads`, oldest first.
     private var order: [Download] = []
-    private var countsByTopic: [UInt32: Int] = [:]
+    /// For each topic with downloads: their number, and the topic's place in the round. The lowest place is next.
+    private var topics: [UInt32: (count: Int, place: UInt64)] = [:]
+    private var lastPlace: UInt64 = 0
     /// The topic of each open GET.
     private var running: [UInt32] = []
     /// The failed download behind `failure`. It is repeated without a reader, so that the alarm ends when the bucket
@@ -183,7 +185,7 @@ package final class PackReader {
     }
 
     private func hasRoom(for topic: UInt32) -> Bool {
-        order.count < Self.maximumDownloads && countsByTopic[topic, default: 0] < Self.maximumDownloads / 4
+        order.count < Self.maximumDownloads && topics[topic]?.count ?? 0 < Self.maximumDownloads / 4
     }
 
     private func add(_ piece: PackPiece, _ index: CachedPackIndex?) -> Download? {
@@ -191,7 +193,8 @@ package final class PackReader {
         let download = Download(piece, index, now: context.clock.now)
         downloads[piece] = download
         order.append(download)
-        countsByTopic[piece.key.topic, default: 0] += 1
+        lastPlace += 1
+        topics[piece.key.topic, default: (0, lastPlace)].count += 1
         index?.blockCount += 1
         return download
     }
@@ -200,7 +203,8 @@ package final class PackReader {
         let topic = download.piece.key.topic
         downloads[download.piece] = nil
         order.removeAll { $0 === download }
-        countsByTopic[topic] = countsByTopic[topic].flatMap { $0 > 1 ? $0 - 1 : nil }
+        topics[topic]?.count -= 1
+        if topics[topic]?.count == 0 { topics[topic] = nil }
         download.index?.blockCount -= 1
         if fault?.download === download { fault = nil }
     }
@@ -227,13 +231,13 @@ package final class PackReader {
 
     // MARK: Downloading
 
-    /// Starts the oldest downloads of the topics with the fewest open GETs. Indexes need no reservation, so they pass
-    /// the blocks that wait for memory.
+    /// Starts the oldest downloads of the topics with the fewest open GETs. These topics take turns, because memory may
+    /// allow only one GET at a time. Indexes need no reservation, so they pass the blocks that wait for memory.
     private func startQueued() {
         var hasMemory = true
         while running.count < settings.requests {
             let queued = order.lazy.filter { [hasMemory] in $0.isQueued && (hasMemory || $0.piece.isIndex) }
-            guard let next = queued.min(by: { openRequests(beside: $0) < openRequests(beside: $1) }) else { return }
+            guard let next = queued.min(by: { rank(of: $0) < rank(of: $1) }) else { return }
             if next.piece.isIndex || cache.reserve(next.piece, isAhead: false, now: context.clock.now) {
                 send(next)
             } else {
@@ -242,12 +246,17 @@ package final class PackReader {
         }
     }
 
-    private func openRequests(beside download: Download) -> Int { running.count { $0 == download.piece.key.topic } }
+    private func rank(of download: Download) -> (openRequests: Int, place: UInt64) {
+        let topic = download.piece.key.topic
+        return (running.count { $0 == topic }, topics[topic]?.place ?? 0)
+    }
 
     private func send(_ download: Download) {
         let piece = download.piece
         download.phase = .running
         running.append(piece.key.topic)
+        lastPlace += 1
+        topics[piece.key.topic]?.place = lastPlace
         guard let store else {
             let text = "this node has no bucket to read \(piece.pack.id.name) from; set object-store on all nodes"
             return storage.compute({}) { [unowned self] in finish(download, ObjectStoreError(.refused, text)) }

@@ -93,7 +93,7 @@ final class TieringWorkload: CommitWaiter {
         let names =
             [TransactionClient.topic, RocketMQPlan.topic, MixedStore.topic.name, KeptTopicClient.topic]
             + OldTopic.allCases.map(\.name) + [DedupHistory.Target.topic, .brief].map { ByteString($0.rawValue) }
-        return names.contains(name) || name.hasPrefix(SimulatedGroup.topicPrefix)
+        return names.contains(name) || name == MixedStore.stream.name || name.hasPrefix(SimulatedGroup.topicPrefix)
             || simulation.workload.topics.contains { $0.name == name }
     }
 
@@ -109,7 +109,7 @@ final class TieringWorkload: CommitWaiter {
             guard isFull ? settings.makesPacks : toggles else { return nil }
             changes = [ConfigChange(name: "remote.log.copy.disable", value: "\(settings.makesPacks)")]
         } else {
-            guard !isClosing, !settings.compacts, !broker.storesQueue(topic), random.chance(perMille: 300),
+            guard !isClosing, !settings.compacts, random.chance(perMille: 300),
                 let name = broker.name(ofTopic: topic), wantsPacks(name)
             else { return nil }
             changes = [ConfigChange(name: ConfigCatalog.remoteStorageName, value: "true"), plan.localRetention]
