@@ -128,6 +128,14 @@ struct PackTests {
         #expect(rig.leader.broker.movable(rig.key, within: 6)?.from == 30)
     }
 
+    @Test func theStateKnowsAPackedMarkerAtTheEnd() throws {
+        var rig = try Tiered()
+        _ = rig.leader.broker.state.directory.update(rig.key) { $0.committedEnd = 79 }
+        #expect(!rig.partition.isPackedGap(at: 79))
+        try rig.pack(0..<80)
+        #expect((78...80).map { rig.partition.isPackedGap(at: $0) } == [false, true, false])
+    }
+
     @Test func snapshotsKeepPacksBesideMovedRuns() throws {
         var rig = try Tiered()
         _ = try #require(try rig.leader.move(rig.key, items: 5))

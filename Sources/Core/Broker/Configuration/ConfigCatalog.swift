@@ -105,7 +105,7 @@ package enum ConfigCatalog {
         ConfigDefinition(
             name: remoteStorageName, type: .boolean, defaultValue: "false", rule: .boolean,
             documentation: "Whether records move to the bucket after their local retention. The bucket is then their "
-                + "only copy. Queues, compacted topics and clusters without a bucket refuse it."),
+                + "only copy. Queues other than streams, compacted topics and clusters without a bucket refuse it."),
         ConfigDefinition(
             name: "retention.bytes", type: .long, defaultValue: "-1", rule: .integer(-1...Int64.max),
             documentation: "Bytes of a partition above which its oldest records go; -1 for no limit."),

@@ -117,20 +117,20 @@ final class SharedRelocation: RewriteTask {
 
     // MARK: Finding the next batch
 
-    /// Log start offset of a queue; nil if it is deleted or skipped.
-    private func logStart(of key: PartitionKey) -> Int64? {
-        skipped.contains(key) ? nil : replica.broker.partition(key)?.logStartOffset
+    /// First offset of a queue that the log has; nil if the queue is deleted or skipped. A stream may have packs.
+    private func localStart(of key: PartitionKey) -> Int64? {
+        skipped.contains(key) ? nil : replica.broker.partition(key)?.localStartOffset
     }
 
     /// Offset of the cursor's next message that must be kept.
     private func firstLive(of cursor: Cursor) -> Int64 {
-        guard let start = logStart(of: cursor.key) else { return .max }
+        guard let start = localStart(of: cursor.key) else { return .max }
         return replica.broker.disposable(in: cursor.key).firstAbsent(from: max(cursor.offset, start))
     }
 
     /// Locates the next batches of a cursor, and puts it into the heap unless it is at its end.
     private func locate(_ cursor: Cursor, _ loop: StepLoop) {
-        guard let start = logStart(of: cursor.key).map({ max($0, cursor.offset) }), start < cursor.end else {
+        guard let start = localStart(of: cursor.key).map({ max($0, cursor.offset) }), start < cursor.end else {
             return loop.next()
         }
         let offset = min(firstLive(of: cursor), start.saturatingAdding(RangeReader.maximumSpan))
@@ -145,7 +145,7 @@ final class SharedRelocation: RewriteTask {
                 cursor.ranges = ranges.prefix(Self.rangesPerCursor).filter { $0.index <= lastIndex }[...]
                 if cursor.ranges.isEmpty { cursor.end = ranges[0].baseOffset }
                 if cursor.offset < cursor.end { heap.insert(cursor) }
-            } else if logStart(of: cursor.key) ?? .max > offset {
+            } else if localStart(of: cursor.key) ?? .max > offset {
                 unlocated.append(cursor)
             } else {
                 stop()
@@ -209,7 +209,7 @@ final class SharedRelocation: RewriteTask {
         let range = cursor.ranges.popFirst()
         let next = min(range?.nextOffset ?? .max, cursor.end)
         defer { cursor.offset = next }
-        guard let start = logStart(of: key), next > start, let generation = replica.broker.partition(key)?.generation
+        guard let start = localStart(of: key), next > start, let generation = replica.broker.partition(key)?.generation
         else { return }
         // The row of a shared batch has all offsets of the batch, even those before the log start.
         let base = cursor.offset > start ? cursor.offset : isShared ? min(range?.baseOffset ?? start, start) : start
@@ -238,7 +238,7 @@ final class SharedRelocation: RewriteTask {
     private func propose(_ loop: StepLoop) {
         var step = ReplacementStep()
         for var part in parts.values.map(\.part).sorted(by: { $0.key < $1.key }) {
-            guard let start = logStart(of: part.key), part.nextOffset > start else { continue }
+            guard let start = localStart(of: part.key), part.nextOffset > start else { continue }
             part.fill(upTo: part.nextOffset)
             step.close(part)
         }
@@ -254,7 +254,7 @@ final class SharedRelocation: RewriteTask {
 
     func replaced(refused: [PartitionKey]) {
         // A queue goes on if its part was refused only because consumers have settled all of it meanwhile.
-        for key in refused where parts[key]?.part.nextOffset ?? 0 > logStart(of: key) ?? 0 { skipped.insert(key) }
+        for key in refused where parts[key]?.part.nextOffset ?? 0 > localStart(of: key) ?? 0 { skipped.insert(key) }
         parts = [:]
         proceed()
     }

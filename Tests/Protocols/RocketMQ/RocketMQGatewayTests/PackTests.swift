@@ -113,6 +113,33 @@ struct PackTests {
         for request in requests { #expect(try tool.call(request).pulled.map(\.body.text) == ["b"]) }
     }
 
+    @Test func toolsThatWaitForTheBucketHoldUpNoOther() throws {
+        func search(_ topic: String) -> RemotingCommand {
+            RemotingCommand(.searchOffsetByTimestamp, fields: ["topic": topic, "queueId": 0, "timestamp": 0])
+        }
+        bucket.faults.isSilent = true
+        let slow = try cluster.connect()
+        for _ in 0..<4 {
+            _ = slow.post(search("old"))
+            _ = slow.post(RemotingCommand(.viewMessageByID, fields: ["offset": try locator(1)]))
+        }
+        cluster.run(milliseconds: 50)
+        #expect(try client.response(to: client.post(search("t")), withinMilliseconds: 100).responseCode == .success)
+    }
+
+    @Test func aSubscriptionThatSearchesTheBucketHoldsUpNoOther() throws {
+        bucket.faults.isSilent = true
+        var ended: [ByteString] = []
+        for name in ["old", "t"] as [ByteString] {
+            let topic = try cluster.key(name).topic
+            try cluster.hub.subscriptionManager().reset(group: "g", topic: topic, .kafka, to: .timestamp(0)) { _ in
+                ended.append(name)
+            }
+        }
+        cluster.run(milliseconds: 100)
+        #expect(ended == ["t"])
+    }
+
     @Test func aSendBackWaitsForItsOriginal() throws {
         bucket.faults.outage = .refused
         let sendBack = client.post(.sendBack(try locator(1), level: -1))

@@ -51,19 +51,25 @@ final class AdminQueue {
     private static let overhead = 1024
 
     private unowned let gateway: RocketMQGateway
-    private let jobs: FairQueue
+    private let localJobs: FairQueue
+    /// Jobs that read a topic with packs. They may wait for the bucket, and must not hold up the others.
+    private let packedJobs: FairQueue
     /// Time from a request's arrival to its deadline.
     private let timeout: Duration
 
     init(_ gateway: RocketMQGateway, concurrency: Int, timeout: Duration) {
         self.gateway = gateway
-        jobs = FairQueue(concurrency: concurrency)
+        localJobs = FairQueue(concurrency: concurrency)
+        packedJobs = FairQueue(concurrency: concurrency)
         self.timeout = timeout
     }
 
     /// Runs `body` when it is the client's turn. `body` either throws, or ends the job exactly once. It checks the
-    /// client's rights again, because the rules may have changed meanwhile.
-    func run(_ request: Request, _ body: @escaping (AdminJob) throws(RocketMQError) -> Void) throws(RocketMQError) {
+    /// client's rights again, because the rules may have changed meanwhile. `topic` is the one whose records it reads.
+    func run(
+        _ request: Request, reading topic: UInt32? = nil, _ body: @escaping (AdminJob) throws(RocketMQError) -> Void
+    ) throws(RocketMQError) {
+        let jobs = topic.flatMap(request.rights.view.settings)?.storesRemotely == true ? packedJobs : localJobs
         let responder = try request.responder.holding(Self.overhead + request.frame.count)
         let link = request.session.link
         let deadline = gateway.hub.now + timeout

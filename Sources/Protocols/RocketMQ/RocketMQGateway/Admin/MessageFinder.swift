@@ -25,7 +25,7 @@ final class MessageFinder {
     /// Handles the request for the message with a locator (33).
     func view(_ request: Request) throws(RocketMQError) {
         let locator = Locator(rawValue: try request.command.fields.required("offset"))
-        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+        try queue.run(request, reading: locator?.key.topic) { [unowned self] job throws(RocketMQError) in
             try read(locator, job) { job.respond(messages: $0, with: $1) }
         }
     }
@@ -72,7 +72,8 @@ final class MessageFinder {
         if let other = gateway.routes.otherSearcher(of: topic, for: request.rights) {
             throw RocketMQError(.queryNotFound, "only one node searches by key; it is at \(other)")
         }
-        try searches.run(request) { [unowned self] job throws(RocketMQError) in
+        let number = request.rights.view.topicNumber(named: topic.storedName)
+        try searches.run(request, reading: number) { [unowned self] job throws(RocketMQError) in
             let grant = try job.responder.grant(.read, topic)
             let stored = try topic.readableState(in: job.rights.view)
             guard let (locator, host) = query.offsetID(inTopic: stored.number) else {

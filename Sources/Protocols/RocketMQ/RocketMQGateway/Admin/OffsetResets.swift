@@ -50,7 +50,8 @@ final class OffsetResets {
         let partition: Int32 = try fields.optional("queueId") ?? -1
         let given: Int64 = try fields.optional("offset") ?? -1
         let mayAdvance: Bool = try fields.optional("isForce") ?? false
-        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+        let number = request.rights.view.topicNumber(named: topic.storedName)
+        try queue.run(request, reading: number) { [unowned self] job throws(RocketMQError) in
             let grant = try job.responder.grantConsuming(topic, group: group)
             let stored = try topic.readableState(in: job.rights.view)
             var reset = OffsetReset(group: group, timestamp: timestamp, topic: stored.name)
@@ -89,7 +90,8 @@ final class OffsetResets {
         let partition = header.partition
         let isUpper = header.isUpperBoundary
         let timestamp = min(max(header.timestamp, 0), .max - 1) + (isUpper ? 1 : 0)
-        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+        let number = request.rights.view.topicNumber(named: topic.storedName)
+        try queue.run(request, reading: number) { [unowned self] job throws(RocketMQError) in
             let grant = try job.responder.grant(.describe, topic)
             let key = try topic.readableKey(partition, in: grant.shape)
             // The end comes first. A message that arrives during the search is then not skipped.

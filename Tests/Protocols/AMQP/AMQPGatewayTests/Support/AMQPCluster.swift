@@ -18,15 +18,15 @@ final class AMQPCluster {
 
     /// Starts the nodes, and waits for a leader. Clients connect to that node, unless a test names another.
     init(
-        count: Int = 1, node: (inout NodeSettings) -> Void = { _ in }, amqp: (inout AMQPSettings) -> Void = { _ in },
-        clients: (inout GatewaySettings) -> Void = { _ in }
+        count: Int = 1, hasBucket: Bool = false, node: (inout NodeSettings) -> Void = { _ in },
+        amqp: (inout AMQPSettings) -> Void = { _ in }, clients: (inout GatewaySettings) -> Void = { _ in }
     ) throws {
         var (nodeSettings, amqpSettings, clientSettings) = (NodeSettings(), AMQPSettings(), GatewaySettings())
         nodeSettings.log.segmentBytes = 16 << 10
         node(&nodeSettings)
         amqp(&amqpSettings)
         clients(&clientSettings)
-        let nodes = try SimulatedCluster(count: count, seed: 7, settings: nodeSettings)
+        let nodes = try SimulatedCluster(count: count, seed: 7, settings: nodeSettings, hasBucket: hasBucket)
         guard nodes.run(until: { nodes.leader != nil }), let leader = nodes.leader else {
             throw TestError("no leader was elected")
         }

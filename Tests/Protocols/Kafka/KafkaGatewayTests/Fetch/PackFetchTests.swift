@@ -19,7 +19,9 @@ struct PackFetchTests {
     private let bucket: SimulatedBucket
     private let replica: Replica
 
-    init() throws {
+    init() throws { try self.init(requests: 8) }
+
+    private init(requests: Int) throws {
         cluster = try TestCluster(
             hasBucket: true,
             node: {
@@ -27,14 +29,19 @@ struct PackFetchTests {
                 ($0.tiering.minimumPackBytes, $0.tiering.maximumPackBytes, $0.tiering.rowBytes) = (1, 8 << 10, 1 << 10)
                 $0.tiering.checkInterval = .milliseconds(50)
                 ($0.packReading.blockBytes, $0.packReading.cacheBytes) = (2 << 10, 16 << 10)
+                $0.packReading.requests = requests
             })
         replica = cluster.gateways[try cluster.elect()].node.replica
         bucket = try #require(cluster.cluster.bucket)
         bucket.faults.timeout = 60_000
         cluster.run(milliseconds: 500)
         client = try cluster.connect()
+        try create("t", partitions: 12)
+    }
+
+    private func create(_ name: String, partitions: Int32) throws {
         try client.create(
-            "t", partitions: 12,
+            name, partitions: partitions,
             configs: [
                 .init(name: "remote.storage.enable", value: "true"), .init(name: "retention.ms", value: "-1"),
                 .init(name: "local.retention.bytes", value: "1"),
@@ -183,6 +190,21 @@ struct PackFetchTests {
         #expect(try [-2, -4, -5, -1].map { try offset(at: $0, version: 9) } == [0, 59, 58, 60])
         #expect(try offset(at: -3, version: 9) == 7)
         #expect(try [0, 1_003, 1_040, 9_001].map { try offset(at: $0) } == [0, 3, 7, -1])
+    }
+
+    @Test func aTopicWithManyDownloadsLetsAnotherTakeTurns() throws {
+        let rig = try Self(requests: 1)
+        try rig.create("u", partitions: 1)
+        for _ in 0..<2 { _ = try rig.client.produce(.batch(["u"]), to: "u", partition: 0) }
+        for partition in Int32(0)..<12 { try rig.fill(2, partition: partition) }
+        let reader = rig.replica.reader
+        let busy = try #require(rig.replica.broker.topicNumber(named: "t"))
+        let other = PartitionKey(topic: try #require(rig.replica.broker.topicNumber(named: "u")), partition: 0)
+        rig.bucket.faults.latency = 50...50
+        for partition in UInt32(0)..<12 { _ = reader.load(PartitionKey(topic: busy, partition: partition), at: 0) }
+        #expect(reader.load(other, at: 0) == .loading)
+        let isLoaded = rig.cluster.cluster.run(until: { reader.load(other, at: 0) == .ready })
+        #expect(isLoaded && reader.packs.pendingCount >= 10)
     }
 
     /// Twelve partitions need more blocks than the cache has, and each fetch takes one batch of each.
