@@ -50,9 +50,7 @@ extension BrokerError: CustomStringConvertible {
         case .groupNotEmpty: "the group has members"
         case .offsetsExhausted: "the partition has used up all offsets"
         case .tooMany(let things, let limit): "the cluster's limit of \(limit) \(things) is reached"
-        case .topicIsQueue:
-            "the topic is a queue: it has one partition, and only holdfast.dedup.* can be set; "
-                + "a stream also takes remote.* and local.retention.*"
+        case .topicIsQueue: "the topic is a queue with one partition; set only holdfast.dedup.*, or a stream's tiering"
         case .topicIsFIFO:
             "more partitions would break the order of this FIFO topic; stop its producers, let its consumers finish, "
                 + "and set holdfast.message.type=normal while you add partitions"

@@ -103,7 +103,9 @@ struct PackHistory {
             while !rest.isEmpty {
                 let header = try RecordBatch.framedHeader(rest)
                 // A move during the upload may drop a stream's empty batches, or add some.
-                if header.recordCount > 0, header.lastOffset >= offsets.lowerBound, header.baseOffset < offsets.upperBound {
+                if header.recordCount > 0, header.lastOffset >= offsets.lowerBound,
+                    header.baseOffset < offsets.upperBound
+                {
                     batches.append(rest.slice(0, header.totalLength))
                 }
                 rest = rest.dropFirst(header.totalLength)

@@ -23,7 +23,7 @@ private struct TieredStream {
     let topic: UInt32
     private let padding: String
 
-    init(_ more: FieldTable = [:], bodyBytes: Int = 300, segmentBytes: Int = 1 << 20) throws {
+    init(_ more: FieldTable = [:], bodyBytes: Int = 300, segmentBytes: UInt64 = 1 << 20) throws {
         cluster = try AMQPCluster(
             count: 3, hasBucket: true,
             node: {
@@ -94,7 +94,9 @@ struct StreamPackTests {
         try rig.publish(0..<10)
         rig.cluster.nodes.run(milliseconds: 5_000)
         try rig.publish(10..<30)
-        let starts: [(FieldValue, Int)] = [(.text("4s"), 10), (.text("first"), 0), (.int8(17), 17), (.text("last"), 29)]
+        let starts: [(FieldValue, Int)] = [
+            (.text("4s"), 10), (.text("first"), 0), (.int8(17), 17), (.text("last"), 29),
+        ]
         for (start, first) in starts {
             #expect(try rig.received(by: rig.consume(from: start, at: node)) == rig.bodies(first..<30))
         }

@@ -39,7 +39,7 @@ struct PackFetchTests {
         try create("t", partitions: 12)
     }
 
-    private func create(_ name: String, partitions: Int32) throws {
+    private func create(_ name: ByteString, partitions: Int32) throws {
         try client.create(
             name, partitions: partitions,
             configs: [
