@@ -12,6 +12,7 @@ package struct NodeSettings: Sendable {
     package var log = LogStoreSettings()
     package var tasks = LeaderTaskSettings()
     package var backup = BackupSettings()
+    package var tiering = TieringSettings()
     package var tickMilliseconds = 10
     /// Target size of a log entry. Records begin a new entry if the current one would become larger.
     package var maximumEntryBytes = 1 << 20
@@ -46,6 +47,7 @@ package struct NodeSettings: Sendable {
     package var coldReadBytes = 4 << 20
     /// Memory for the cache of offset index files, which map offsets to the locations of batches.
     package var offsetIndexCacheBytes = 16 << 20
+    package var packReading = PackReadSettings()
     /// Maximum number of checkpoints in a partition's offset index; at least 4. Checkpoints beyond this limit are
     /// merged.
     package var maximumIndexCheckpoints = 512

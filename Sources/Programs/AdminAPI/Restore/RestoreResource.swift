@@ -46,7 +46,13 @@ package final class RestoreResource: AdminHandler {
                 }
                 return sendPosition(of: number, respond)
             }
-            let (policy, warning) = try policy(for: plan, manager)
+            let (policy, policyWarning) = try policy(for: plan, manager)
+            let settings = plan.settings.filter {
+                $0.name != ConfigCatalog.remoteStorageName || $0.value != "true" || broker.backups.history != nil
+            }
+            let isLocal = settings.count < plan.settings.count
+            let warning =
+                isLocal ? "this cluster has no bucket, so its disks keep all records of the topic" : policyWarning
             context.audit.record(event, isTrusted: true)
             let created: Responder = { [self] response in
                 guard response.status == 200 else { return respond(response) }
@@ -54,7 +60,7 @@ package final class RestoreResource: AdminHandler {
                     return respond(AdminError(.unknownTopic).response)
                 }
                 respondToErrors(respond) { () throws(AdminError) in
-                    propose(try commands(for: plan, name, number)[...], rights, respond) { [self] in
+                    propose(try commands(for: plan, settings, name, number)[...], rights, respond) { [self] in
                         sendPosition(of: number, warning: warning, respond)
                     }
                 }
@@ -71,7 +77,7 @@ package final class RestoreResource: AdminHandler {
                     manager.change(.set(policy), in: host, reply)
                 }
             }
-            let configs = plan.settings.map { ConfigChange(name: $0.name, value: $0.value) }
+            let configs = settings.map { ConfigChange(name: $0.name, value: $0.value) }
             hub.topics.create(
                 name, partitions: Int(plan.partitionCount), configs: configs, for: rights, by: .cluster,
                 completion: acknowledge(created))
@@ -80,10 +86,14 @@ package final class RestoreResource: AdminHandler {
 
     /// Commands that prepare a new topic or queue. The progress comes last, because no record is stored without it. So
     /// a group's right alone never opens a record, and no restore ends without its settings.
-    private func commands(for plan: RestorePlan, _ name: ByteString, _ topic: UInt32) throws(AdminError) -> [Command] {
+    private func commands(
+        for plan: RestorePlan, _ settings: [ConfigEntry], _ name: ByteString, _ topic: UInt32
+    ) throws(AdminError) -> [Command] {
         var commands: [Command] = []
         if TopicName.isOfGroup(name) { commands.append(.topics(.addSources(topic: topic, names: plan.sources))) }
-        if let changes = plan.queue?.changes(to: plan.settings), !changes.isEmpty {
+        let tiering = settings.filter { ConfigCatalog.tieringNames.contains($0.name) }
+            .map { ConfigChange(name: $0.name, value: $0.value) }
+        if let changes = plan.queue.map({ $0.changes(to: settings) + tiering }), !changes.isEmpty {
             do { commands.append(try hub.topics.planConfigs(of: name, changes)) } catch { throw AdminError(error) }
         }
         let progress = RestoreProgress(topic: topic, source: plan.source, isCopy: plan.isCopy)

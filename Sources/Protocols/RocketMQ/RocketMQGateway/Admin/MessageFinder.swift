@@ -25,7 +25,7 @@ final class MessageFinder {
     /// Handles the request for the message with a locator (33).
     func view(_ request: Request) throws(RocketMQError) {
         let locator = Locator(rawValue: try request.command.fields.required("offset"))
-        try queue.run(request) { [unowned self] job throws(RocketMQError) in
+        try queue.run(request, reading: locator?.key.topic) { [unowned self] job throws(RocketMQError) in
             try read(locator, job) { job.respond(messages: $0, with: $1) }
         }
     }
@@ -72,7 +72,8 @@ final class MessageFinder {
         if let other = gateway.routes.otherSearcher(of: topic, for: request.rights) {
             throw RocketMQError(.queryNotFound, "only one node searches by key; it is at \(other)")
         }
-        try searches.run(request) { [unowned self] job throws(RocketMQError) in
+        let number = request.rights.view.topicNumber(named: topic.storedName)
+        try searches.run(request, reading: number) { [unowned self] job throws(RocketMQError) in
             let grant = try job.responder.grant(.read, topic)
             let stored = try topic.readableState(in: job.rights.view)
             guard let (locator, host) = query.offsetID(inTopic: stored.number) else {
@@ -161,6 +162,8 @@ private final class KeySearch {
     private var output = ByteWriter()
     private var count = 0
     private var hasUnreadableParts = false
+    /// Whether the bucket has failed. The search may then succeed later.
+    private var lacksPacks = false
 
     init(_ gateway: RocketMQGateway, _ query: KeyQuery, _ topic: RocketMQTopic, _ grant: Grant, _ job: AdminJob) {
         replica = gateway.hub.replica
@@ -211,6 +214,9 @@ private final class KeySearch {
                 if let error = result.error, error.isForbidden { return job.fail(RocketMQError(error)) }
                 let batches: BrowsedBatches? = if case .success(let batches) = result { batches } else { nil }
                 let transactions = grant.partition(key.partition)?.transactions
+                if batches == nil, let partition = grant.partition(key.partition), !partition.packs.isEmpty {
+                    lacksPacks = lacksPacks || offsets.lowerBound < partition.localStartOffset
+                }
                 let scan = KeyScan(
                     query: query, encoder: MessageEncoder(topic, key, host), rest: offsets,
                     wanted: query.count - count, budget: budget)
@@ -219,6 +225,7 @@ private final class KeySearch {
             }
         }
         if count > 0 { return job.respond(found: output.finish(), with: grant) }
+        if lacksPacks { return job.fail(RocketMQError(OperationError.unreadable)) }
         let part = !remainders.isEmpty ? "newest messages" : hasUnreadableParts ? "readable messages" : "messages"
         job.fail(RocketMQError(.queryNotFound, "none of the \(part) in that time has the key"))
     }
