@@ -8,6 +8,8 @@ package struct LogDamage {
     var unknown = OffsetRanges()
     /// One sentence for each range of lost records, and for each topic that has lost its name.
     var losses: [String] = []
+    /// Number of intact packs whose records are among the losses, because a partition cannot have a hole.
+    package internal(set) var droppedPacks = 0
 
     package var isEmpty: Bool { entries.isEmpty }
     /// Whether nobody needs the damaged data any more.

@@ -343,6 +343,7 @@ struct RepairedLog {
             var offsets = OffsetRanges()
             offsets.insert((state.partition(key)?.logStartOffset ?? 0)..<end)
             if let loss = giveUp(offsets, of: key) { losses.append(loss) }
+            damage.droppedPacks += state.partition(key)?.packs.count ?? 0
             _ = state.applyUnlogged(.records(.delete(key, before: end)))
         }
         return losses

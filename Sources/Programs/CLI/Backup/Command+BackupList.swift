@@ -57,6 +57,7 @@ extension Command {
         "backup prune", "delete the history of a cluster that no longer runs",
         flags: [
             Flag("history", "HISTORY", "id that 'holdfast backup list' shows", need: .required, isOperand: true),
+            Flag(switch: "give-up-packs", "also delete the packs that no other history names"),
             BackupSource.fromFlag, .yes,
         ] + Flag.bucket,
         details: """
@@ -65,7 +66,7 @@ extension Command {
             again.
 
             A history may have packs: the only copy of the old records of topics with remote.storage.enable. The command
-            keeps the packs that another history names. Run it again later to delete those, too.
+            keeps the packs that another history names. It refuses to delete the others without --give-up-packs.
             """
     ) { arguments throws(CommandError) in
         let source = try BackupSource(try arguments.text("from"), arguments)
@@ -76,6 +77,11 @@ extension Command {
             throw .failed("\(history) \(written), so its cluster may still run; stop it, and wait for 24 hours")
         }
         let pruning = try namingErrors(with: source.location) { try source.backups.pruning(of: listing.history) }
+        if pruning.deletedPacks > 0, !arguments.has("give-up-packs") {
+            throw .failed(
+                "\(history) has \(pruning.deletedPacks) packs with the only copy of old records. A stopped cluster "
+                    + "may need them, or a restored one that has not run yet. If none does, add --give-up-packs")
+        }
         let packs =
             pruning.deletedPacks == 0
             ? "" : ", and \(pruning.deletedPacks) packs with the only copy of its topics' old records"

@@ -16,7 +16,7 @@ extension Command {
             Flag("data", "DIR", "data directory of the surviving node, which must be stopped", need: .required),
             Flag(switch: "accept-loss", "recover; without this flag, only print what may be lost"),
             Flag("to", "DIR", "write the new cluster into this empty directory, and keep --data as it is"),
-            NewDirectory.giveUpFlag, NewDirectory.segmentFlag,
+            NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.segmentFlag,
         ] + Flag.cluster,
         details: """
             Use this only if half of the voters or more are lost permanently. Acknowledged records may be lost.

@@ -18,7 +18,7 @@ extension Command {
             Flag("key-file", "FILE", "cluster key to copy: cluster.key of the first new node [HOLDFAST_KEY_FILE]"),
             Flag("cluster-id", "UUID", "id of the new cluster [computed from the backup and the flags]"),
             Flag(switch: "keep-records", "set retention.ms of all topics to -1, so that old records stay"),
-            NewDirectory.giveUpFlag, NewDirectory.segmentFlag,
+            NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.segmentFlag,
         ] + BackupSource.flags,
         details: """
             Run this instead of 'holdfast format', once for each node, with the same backup, --peers and --keep-records.
@@ -110,7 +110,7 @@ extension Command {
         Console.error(
             "warning: \(NumberText.bytes(usage.bytes)) of old records were not copied. They are only in the bucket, in "
                 + "\(usage.packs) packs. A cluster from this copy needs the same object-store settings to read "
-                + "them, and loses the packs that the old cluster deletes")
+                + "them. Until it has started, the old cluster may delete them")
     }
 
     private static func warnAbout(missing packs: [PackID]) {

@@ -8,6 +8,7 @@ import HoldfastSystemIO
 struct NewDirectory {
     static let segmentFlag = Flag("segment-bytes", "BYTES", "size of the log files", default: "134217728")
     static let giveUpFlag = Flag(switch: "give-up-damaged", "leave out damaged records, and keep all others")
+    static let giveUpPacksFlag = Flag(switch: "give-up-packs", "also leave out intact packs before lost records")
 
     let settings: LogStoreSettings
 
@@ -32,11 +33,17 @@ struct NewDirectory {
         }
     }
 
-    /// Prints what is damaged. Throws if needed data is lost, unless `--give-up-damaged` is set. `advice` suggests an
-    /// alternative.
+    /// Prints what is damaged. Throws if needed data is lost, unless `--give-up-damaged` is set. Intact packs need
+    /// `--give-up-packs`, too. `advice` suggests an alternative.
     static func check(_ damage: LogDamage, _ arguments: Arguments, advice: String) throws(CommandError) {
         Progress.show(nil)
         for line in damage.lines { Console.error(line) }
+        if damage.droppedPacks > 0, !arguments.has("give-up-packs") {
+            throw .failed(
+                "nothing was changed. A partition cannot have a hole, so \(damage.droppedPacks) intact packs before "
+                    + "the lost records would be lost, too. \(advice). A restore from the bucket, also with "
+                    + "--until-entry, may keep them. To go on without them, add --give-up-packs and --give-up-damaged")
+        }
         if damage.isHarmless || arguments.has("give-up-damaged") { return }
         throw .failed("nothing was changed; add --give-up-damaged to go on without the lost data. \(advice)")
     }

@@ -149,6 +149,7 @@ final class BackupCheck {
         if let wrong = objects.onSent(request.name, bytes: bytes, own: sites[site].own) { return onViolation(wrong) }
         guard bytes != nil, let object = BucketHistory.parse(request.name)?.object else { return }
         if case .probe = object { return }
+        if case .witness = object { return }
         putCount += 1
         if case .pack = object { hasPacks = true }
         if case .part(let part) = object, !isFlushed(site, part.last) {

@@ -71,6 +71,13 @@ private final class PackRig {
         cluster.run(milliseconds: 1_000)
     }
 
+    /// Restarts the nodes with `bucket`, all at once.
+    func restart(_ members: [Machine], with bucket: SimulatedBucket) throws {
+        cluster.bucket = bucket
+        for member in members { cluster.crash(member, losesPower: false) }
+        for member in members { try cluster.start(member) }
+    }
+
     /// Checks that the packs have exactly the records before the local start. Returns their number.
     func checkPacks() throws -> Int {
         var found: [String] = []
@@ -170,6 +177,56 @@ private final class PackRig {
         #expect(try reader.missingPacks(of: RestorePoint(.newest, from: reader).image.state) == [packs[0].id])
     }
 
+    @Test func aLeaderWithAnotherBucketThanTheMajorityWritesNoPack() throws {
+        let rig = try PackRig()
+        let own = [2, 3].map { SimulatedBucket(seed: $0, clock: rig.cluster.clock) }
+        for (member, bucket) in zip(rig.cluster.members, [rig.bucket] + own) { try rig.restart([member], with: bucket) }
+        // The first bucket has the witnesses of the old history.
+        for name in rig.bucket.names { rig.bucket.remove(name) }
+        rig.cluster.run(milliseconds: 3_000)
+        try rig.produce(16)
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(try rig.partition().packs.isEmpty)
+        #expect(try "\(#require(rig.tiering().lastingFailure))".contains("no majority"))
+        try rig.restart(rig.cluster.members, with: rig.bucket)
+        rig.cluster.run(milliseconds: 5_000)
+        #expect(try rig.checkPacks() >= 12 && rig.tiering().failure == nil)
+    }
+
+    @Test func aBucketWithoutTheNewestPackGetsNoMore() throws {
+        let rig = try PackRig()
+        try rig.produce(16)
+        let names = try rig.liveNames()
+        let other = SimulatedBucket(seed: 2, clock: rig.cluster.clock)
+        try rig.restart(rig.cluster.members, with: other)
+        rig.cluster.run(milliseconds: 3_000)
+        try rig.produce(16)
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(try !names.isEmpty && rig.liveNames() == names)
+        #expect(try "\(#require(rig.tiering().lastingFailure))".contains("newest pack"))
+        for name in names { other.write(name, try #require(rig.bucket.contents(name))) }
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(try rig.partition().localStartOffset >= 28 && rig.tiering().failure == nil)
+    }
+
+    @Test func theSweepSparesThePacksOfAnHeirUntilItIsPruned() throws {
+        let rig = try PackRig()
+        try rig.produce(16)
+        let inherited = try rig.liveNames()
+        let claims = PackClaims.needed(by: HistoryID(.max), for: try rig.leader().broker.packsByPartition)
+        let others = ["0", "f-notes/a", "f-notes/ü"] + claims.map { $0.name(in: HistoryID(.max)) }
+        for name in others { rig.bucket.write(name, BackupObject.placeholder) }
+        rig.bucket.pageSize = 2
+        try rig.produce(16)
+        try #require(!inherited.isEmpty && rig.packNames.count > inherited.count)
+        try rig.run(.topics(.delete(0)))
+        rig.cluster.run(milliseconds: 8_000)
+        #expect(rig.packNames == inherited)
+        for name in others { rig.bucket.remove(name) }
+        rig.cluster.run(milliseconds: 2_000)
+        #expect(rig.packNames == [])
+    }
+
     @Test func aNewHistoryKeepsThePacksOfTheOldOne() throws {
         let rig = try PackRig()
         try rig.produce(16)
@@ -184,6 +241,7 @@ private final class PackRig {
         rig.cluster.run(milliseconds: 5_000)
         let new = try rig.history()
         #expect(try new != old && rig.partition().packs.last?.id.history == new && rig.tiering().missing == nil)
+        #expect(rig.bucket.contents(BackupObject.claim(packs[packs.count - 1].id).name(in: new)) != nil)
         let store = WaitingBucket(rig.bucket)
         let pruning = try BackupStore(store, only: old).pruning(of: old)
         #expect(pruning.names.filter(PackRig.isPack) == [packs[0].id.name] && pruning.keptPacks == packs.count - 1)

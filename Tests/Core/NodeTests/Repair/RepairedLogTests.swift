@@ -203,6 +203,25 @@ import Testing
         #expect(try recover().losses == ["lost: offsets 0 to \(gone - 1) of topic t, partition 0"])
         #expect(try read() == values[gone...] + ["new"])
     }
+
+    @Test func intactPacksBeforeLostRecordsAreCounted() throws {
+        _ = propose(.backups(.history(.begin(HistoryID(5), token: 1, first: replica.log.lastIndex, reason: nil))))
+        let enabling = ConfigChange(name: "remote.storage.enable", value: "true")
+        _ = propose(.topics(.configure(topic: 0, changes: [enabling], replacesAll: false)))
+        var builder = PackBuilder(key, from: 0)
+        try builder.add([.batch([values[0]], timestamp: 1)])
+        let id = PackID(history: HistoryID(5), writer: try #require(replica.broker.backups.history).writer, counter: 1)
+        let pack = try #require(builder.finish(as: id, storedIndex: indexes[0])).pack
+        _ = propose(.records(.addPack(key, pack, generation: 0)))
+        try #require(replica.broker.remoteUsage.packs == 1)
+        let deletion = propose(.records(.delete(key, before: 20)))
+        replica.snapshots.deleteObsoleteSegments()
+        try writer.produce(["new"])
+        try #require(replica.log.firstIndex > indexes[1])
+        let (path, location) = try cluster.member(1).place(of: deletion)
+        cluster.member(1).disk.flip(path, byte: Int(location.payloadOffset) + 2, mask: 1)
+        #expect(try recover().droppedPacks == 1)
+    }
 }
 
 /// Damage in a queue, whose batches may be acknowledged or moved.

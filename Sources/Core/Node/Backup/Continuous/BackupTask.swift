@@ -125,9 +125,17 @@ final class BackupTask: CommitWaiter {
         }
     }
 
+    /// Stores the writer's object, and then the claims on inherited packs.
     private func storeWriter(then: @escaping () -> Void) {
         let object = BackupObject.writer(history.writer, after: history.mark)
-        requests.put(object.name(in: history.id), [BackupObject.placeholder], then: then)
+        store(([object] + PackClaims.needed(by: history.id, for: machine.broker.packsByPartition))[...], then: then)
+    }
+
+    private func store(_ objects: ArraySlice<BackupObject>, then: @escaping () -> Void) {
+        guard let object = objects.first else { return then() }
+        requests.put(object.name(in: history.id), [BackupObject.placeholder]) { [unowned self] in
+            store(objects.dropFirst(), then: then)
+        }
     }
 
     /// Calls `then` if the bucket has this cluster's newest base, and nothing of another cluster.

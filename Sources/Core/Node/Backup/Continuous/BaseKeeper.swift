@@ -129,8 +129,8 @@ final class BaseKeeper {
     private func list(
         _ histories: ArraySlice<HistoryID>, _ state: BackupHistory, after: String?, pages: [BackupListing], count: Int
     ) {
-        guard let id = histories.first else { return plan(state, pages) }
-        guard count < settings.sweepObjects else { return plan(state, pages, isWhole: false) }
+        guard let id = histories.first else { return findClaims(state, pages, isWhole: true) }
+        guard count < settings.sweepObjects else { return findClaims(state, pages, isWhole: false) }
         requests.list(id == state.id ? id.prefix : id.packsPrefix, after: after, giveUp: giveUp) {
             [unowned self] page in
             inBackground({ BackupListing(id, page.objects) }) { [unowned self] listed in
@@ -142,8 +142,17 @@ final class BaseKeeper {
         }
     }
 
+    private func findClaims(_ state: BackupHistory, _ pages: [BackupListing], isWhole: Bool) {
+        guard pages.contains(where: { $0.history == state.id && !$0.packs.isEmpty }) else {
+            return plan(state, pages, claims: [], isWhole: isWhole)
+        }
+        PackClaims.find(on: state.id, requests, giveUp: giveUp) { [unowned self] in
+            plan(state, pages, claims: $0, isWhole: isWhole)
+        }
+    }
+
     /// Without `isWhole`, the list has the bases and the oldest parts. That shows garbage, but no damage.
-    private func plan(_ state: BackupHistory, _ pages: [BackupListing], isWhole: Bool = true) {
+    private func plan(_ state: BackupHistory, _ pages: [BackupListing], claims: [PackID], isWhole: Bool) {
         let first = replica.storage.log.firstIndex
         let partBytes = settings.partBytes
         let live = livePacks
@@ -153,7 +162,9 @@ final class BaseKeeper {
             for page in pages where page.history == state.id { listing.add(page) }
             if listing.hasForeignObjects(for: state) { return nil }
             let sweep = BackupSweep(listing, state)
-            return (sweep, PackSweep(pages, live: live, state), sweep.merges(from: first, partBytes: partBytes))
+            var packs = PackSweep(pages, live: live, state)
+            packs.spare(claims)
+            return (sweep, packs, sweep.merges(from: first, partBytes: partBytes))
         }) { [unowned self] plan in
             guard let (sweep, packs, merges) = plan else { return task.beginHistory(reason: .clone) }
             if isWhole {

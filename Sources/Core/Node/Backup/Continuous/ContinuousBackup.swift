@@ -22,6 +22,8 @@ package final class ContinuousBackup {
     private var probeTick: Int? = 0
     /// The history that this follower has last looked for, and the tick of the next search; nil while one runs.
     private var search: (history: HistoryID?, tick: Int)? = (nil, 0)
+    /// The history of this follower's last witness, and the tick of the next one; nil while one is being stored.
+    private var witness: (history: HistoryID?, tick: Int)? = (nil, 0)
     /// Set while this follower's bucket lacks the cluster's history.
     private var searchFailure: ObjectStoreError?
     /// The last entry whose time was read from the disk, because it was the oldest one that the bucket lacks.
@@ -82,6 +84,7 @@ package final class ContinuousBackup {
         requests.cancelAll()
         probeTick = 0
         search = (nil, 0)
+        witness = (nil, 0)
         searchFailure = nil
         sweepFailure = nil
         missing = nil
@@ -96,6 +99,9 @@ package final class ContinuousBackup {
         if !isLeading, !history.bases.isEmpty, let search, search.history != history.id || search.tick <= context.ticks
         {
             look(for: history.id)
+        }
+        if !isLeading, let witness, witness.history != history.id || witness.tick <= context.ticks {
+            storeWitness(of: history.id)
         }
     }
 
@@ -121,6 +127,21 @@ package final class ContinuousBackup {
             if let error, error != searchFailure { context.report(.backup(.failing(error))) }
             searchFailure = error
             search = (history, context.tick(in: isFound ? settings.baseInterval : settings.alarmAge))
+        }
+    }
+
+    /// Shows the leaders that this follower has their bucket, if a topic may get packs.
+    private func storeWitness(of history: HistoryID) {
+        let pause = { [unowned self] (time: Duration) in witness = (history, context.tick(in: time)) }
+        let soon = context.settings.tiering.checkInterval
+        guard machine.broker.remoteUsage.topics > 0 else { return pause(soon) }
+        witness = nil
+        requests.list(history.writersPrefix) { [unowned self] page in
+            if page.objects.isEmpty { return pause(soon) }
+            let name = BackupObject.witness(node: UInt64(context.node.rawValue)).name(in: history)
+            requests.put(name, [BackupObject.placeholder]) { [unowned self] in
+                pause(context.settings.backup.baseInterval)
+            }
         }
     }
 

@@ -65,7 +65,7 @@ package struct BackupListing: Sendable {
             case .removals(let name): removals.append(Part(name: name, size: size))
             case .writer(let id, let after): writers.append((id, after))
             case .probe(let token): probes.append(token)
-            case nil: break
+            case .claim, .witness, nil: break
             }
         }
     }

@@ -27,10 +27,12 @@ package struct PartName: Hashable, Sendable {
 ///
 ///     HISTORY/bases/LAST-FIRST-TIME-LENGTH-WRITER-COUNTER/manifest
 ///     HISTORY/bases/LAST-FIRST-TIME-LENGTH-WRITER-COUNTER/state-OFFSET
+///     HISTORY/claims/OTHER-INDEX-TOKEN-COUNTER
 ///     HISTORY/packs/INDEX-TOKEN-COUNTER
 ///     HISTORY/parts/FIRST-LAST-TIME-STORED-STORED-WRITER-COUNTER
 ///     HISTORY/probes/TOKEN
 ///     HISTORY/removals/(as for a part)
+///     HISTORY/witnesses/NODE
 ///     HISTORY/writers/AFTER-WRITER
 ///
 /// A writer is INDEX-TOKEN. Numbers are decimal. The first one has 20 digits, so that a list is sorted by it.
@@ -39,6 +41,8 @@ package enum BackupObject: Hashable, Sendable {
     case manifest(BackupBase)
     /// The bytes of a base's state from `offset` on.
     case state(BackupBase, offset: UInt64)
+    /// The history needs this pack of another history, and may need the earlier ones. See `PackClaims`.
+    case claim(PackID)
     /// A `Pack`. It is no part of the backup: it has the only copy of its records.
     case pack(WriterID, counter: UInt64)
     case part(PartName)
@@ -46,6 +50,8 @@ package enum BackupObject: Hashable, Sendable {
     case probe(UInt64)
     /// The `RemovalList` of a part's entries. Most parts have none.
     case removals(PartName)
+    /// A follower has found the history in its own bucket. See `BucketCheck`.
+    case witness(node: UInt64)
     /// A leader stores it before anything else. The leader continues the history after the entry `after`.
     case writer(WriterID, after: UInt64)
 
@@ -56,10 +62,13 @@ package enum BackupObject: Hashable, Sendable {
         switch self {
         case .manifest(let base): history.prefix + "bases/" + Self.text(base) + "/manifest"
         case .state(let base, let offset): history.prefix + "bases/" + Self.text(base) + "/state-" + Self.text([offset])
+        case .claim(let pack):
+            history.claimsPrefix(on: pack.history) + "-\(pack.writer.index)-\(pack.writer.token)-\(pack.counter)"
         case .pack(let writer, let counter): history.packsPrefix + Self.text([writer.index, writer.token, counter])
         case .part(let part): history.partsPrefix + Self.text(part)
         case .probe(let token): history.prefix + "probes/" + Self.text([token])
         case .removals(let part): history.prefix + "removals/" + Self.text(part)
+        case .witness(let node): history.prefix + "witnesses/" + Self.text([node])
         case .writer(let writer, let after): history.writersPrefix + Self.text([after, writer.index, writer.token])
         }
     }
@@ -89,8 +98,12 @@ package enum BackupObject: Hashable, Sendable {
                 first: numbers[0], last: numbers[1], timeMs: Int64(numbers[2]), stored: numbers[3]..<numbers[4],
                 writer: WriterID(index: numbers[5], token: numbers[6]), counter: numbers[7])
             return path[1] == "parts" ? .part(part) : .removals(part)
+        case ("claims", 4, 3):
+            let writer = WriterID(index: numbers[1], token: numbers[2])
+            return .claim(PackID(history: HistoryID(numbers[0]), writer: writer, counter: numbers[3]))
         case ("packs", 3, 3): return .pack(WriterID(index: numbers[0], token: numbers[1]), counter: numbers[2])
         case ("probes", 1, 3): return .probe(numbers[0])
+        case ("witnesses", 1, 3): return .witness(node: numbers[0])
         case ("writers", 3, 3):
             return numbers[0] < 1 << 62
                 ? .writer(WriterID(index: numbers[1], token: numbers[2]), after: numbers[0]) : nil
@@ -143,6 +156,8 @@ extension HistoryID {
     var packsPrefix: String { prefix + "packs/" }
     var partsPrefix: String { prefix + "parts/" }
     var writersPrefix: String { prefix + "writers/" }
+
+    func claimsPrefix(on other: HistoryID) -> String { prefix + "claims/" + BackupObject.text([other.rawValue]) }
 
     /// A list that continues after this name begins with the parts whose first entry is `first` or later.
     func name(beforePartsFrom first: UInt64) -> String { partsPrefix + BackupObject.text([first]) }

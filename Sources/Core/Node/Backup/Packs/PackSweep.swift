@@ -3,7 +3,7 @@ import HoldfastBroker
 /// The part of a sweep that is about packs: which ones are garbage, and which ones are missing.
 package struct PackSweep: Sendable {
     /// Packs of the history that no partition and no kept base needs, and that the log can no longer get.
-    package let garbage: [BackupObject]
+    package private(set) var garbage: [BackupObject]
     /// Packs with live records that the list lacks, or shows with a wrong size.
     package let missing: [PackID]
 
@@ -17,6 +17,15 @@ package struct PackSweep: Sendable {
             }
             .map { .pack($0.writer, counter: $0.counter) }
         missing = Self.missing(of: live, in: listings)
+    }
+
+    /// Takes the packs that other histories claim out of `garbage`. All `claims` must be on the swept history.
+    mutating func spare(_ claims: [PackID]) {
+        guard let newest = claims.max(by: { $0.precedes($1) }) else { return }
+        garbage.removeAll {
+            guard case .pack(let writer, let counter) = $0 else { return false }
+            return (writer, counter) <= (newest.writer, newest.counter)
+        }
     }
 
     static func missing(of live: [[Pack]], in listings: [BackupListing]) -> [PackID] {

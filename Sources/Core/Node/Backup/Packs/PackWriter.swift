@@ -21,6 +21,7 @@ final class PackWriter: CommitWaiter {
     /// Packs that are not applied yet, ascending by counter.
     private var uploads: [PackUpload] = []
 
+    private let bucket: BucketCheck
     private unowned let replica: Replica
     private let leader: Leader
     private let backup: ContinuousBackup
@@ -37,17 +38,20 @@ final class PackWriter: CommitWaiter {
         context = replica.context
         history = state.id
         writer = state.writer
+        bucket = BucketCheck(state.id, backup.requests, replica)
     }
 
     private var settings: TieringSettings { context.settings.tiering }
+    private var failureOfUploads: ObjectStoreError? { uploads.lazy.compactMap(\.failure).first }
 
     func tick() {
         uploads.removeAll { !$0.isProposed && isObsolete($0) }
         for upload in uploads { upload.tick() }
-        tiering.setFailure(uploads.lazy.compactMap(\.failure).first)
+        tiering.setFailure(due.isEmpty ? failureOfUploads : bucket.failure ?? failureOfUploads)
         proposeVerified()
         search()
-        readNext()
+        if !due.isEmpty { bucket.tick() }
+        if bucket.isPassed { readNext() }
     }
 
     /// Whether the records of a pack were deleted meanwhile, or their topic wants no more packs.

@@ -12,7 +12,7 @@ package final class Tiering {
     package internal(set) var missingCount = 0
     /// Name of the first of these packs; nil if none is missing.
     package internal(set) var missing: String?
-    /// Last error of the upload or the read-back of a pack that is not stored yet; nil if there is none.
+    /// Last error of the `BucketCheck`, or of a pack that is not stored and read back yet; nil if there is none.
     package private(set) var failure: ObjectStoreError?
 
     let store: any ObjectStore
