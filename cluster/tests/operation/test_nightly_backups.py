@@ -89,7 +89,12 @@ def test_a_week_of_backups(new_cluster, scratch):
     for path in before:
         os.utime(path, (0, path.stat().st_mtime - 25 * 3600))
     assert f"history {history.name} has no complete base" in holdfast(new, "verify", folder, code=1)
-    holdfast(new, *prune)
+    pack = history / "packs" / f"{1:020}-1-1"
+    pack.parent.mkdir()
+    pack.write_bytes(b"old records")
+    os.utime(pack, (0, 0))
+    assert "--give-up-packs" in holdfast(new, *prune, code=1) and pack.exists()
+    holdfast(new, *prune, "--give-up-packs")
     assert "there is no branch 9-9" in holdfast(new, "verify", folder, "--branch", "9-9", code=1)
     assert not history.exists() and "restored" in restore(new, folder, scratch / "data")
 

@@ -18,8 +18,9 @@ private final class PackRig {
     let key = PartitionKey(topic: 0, partition: 0)
     private(set) var values: [String] = []
 
-    init() throws {
+    init(sweepObjects: Int = .max) throws {
         var settings = NodeSettings()
+        settings.backup.sweepObjects = sweepObjects
         settings.log.segmentBytes = 16 * 1024
         settings.cacheBytes = 4 * 1024
         settings.rewriteCheckInterval = .milliseconds(100)
@@ -187,7 +188,7 @@ private final class PackRig {
         try rig.produce(16)
         rig.cluster.run(milliseconds: 2_000)
         #expect(try rig.partition().packs.isEmpty)
-        #expect(try "\(#require(rig.tiering().lastingFailure))".contains("no majority"))
+        #expect(try rig.tiering().lastingFailure?.description.contains("no majority") == true)
         try rig.restart(rig.cluster.members, with: rig.bucket)
         rig.cluster.run(milliseconds: 5_000)
         #expect(try rig.checkPacks() >= 12 && rig.tiering().failure == nil)
@@ -203,7 +204,7 @@ private final class PackRig {
         try rig.produce(16)
         rig.cluster.run(milliseconds: 2_000)
         #expect(try !names.isEmpty && rig.liveNames() == names)
-        #expect(try "\(#require(rig.tiering().lastingFailure))".contains("newest pack"))
+        #expect(try rig.tiering().lastingFailure?.description.contains("newest pack") == true)
         for name in names { other.write(name, try #require(rig.bucket.contents(name))) }
         rig.cluster.run(milliseconds: 2_000)
         #expect(try rig.partition().localStartOffset >= 28 && rig.tiering().failure == nil)
@@ -225,6 +226,14 @@ private final class PackRig {
         for name in others { rig.bucket.remove(name) }
         rig.cluster.run(milliseconds: 2_000)
         #expect(rig.packNames == [])
+    }
+
+    @Test func neededPacksDoNotCountForTheLimitOfASweep() throws {
+        let rig = try PackRig(sweepObjects: 60)
+        rig.bucket.pageSize = 10
+        try rig.produce(400)
+        rig.cluster.run(milliseconds: 8_000)
+        #expect(try rig.packNames.count >= 80 && rig.leader().continuousBackup?.sweepFailure == nil)
     }
 
     @Test func aNewHistoryKeepsThePacksOfTheOldOne() throws {

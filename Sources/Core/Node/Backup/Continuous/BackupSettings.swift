@@ -12,7 +12,8 @@ package struct BackupSettings: Sendable {
     package var alarmAge = Duration.seconds(60)
     /// Maximum size of a part or of a piece of a state, in bytes. A part may exceed it by one entry.
     package var partBytes = 16 << 20
-    /// Maximum number of objects that a sweep takes into memory. In a larger history, it sweeps the oldest ones.
+    /// Maximum number of objects that a sweep takes into memory, besides the needed packs. In a larger history, it
+    /// sweeps the oldest ones.
     package var sweepObjects = 2_000_000
 
     package init() {}

@@ -121,7 +121,9 @@ final class BaseKeeper {
         let state = task.history
         livePacks = replica.broker.packsByPartition
         let earlier = PackSweep.histories(of: livePacks).filter { $0 != state.id }
-        list(([state.id] + earlier)[...], state, after: nil, pages: [], count: 0)
+        // Packs are listed before parts. Those in the state must not use up the limit, or no part is ever swept.
+        let known = livePacks.reduce(state.retiredPacks.count) { $0 + $1.count }
+        list(([state.id] + earlier)[...], state, after: nil, pages: [], count: -known)
     }
 
     /// Lists the history, and then the packs of earlier ones. `state` is from before the first page, so the list has

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastPorts
+import HoldfastRaft
 
 /// Makes sure that the leader's bucket is the cluster's, before it gets the only copy of any record. A leader with
 /// wrong settings finds an empty bucket, and begins a history there that no other node sees.
@@ -62,9 +63,10 @@ final class BucketCheck {
         }
     }
 
+    /// The error becomes an alarm only if it lasts: after an outage, followers repeat their requests late.
     private func refuse(_ reason: String) {
         failureCount += 1
-        fail(ObjectStoreError(.refused, reason), isQuiet: failureCount <= Self.quietAttempts)
+        fail(ObjectStoreError(.unreachable, reason), isQuiet: failureCount <= Self.quietAttempts)
     }
 
     private func fail(_ error: ObjectStoreError, isQuiet: Bool) {
