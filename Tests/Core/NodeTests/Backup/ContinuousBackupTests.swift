@@ -158,7 +158,7 @@ import Testing
         let rig = try BucketRig(minimumFreeBytes: 16 << 10)
         let mark = try rig.history().mark
         rig.bucket.faults.outage = .unreachable
-        try rig.produce(900)
+        try rig.produce(1_800)
         try rig.writer.recreateTopic()
         rig.cluster.run(milliseconds: 2_000)
         #expect(rig.replicas.allSatisfy { $0.log.firstIndex <= mark + 1 })
@@ -178,7 +178,7 @@ import Testing
         try Writer(rig.cluster, topic: "pinned").produce(["p"])
         try rig.produce(100)
         try rig.writer.recreateTopic()
-        try rig.produce(900)
+        try rig.produce(1_800)
         let leader = try rig.leader()
         let usage = UInt64(leader.broker.topics.reduce(0) { $0 + $1.partitions[0].byteCount })
         try #require(leader.diskSpace.bytesForBucket < 50_000)
