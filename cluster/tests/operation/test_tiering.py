@@ -256,7 +256,8 @@ def write_through_faults(cluster, bucket, count):
     # Records without a pack stay on the disks, even if that blocks all writes.
     bucket.proxy.down()
     wait_until(are_writes_blocked, SECONDS, "the disks to fill up")
-    wait_until(lambda: "pack-writes-fail" in alarms(cluster), SECONDS, "the alarm")
+    # Full disks can move the leadership. A new leader tries no pack before it has reached the bucket.
+    wait_until(lambda: {"pack-writes-fail", "bucket-fails"} & set(alarms(cluster)), SECONDS, "the alarm")
     bucket.proxy.heal()
     write_to(count)
     assert writer.count == count
@@ -340,6 +341,16 @@ def test_sizes_and_searches_cover_the_bucket(tiered, bucket):
         tab.find("Time", time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(BEGINNING + 77)))
         tab.sees(".messages tbody tr:first-child", value(77)[:9].decode())
         assert tab.problems == []
+
+
+def test_records_that_cannot_leave_the_disks_raise_an_alarm(tiered, bucket):
+    cluster = tiered()
+    bucket.proxy.refuse()
+    command(cluster, "topic", "configure", "old", "remote.log.copy.disable=false")
+    Writer(cluster).write(COUNT)
+    wait_until(lambda: "AccessDenied" in alarms(cluster).get("pack-writes-fail", ""), SECONDS, "the alarm")
+    bucket.proxy.heal()
+    wait_until(lambda: "pack-writes-fail" not in alarms(cluster), SECONDS, "the end of the alarm")
 
 
 def test_consumers_wait_for_a_failing_bucket_and_other_topics_go_on(tiered, bucket, rocketmq):

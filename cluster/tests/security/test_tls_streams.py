@@ -40,6 +40,8 @@ def test_records_arrive_unchanged_from_memory_and_from_files(node, version):
     # The node keeps 64 MiB in memory, so it sends the first records from its files.
     sent = [large, small] * 160 + [small] * 1500
     with connect(node, version) as secure, Connection(node.kafka_port, seconds=60) as plain:
+        # The node closes a connection that sends no first request in time.
+        plain.api_versions()
         secure.send(b"".join(secure.frame(PRODUCE, 7, produce_body("t", 0, one, timeout_ms=60_000)) for one in sent))
         for offset in range(len(sent)):
             secure.correlation = offset + 1
