@@ -34,7 +34,7 @@ def flags(settings):
 
 
 def failure(bucket, scratch, changes=None):
-    """What a restore says. It always fails, because the bucket has no backup."""
+    """The output of a restore. It always fails, because the bucket has no backup."""
     settings = bucket.settings | (changes or {})
     code, out, err = run("restore", "--from", settings.pop("object-store"), "--data", scratch / "data", "--node-id=1",
                          "--peers=1=127.0.0.1:7001", *flags(settings))

@@ -26,7 +26,7 @@ struct RankedWindow {
     private let bytes: ByteSlice
 
     /// Ranks `messages`, which are all messages of `offsets`. The result is nil if none is ready and below `priority`.
-    /// Of these messages, it copies as many whole priorities as fit into `allowance` bytes, the highest first.
+    /// It copies as many whole priorities as fit into `allowance` bytes, the highest first.
     init?(
         _ messages: ArraySlice<StoredMessage>, offsets: Range<Int64>, below priority: UInt8, in queue: LeaderQueue,
         allowance: Int

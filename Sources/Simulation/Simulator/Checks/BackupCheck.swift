@@ -7,7 +7,7 @@ import HoldfastSimulatedIO
 
 /// Checks the backups and the packs of all clusters that share a bucket. `Check/Simulator.md` explains the rules.
 final class BackupCheck {
-    /// What is known about one cluster.
+    /// The known state of one cluster.
     struct Site {
         fileprivate(set) var log = CommittedLog()
         /// State of the backup after the last entry of `log`.

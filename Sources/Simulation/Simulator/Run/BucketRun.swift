@@ -42,7 +42,7 @@ package final class BucketRun: CommitWaiter {
         var isLost: Bool { !cluster.members.contains(where: \.isUp) }
     }
 
-    /// What the producers write in each tick.
+    /// The producers' load in each tick.
     struct Load {
         var recordBytes = 100...1_200
         /// Whether the producer deletes all but its newest records.

@@ -18,7 +18,7 @@ package enum BackupEvent: Equatable, Sendable {
 }
 
 extension BackupHistory.Break {
-    /// What has happened, for the operator.
+    /// The event as a sentence for the operator.
     package var text: String {
         switch self {
         case .gap: "entries were deleted before they were uploaded"

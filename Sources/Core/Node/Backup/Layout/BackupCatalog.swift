@@ -1,6 +1,6 @@
 import HoldfastBroker
 
-/// What can be restored from a history, judged by the names of its objects. A restore must still verify their bytes.
+/// The restorable ranges of a history, judged by the names of its objects. A restore must still verify their bytes.
 package struct BackupCatalog: Sendable {
     /// The entries that a reader takes from a part. The part may have more.
     package struct Piece: Equatable, Sendable {

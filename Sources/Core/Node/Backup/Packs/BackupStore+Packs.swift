@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastPorts
 
 extension BackupStore {
-    /// What `holdfast backup prune` does with a history.
+    /// The effect of `holdfast backup prune` on a history.
     package struct Pruning: Equatable {
         /// Names of the objects to delete, in this order.
         package var names: [String]
