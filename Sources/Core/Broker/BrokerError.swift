@@ -65,6 +65,9 @@ package enum BrokerError: Error, Equatable, Sendable {
     case queueFull
     /// A record has the id of a message in another producer's open transaction. The client should try again.
     case originalInTransaction
+    /// The change needs a topic in one shard, and a silent shard may have the same name. Only the leader checks this,
+    /// before it proposes. The client may try again.
+    case shardSilent(Int, topic: ByteString)
     case unknownExchange
     case exchangeInUse
     case virtualHostDeleted

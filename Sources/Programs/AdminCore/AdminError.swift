@@ -85,7 +85,7 @@ package struct AdminError: Error {
             switch error {
             case .notAllowed: self.init(403, "missing-right", error.description)
             case .topicExists, .recordsAreRedriven: self.init(409, "conflict", error.description)
-            case .offsetsExhausted, .offsetMismatch, .staleReplacement, .originalInTransaction:
+            case .offsetsExhausted, .offsetMismatch, .staleReplacement, .originalInTransaction, .shardSilent:
                 self.init(503, "refused", error.description)
             case .entryFull, .queueFull: self.init(503, "outcome-unknown", error.description)
             default: self = .badRequest(error.description)

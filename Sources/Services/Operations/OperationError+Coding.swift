@@ -44,6 +44,7 @@ extension OperationError: BinaryCodable {
         case .tooMany(let things, let limit): (18, [ByteString(things)], [Int64(limit)])
         case .levelTooLow(let needed, let current): (19, [], [Int64(needed.rawValue), Int64(current.rawValue)])
         case .offsetMismatch(let expected, let found): (20, [], [expected, found])
+        case .shardSilent(let shard, let topic): (21, [topic], [Int64(shard)])
         case .tooManyIDs(let limit): (70, [], [Int64(limit)])
         case .notAllowed(let type): (80, [], [Int64(type.rawValue)])
         // Only `invalidBatch` is left. The nodes build the batches themselves, so its details help no client.
@@ -99,6 +100,7 @@ extension OperationError: BinaryCodable {
                 needed: ClusterLevel(rawValue: .init(clamping: first)),
                 current: ClusterLevel(rawValue: .init(clamping: second)))
         case 20: .offsetMismatch(expected: numbers[0], found: numbers[1])
+        case 21: .shardSilent(first, topic: name)
         case 70: .tooManyIDs(limit: first)
         case 80: AclResourceType(rawValue: UInt8(clamping: first)).map(BrokerError.notAllowed)
         default: nil

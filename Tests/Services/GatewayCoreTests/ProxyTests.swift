@@ -228,7 +228,7 @@ struct ProxyTests {
             .headersTooLarge(size: 2, limit: 1), .timestampOutOfRange(timestamp: 1, now: 2, at: [3]),
             .invalidProducerEpoch(current: 4), .outOfOrderSequence(expected: nil), .tooMany("locks", limit: 5),
             .offsetOutOfRange(logStart: 1, end: 2), .levelTooLow(needed: .test, current: .first),
-            .offsetMismatch(expected: 1, found: 2),
+            .offsetMismatch(expected: 1, found: 2), .shardSilent(3, topic: "t"),
         ]
         for error in refusals.map(OperationError.refused) + [.reservedTopic(reason: "a"), .unknownTopic] {
             #expect(OperationError.decode(proxyPayload: error.proxyPayload) == .success(error))

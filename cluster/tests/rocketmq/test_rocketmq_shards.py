@@ -258,7 +258,7 @@ def test_only_shard_0_creates_a_topic_on_a_send_and_only_after_a_status_from_eac
     pair[0].wait_ready()
     with connect(first.rocketmq) as link:
         for refused in (link.send(TOPIC, b"too early"), link.route(TOPIC)):
-            assert refused.code == NOT_AVAILABLE and "shard 1 has not answered yet" in refused.remark
+            assert refused.code == NOT_AVAILABLE and "shard 1 does not answer" in refused.remark
         second.start()
         wait_joined(pair)
         assert link.send(TOPIC, b"at the wrong shard").code == NO_TOPIC
@@ -295,6 +295,41 @@ def test_a_spool_does_not_spread_a_topic(pair):
     finally:
         spool.delete()
     assert broker_names(second, TOPIC) == ["holdfast-0"]
+
+
+@pytest.mark.slow(seconds=8)
+@pytest.mark.parametrize("last_status", ["none", "old"])
+def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair, last_status):
+    """Shard 0 creates the topic while shard 1 cannot hear of it. The spool has never delivered before."""
+    first, second = first_nodes(pair)
+    update_topic(second.rocketmq_broker, "known", 1).ok()
+    second.signal(signal.SIGSTOP)
+    wait_until(lambda: states(first) == ["up", "silent"], SECONDS, "shard 1 to be silent")
+    update_topic(first.rocketmq_broker, TOPIC, 1).ok()
+    first.kill()
+    if last_status == "none":
+        second.kill()
+        second.start()
+    second.signal(signal.SIGCONT)
+    wait_until(lambda: states(second) == ["silent", "up"], SECONDS, "shard 0 to be silent")
+    spool, values = Spool(pair[1], "--max-bytes", 128 << 20), [b"first", b"second"]
+    try:
+        producer = Producer({"bootstrap.servers": spool.start().bootstrap, **QUIET})
+        for value in values:
+            for name in (TOPIC, "new", "known"):
+                producer.produce(name, value, partition=0)
+            assert producer.flush(SECONDS) == 0
+        spool.wait_for(lambda figures: figures["waiting"]["records"] <= 4, "the records of the known topic")
+        assert broker_names(second, TOPIC) == [] and bodies(stored(second, "known")) == values
+        wait_until(lambda: "shard 0 does not answer" in spool.command()[1], SECONDS, "the reason in the status")
+        direct = Producer({"bootstrap.servers": second.bootstrap, **QUIET})
+        assert direct.list_topics(TOPIC, SECONDS).topics[TOPIC].error.name() == "LEADER_NOT_AVAILABLE"
+        first.start()
+        spool.wait_for(lambda figures: figures["refused"]["records"] == 2, "the dead letters")
+        spool.wait_empty()
+    finally:
+        spool.delete()
+    assert bodies(stored(second, "new")) == values and broker_names(second, TOPIC) == ["holdfast-0"]
 
 
 def test_all_name_servers_agree_on_the_name_of_an_amqp_queue(pair, rocketmq):

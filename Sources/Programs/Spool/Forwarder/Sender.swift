@@ -11,6 +11,12 @@ struct DeliveryBatch {
         case all(reason: String)
         /// The cluster takes no records of this topic now, but will do so later.
         case temporary(reason: String)
+
+        var text: String {
+            switch self {
+            case .one(_, let reason), .all(let reason), .temporary(let reason): reason
+            }
+        }
     }
 
     let source: SpoolPartition

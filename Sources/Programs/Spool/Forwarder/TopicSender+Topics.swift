@@ -62,11 +62,13 @@ extension TopicSender {
     }
 
     /// Looks up the topic's partition count in the cluster, and creates the topic if it is missing. Returns nil on
-    /// success, or the reason if the cluster refuses the topic permanently.
-    func findOrCreate(_ name: ByteString, partitions: Int, _ settings: [ConfigEntry]) throws -> String? {
+    /// success.
+    func findOrCreate(
+        _ name: ByteString, partitions: Int, _ settings: [ConfigEntry]
+    ) throws -> DeliveryBatch.RefusalReason? {
         guard let found = try describe([name]).first else { throw SpoolError("no answer for topic '\(name)'") }
         if [.topicAuthorizationFailed, .invalidTopicException].contains(found.errorCode) {
-            return "\(found.errorCode)"
+            return .all(reason: "\(found.errorCode)")
         }
         guard found.errorCode == .unknownTopicOrPartition else {
             try found.errorCode.require("looking up topic '\(name)'")
@@ -74,19 +76,22 @@ extension TopicSender {
             return nil
         }
         // If another shard has the topic, a second copy would change the key mapping for all other producers.
-        let isChosen = settings.contains { $0.name == ConfigEntry.notSpread.name }
-        let unspread = isChosen ? settings : settings + [.notSpread]
-        if let reason = try create(name, partitions: partitions, unspread, validateOnly: true) { return reason }
-        if let reason = try create(name, partitions: partitions, settings, validateOnly: false) { return reason }
+        // The progress topic has no other producers, and all deliveries need it.
+        if name != self.name, !settings.contains(where: { $0.name == ConfigEntry.notSpread.name }),
+            let refusal = try create(name, partitions: partitions, settings + [.notSpread], validateOnly: true)
+        {
+            return refusal
+        }
+        if let refusal = try create(name, partitions: partitions, settings, validateOnly: false) { return refusal }
         logger.info("topic created in the cluster", ["topic": name, "partitions": partitions])
         partitionCounts[name] = partitions
         return nil
     }
 
-    /// Returns nil on success, or the reason if the cluster refuses the topic permanently.
+    /// Returns nil on success.
     private func create(
         _ name: ByteString, partitions: Int, _ settings: [ConfigEntry], validateOnly: Bool
-    ) throws -> String? {
+    ) throws -> DeliveryBatch.RefusalReason? {
         let topic = CreateTopicsRequest.Topic(
             name: name, numPartitions: Int32(partitions), replicationFactor: -1, assignments: [],
             configs: settings.map { .init(name: $0.name, value: $0.value) })
@@ -96,9 +101,10 @@ extension TopicSender {
         let final: [KafkaErrorCode] = [
             .topicAuthorizationFailed, .invalidTopicException, .invalidConfig, .invalidPartitions, .policyViolation,
         ]
-        if final.contains(result.errorCode) {
-            return "the topic is missing and cannot be created: \(result.errorCode.explained(result.errorMessage))"
-        }
+        let reason = "the topic is missing and cannot be created: \(result.errorCode.explained(result.errorMessage))"
+        if final.contains(result.errorCode) { return .all(reason: reason) }
+        // This code means that a silent shard may have the topic.
+        if result.errorCode == .brokerNotAvailable { return .temporary(reason: reason) }
         try result.errorCode.require("creating topic '\(name)'", result.errorMessage)
         return nil
     }
@@ -109,13 +115,16 @@ extension TopicSender {
     /// spool never adds partitions in the cluster, because that would change the key mapping for all other producers.
     func destinations(of batches: inout [DeliveryBatch]) throws -> [(batch: Int, destination: Destination)] {
         var destinations: [(batch: Int, destination: Destination)] = []
+        var refusals: [ByteString: DeliveryBatch.RefusalReason] = [:]
         for (position, batch) in batches.enumerated() where !batch.chunks.isEmpty {
             let source = batch.source
             let known = partitionCounts[source.topic] ?? 0
             if known == 0 || source.partitionCount > known && !topicsWithFewerPartitions.contains(source.topic),
-                let reason = try findOrCreate(source.topic, partitions: source.partitionCount, source.settings)
+                let refusal = try refusals[source.topic]
+                    ?? findOrCreate(source.topic, partitions: source.partitionCount, source.settings)
             {
-                batches[position].refusal = .all(reason: reason)
+                refusals[source.topic] = refusal
+                batches[position].refusal = refusal
                 continue
             }
             let count = partitionCounts[source.topic] ?? 1

@@ -86,7 +86,7 @@ final class TopicSender: Sender {
             ConfigEntry(name: "cleanup.policy", value: "compact"), ConfigEntry(name: "delete.retention.ms", value: "0"),
             ConfigEntry(name: "message.timestamp.type", value: "LogAppendTime"),
         ]
-        if let reason = try findOrCreate(name, partitions: 1, settings) {
+        if let reason = try findOrCreate(name, partitions: 1, settings)?.text {
             throw SpoolError("topic '\(name)', which has the spool's progress: \(reason)", isOutage: false)
         }
         return Progress(checkpoints: try lastProgress())

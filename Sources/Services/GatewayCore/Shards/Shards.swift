@@ -29,8 +29,8 @@ package final class Shards {
         reporter = ShardReporter(settings, node: node, protocols: protocols)
     }
 
-    /// The first shard that has sent no status since this node's start. It may have any topic.
-    package var unheard: Int? { others.first { $0.status == nil }?.shard }
+    /// The first shard without a current status. It may have any topic, because it may only be cut off.
+    package var unheard: Int? { others.first { !$0.works(now: node.clock.now) }?.shard }
 
     /// Whether this node's shard is silent. A node without a leader may only be cut off, so the other shards decide.
     package var isOwnSilent: Bool {

@@ -7,6 +7,7 @@ import HoldfastQueues
 /// Keeps the rules for topics that are in several shards.
 ///
 /// - Order by key and deduplication need a topic in one shard. The leader refuses each command that would break that.
+///   It also refuses while a shard is silent, because that shard may have created the topic since its last status.
 ///   Statuses may be late, so two shards can still break it together. That is a `Conflict`.
 /// - The leader logs `ConfigEntry.spreadMark` for each spread topic. Statuses are lost at a restart, and the mark must
 ///   outlast the topic in the other shard.
@@ -50,18 +51,8 @@ package final class SpreadTopics: CommandRules {
         switch command {
         case .topics(.create(let name, let id, let count, let configs, let isAutomatic)):
             guard shards.reporter.lists(name), replica.broker.topicNumber(named: name) == nil else { return command }
-            // A topic would take RocketMQ's producers away from the queue.
-            if isAutomatic, shards.holder(ofQueue: name) != nil { throw .unknownTopic }
-            if configs.contains(.notSpread),
-                let other = shards.holders(of: name).first?.watch ?? shards.holder(ofQueue: name)
-            {
-                throw .invalidConfig(
-                    name: "the topic's shard", value: "\(shards.settings.own)",
-                    expected: "\(other.shard), because shard \(other.shard) has a topic or queue '\(name)'")
-            }
-            guard let reason = reasonForSpread(of: name) else { return command }
-            // A Kafka client at the wrong shard must not spread the topic by asking for it.
-            if isAutomatic { throw .unknownTopic }
+            if isAutomatic || configs.contains(.notSpread) { try requireUnused(name, isAutomatic: isAutomatic) }
+            guard mayBeSpread(name) else { return command }
             for (watch, topic) in shards.holders(of: name) {
                 guard let setting = topic.singleShardSetting else { continue }
                 throw .invalidConfig(
@@ -69,19 +60,23 @@ package final class SpreadTopics: CommandRules {
                     expected: "\(watch.shard), because shard \(watch.shard) has topic '\(name)' with \(setting), "
                         + "which needs a topic in one shard")
             }
-            for entry in configs { try Self.check(entry, because: reason) }
+            for entry in configs { try check(entry, of: name) }
             let marked = configs.filter { $0.name != mark.name } + [mark]
             return .topics(
                 .create(name: name, id: id, partitionCount: count, configs: marked, isAutomatic: isAutomatic))
         case .topics(.configure(let number, let changes, let replacesAll)):
-            guard let topic = replica.broker.topic(number: number), topic.queue == nil,
-                let reason = reasonForSpread(of: topic.name)
-            else { return command }
+            guard let topic = replica.broker.topic(number: number), topic.queue == nil, mayBeSpread(topic.name) else {
+                return command
+            }
             for change in changes {
-                if change.name == mark.name, change.value != mark.value {
-                    throw .invalidConfig(name: mark.name, value: "false", expected: "true, because \(reason)")
+                if change.name == mark.name, change.value != mark.value, topic.hasSpreadMark {
+                    try requireOneShard(for: .notSpread, of: topic.name, otherwise: mark.value)
                 }
-                if let value = change.value { try Self.check(.init(name: change.name, value: value), because: reason) }
+                // Tools repeat the settings that a topic has already.
+                guard let entry = change.value.map({ ConfigEntry(name: change.name, value: $0) }),
+                    !topic.overrides.contains(entry)
+                else { continue }
+                try check(entry, of: topic.name)
             }
             guard replacesAll, topic.hasSpreadMark, !changes.contains(Self.marking) else { return command }
             return .topics(.configure(topic: number, changes: changes + [Self.marking], replacesAll: true))
@@ -93,18 +88,37 @@ package final class SpreadTopics: CommandRules {
         ConfigChange(name: ConfigEntry.spreadMark.name, value: ConfigEntry.spreadMark.value)
     }
 
-    /// Reason why a topic of this shard must count as spread; nil if no other shard has it.
-    private func reasonForSpread(of name: ByteString) -> String? {
-        if let holder = shards.holders(of: name).first { return "shard \(holder.watch.shard) has topic '\(name)', too" }
-        return shards.unheard.map { "shard \($0) has not answered yet, and may have topic '\(name)'" }
+    private func mayBeSpread(_ name: ByteString) -> Bool { shards.unheard != nil || !shards.holders(of: name).isEmpty }
+
+    /// Throws if another shard has or may have a topic or a queue with this name. A second topic would move the keys of
+    /// RocketMQ's producers, or take those producers away from the queue.
+    private func requireUnused(_ name: ByteString, isAutomatic: Bool) throws(BrokerError) {
+        if let other = shards.holders(of: name).first?.watch ?? shards.holder(ofQueue: name) {
+            if isAutomatic { throw .unknownTopic }
+            throw .invalidConfig(
+                name: "the topic's shard", value: "\(shards.settings.own)",
+                expected: "\(other.shard), because shard \(other.shard) has a topic or queue '\(name)'")
+        }
+        if let shard = shards.unheard { throw .shardSilent(shard, topic: name) }
     }
 
-    /// Throws if the setting needs a topic in one shard.
-    private static func check(_ entry: ConfigEntry, because reason: String) throws(BrokerError) {
+    /// Throws if the setting needs a topic in one shard, and the topic may be spread.
+    private func check(_ entry: ConfigEntry, of name: ByteString) throws(BrokerError) {
         let isFIFO = entry == SubscriptionSettings.fifoTopic
         guard isFIFO || entry.name == DedupSettings.windowName && Int64(entry.value) != 0 else { return }
-        throw .invalidConfig(
-            name: entry.name, value: entry.value, expected: "\(isFIFO ? "normal" : "0"), because \(reason)")
+        try requireOneShard(for: entry, of: name, otherwise: isFIFO ? "normal" : "0")
+    }
+
+    /// Throws if the topic may be spread. `allowed` is the value that the setting may have then.
+    private func requireOneShard(
+        for entry: ConfigEntry, of name: ByteString, otherwise allowed: ByteString
+    ) throws(BrokerError) {
+        if let other = shards.holders(of: name).first?.watch {
+            throw .invalidConfig(
+                name: entry.name, value: entry.value,
+                expected: "\(allowed), because shard \(other.shard) has topic '\(name)', too")
+        }
+        if let shard = shards.unheard { throw .shardSilent(shard, topic: name) }
     }
 
     // MARK: Marks and conflicts

@@ -200,6 +200,32 @@ struct ShardTests {
         #expect(try shards[1].connect().code(.send("m", to: "%RETRY%g")) == .success)
     }
 
+    /// Schedule 5 with an old status: shard 1 is only cut off, and creates "one" meanwhile.
+    @Test func noUseCreatesATopicWhileAShardIsSilent() throws {
+        let shards = try TwoShards()
+        let topics = try shards[0].hub.topics
+        try shards[0].createTopic("plain")
+        try shards[0].createTopic("ordered", [Self.fifo.name: "fifo"])
+        shards.unreachable = [1]
+        try shards[1].createTopic("one")
+        shards.run(milliseconds: 5000)
+        let client = try shards[0].connect()
+        #expect(try client.code(.send("m", to: "one")) == .serviceNotAvailable && client.code(.send("m")) == .success)
+        #expect(try client.call(update("one", isFIFO: true)).remark.hasPrefix("shard 1 does not answer"))
+        let commands: [Command] = [
+            .topics(.create(name: "one", id: topics.makeID(), partitionCount: 1, configs: [], isAutomatic: true)),
+            .topics(.create(name: "one", id: topics.makeID(), partitionCount: 1, configs: [.notSpread])),
+            try topics.planConfigs(of: "plain", [Self.window]),
+        ]
+        for command in commands {
+            #expect(try refusal(of: command, at: shards[0])?.hasPrefix("shard 1 does not answer") == true)
+        }
+        #expect(try refusal(of: topics.planConfigs(of: "ordered", [Self.fifo]), at: shards[0]) == nil)
+        shards.unreachable = []
+        shards.run(milliseconds: 1000)
+        #expect(try names("one", at: shards[0]) == ["holdfast-1"] && client.code(.send("m", to: "new")) == .success)
+    }
+
     @Test func everyNameServerLeadsToAQueueAndNoUseCreatesATopicWithItsName() throws {
         let shards = try TwoShards()
         try shards[1].declareQueue("jobs")
@@ -287,7 +313,7 @@ struct ShardTests {
     @Test func aTopicThatMayBeSpreadIsMarkedAtItsCreation() throws {
         let shards = try TwoShards(unreachable: [0])
         #expect(try shards[1].connect().code(update("x")) == .success && hasMark("x", shards[1]))
-        #expect(try shards[1].connect().code(update("f", isFIFO: true)) == .systemError)
+        #expect(try shards[1].connect().code(update("f", isFIFO: true)) == .serviceNotAvailable)
         let removal = try shards[1].hub.topics.planConfigs(of: "x", [.init(name: "holdfast.spread", value: nil)])
         #expect(try refusal(of: removal, at: shards[1]) != nil)
         shards.unreachable = []

@@ -78,9 +78,9 @@ extension KafkaSession {
             for (name, outcome) in zip(names, outcomes) {
                 switch outcome {
                 case .applied(.refused(.topicExists)): break
+                case .notLeading, .timedOut, .applied(.refused(.shardSilent)): refused[name] = .leaderNotAvailable
                 case .applied(.refused(let error)): refused[name] = KafkaErrorCode(error)
                 case .applied: break
-                case .notLeading, .timedOut: refused[name] = .leaderNotAvailable
                 }
             }
             describer.respond(call.ticket, errors: refused, isAuthoritative: true)

@@ -15,6 +15,7 @@ package struct KafkaErrorCode: RawRepresentable, Hashable, Sendable {
     package static let leaderNotAvailable = KafkaErrorCode(rawValue: 5)
     package static let notLeaderOrFollower = KafkaErrorCode(rawValue: 6)
     package static let requestTimedOut = KafkaErrorCode(rawValue: 7)
+    package static let brokerNotAvailable = KafkaErrorCode(rawValue: 8)
     package static let messageTooLarge = KafkaErrorCode(rawValue: 10)
     package static let offsetMetadataTooLarge = KafkaErrorCode(rawValue: 12)
     package static let networkException = KafkaErrorCode(rawValue: 13)

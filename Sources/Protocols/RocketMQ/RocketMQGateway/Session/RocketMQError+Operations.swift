@@ -11,7 +11,7 @@ extension RocketMQError {
         case .refused(.entryFull): self = .unavailable("too many requests wait for the leader")
         case .refused(let reason):
             switch reason {
-            case .queueFull, .tooMany, .exhausted, .levelTooLow, .originalInTransaction:
+            case .queueFull, .tooMany, .exhausted, .levelTooLow, .originalInTransaction, .shardSilent:
                 self = .unavailable(reason.description)
             case .messageTooLarge, .headersTooLarge, .keyMissing, .timestampOutOfRange:
                 self.init(.messageIllegal, reason.description)

@@ -1,7 +1,9 @@
 import HoldfastAccess
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastOperations
 import HoldfastPorts
 import HoldfastRocketMQWire
 
@@ -106,9 +108,7 @@ struct BrokerGroups {
     /// Error for a topic that this shard lacks.
     func absence(of topic: RocketMQTopic) -> RocketMQError {
         guard let shards else { return .unknown(topic) }
-        if let shard = shards.unheard {
-            return .unavailable("shard \(shard) has not answered yet, and may have topic \(topic.name)")
-        }
+        if let shard = shards.unheard { return RocketMQError(.refused(.shardSilent(shard, topic: topic.name))) }
         return RocketMQError(.topicNotExist, "topic \(topic.name) does not exist in shard \(shards.settings.own)")
     }
 }
