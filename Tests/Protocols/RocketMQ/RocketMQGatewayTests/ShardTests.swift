@@ -82,6 +82,14 @@ struct ShardTests {
         #expect(try !hasMark("one", shards[1]))
     }
 
+    @Test(arguments: ["DefaultCluster", "holdfast-0"] as [ByteString])
+    func aTopicWithTheNameOfABrokerHasOneRoute(name: ByteString) throws {
+        let shards = try TwoShards()
+        try shards[1].createTopic(name)
+        shards.run()
+        for shard in 0...1 { #expect(try names(name, at: shards[shard]) == ["holdfast-1"]) }
+    }
+
     /// Schedule 1: a producer must not retry at a second name of a shard that hangs.
     @Test func onlyATopicInOneShardHasASecondName() throws {
         let shards = try TwoShards()

@@ -43,7 +43,10 @@ final class Routes {
         }
         // Java's admin library finds the brokers of a cluster by the route of its name, and one broker likewise.
         let named = groups.all(partitions: 1).filter { topic.name == Self.clusterName || topic.name == $0.name }
-        if !named.isEmpty, gateway.topics.find(topic, for: rights) == nil { return respond(to: responder, named) }
+        if !named.isEmpty, groups.with(topic, for: rights).isEmpty || !rights.allow(.describe, .topic, topic.storedName)
+        {
+            return respond(to: responder, named)
+        }
         try request.require(.describe, topic)
         let finish = { [unowned self] (error: RocketMQError?) in
             let found = groups.with(topic, for: rights)
