@@ -97,7 +97,7 @@ class Node:
 
     @property
     def rocketmq_broker(self):
-        """Address that RocketMQ's routes name. It serves the same requests as `rocketmq`."""
+        """Address that RocketMQ's routes name. Without shards, `rocketmq` serves the same requests."""
         return f"{self.host}:{self.broker_port}"
 
     @property
@@ -527,10 +527,11 @@ class Cluster:
         shutil.rmtree(self.directory, ignore_errors=False)
 
 
-def ephemeral_cluster(name, offset, binary, nodes=3, prepare=None, **options):
+def ephemeral_cluster(name, offset, binary, nodes=3, prepare=None, ports=None, **options):
     """Starts a new cluster for one run in .cluster/NAME.run, on free ports, and waits until it is ready.
 
     `prepare` is called with the cluster before its nodes are formatted. `options` are those of `Cluster`.
+    `ports` replaces the search from `offset` on.
     """
     # This folder is deleted first. It never holds a user's cluster, because --name allows no dot.
     directory = default_root() / f"{name}.run"
@@ -539,7 +540,7 @@ def ephemeral_cluster(name, offset, binary, nodes=3, prepare=None, **options):
         old.delete()
     elif directory.exists():
         shutil.rmtree(directory)
-    cluster = Cluster.create(directory, nodes, free_ports(offset), binary, ephemeral=True, **options)
+    cluster = Cluster.create(directory, nodes, ports or free_ports(offset), binary, ephemeral=True, **options)
     try:
         if prepare is not None:
             prepare(cluster)

@@ -1,7 +1,7 @@
 """Ports of the nodes of a local cluster."""
 
 import socket
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from errors import ClusterError
 
@@ -10,11 +10,16 @@ KINDS = {"kafka": "Kafka", "amqp": "AMQP", "rocketmq": "RocketMQ", "broker": "Ro
          "admin": "admin", "management": "management"}
 # Distance from a RocketMQ name server's port to that of its broker: the default of `rocketmq-broker-port-offset`
 BROKER_OFFSET = 1035
+# With several shards, the brokers of shard N have the SHARD_PORTS ports from 10910 + N * SHARD_PORTS on. These ranges
+# repeat at a distance of SHARD_PERIOD.
+SHARD_PORTS, SHARD_PERIOD = 10, 200
 # A temporary cluster has a block of consecutive ports, 10 for each of these: Kafka, Kafka with TLS, with logins, with
 # both, AMQP, AMQP with TLS, peers, admin, RocketMQ, RocketMQ with TLS. A gap of 20 follows, and then the management API
 # and that with TLS. With this size, a cluster's RocketMQ brokers fall into the gap of a later block. So clusters side
 # by side only need different blocks.
 FIRST_PORT, BLOCK = 10000, 145
+# A block has no room for the brokers of a shard. They go above the ports that Linux gives to outgoing connections.
+FIRST_SHARD_PORT = 61000
 
 
 def port_is_free(port):
@@ -39,6 +44,8 @@ class Ports:
     amqp: int | None = None
     rocketmq: int | None = None
     management: int | None = None
+    # This follows from the other ports and the shard's number, so it never makes two clusters differ.
+    broker_offset: int = field(default=BROKER_OFFSET, compare=False, repr=False)
 
     def __post_init__(self):
         for kind, usual in (("amqp", 5672), ("rocketmq", 9876), ("management", 15672)):
@@ -47,7 +54,14 @@ class Ports:
 
     @property
     def broker(self):
-        return self.rocketmq + BROKER_OFFSET
+        return self.rocketmq + self.broker_offset
+
+    def in_shard(self, number, lowest=0):
+        """These ports, with the brokers moved up to the next range of shard `number`, and at least to `lowest`."""
+        name_server = self.of("rocketmq", 1)
+        lowest = max(lowest, name_server + BROKER_OFFSET)
+        broker = lowest + (Ports().broker + number * SHARD_PORTS - lowest) % SHARD_PERIOD
+        return replace(self, broker_offset=broker - name_server)
 
     def of(self, kind, node):
         return getattr(self, kind) + self.offset + node - 1
@@ -83,3 +97,12 @@ def free_ports(offset):
             return Ports(kafka=FIRST_PORT, amqp=FIRST_PORT + 40, peer=FIRST_PORT + 60, admin=FIRST_PORT + 70,
                          rocketmq=FIRST_PORT + 80, management=FIRST_PORT + 120, offset=candidate)
     raise ClusterError(f"no free ports found from offset {offset} on; choose another --port-offset")
+
+
+def with_free_brokers(ports, number, lowest):
+    """`ports` with the first free broker ports of shard `number` from `lowest` on."""
+    for start in range(lowest, 65536 - SHARD_PERIOD - SHARD_PORTS, SHARD_PERIOD):
+        moved = ports.in_shard(number, start)
+        if all(port_is_free(moved.of("broker", node)) for node in range(1, SHARD_PORTS)):
+            return moved
+    raise ClusterError(f"no free ports found for the brokers of shard {number} from {lowest} on")

@@ -9,12 +9,10 @@ from contextlib import contextmanager
 
 from keys import key_file
 from nodes import Shape, ephemeral_cluster, wait_until
-from ports import BLOCK, free_ports
+from ports import BLOCK, FIRST_SHARD_PORT, free_ports, with_free_brokers
 from remoting import SUCCESS, Connection
 
 UPDATE_TOPIC, CLUSTER_LIST = 17, 106
-# Distance between the ports of two shards of a local cluster
-PORT_STEP = 10
 
 
 def shard_directory(first, number):
@@ -34,7 +32,8 @@ def shard_options(number, shapes, scheme=""):
     """Options of `holdfast serve` for shard `number`. `shapes` are those of all shards. A single shard needs none."""
     others = [f"{other}=" + ",".join(f"{scheme}127.0.0.1:{shape.ports.of('admin', node)}" for node in shape.members())
               for other, shape in enumerate(shapes) if other != number]
-    return [f"--shard={number}", f"--shards={';'.join(others)}"] if others else []
+    return [f"--shard={number}", f"--shards={';'.join(others)}",
+            f"--rocketmq-broker-port-offset={shapes[number].ports.broker_offset}"] if others else []
 
 
 def share_key(first, cluster):
@@ -57,18 +56,20 @@ def wait_joined(shards, seconds=60):
 
 
 @contextmanager
-def ephemeral_shards(name, offsets, binary, sizes, prepare=None, scheme="", keep=False, **options):
+def ephemeral_shards(name, offsets, binary, sizes, prepare=None, scheme="", keep=False, brokers=FIRST_SHARD_PORT,
+                     **options):
     """Yields a tuple of new shards that know each other. They are deleted afterwards, or with `keep` only ended.
 
     `offsets` has the first port offset to try for each shard, and `sizes` its number of nodes. `prepare` is called with
     each shard's number and cluster before its nodes are formatted. `options` are those of `Cluster`.
+    `brokers` is the lowest port to try for RocketMQ's brokers.
     """
     shapes, shards = [], []
     for offset, size in zip(offsets, sizes, strict=True):
         ports = free_ports(offset)
         while any(ports == shape.ports for shape in shapes):
             ports = free_ports(ports.offset + BLOCK)
-        shapes.append(Shape(size, "", ports))
+        shapes.append(Shape(size, "", with_free_brokers(ports, len(shapes), brokers) if len(sizes) > 1 else ports))
 
     def join(cluster):
         cluster.serve_options += shard_options(len(shards), shapes, scheme)
@@ -80,7 +81,7 @@ def ephemeral_shards(name, offsets, binary, sizes, prepare=None, scheme="", keep
     try:
         for number, shape in enumerate(shapes):
             shards.append(ephemeral_cluster(f"{name}-{number}" if number else name, shape.ports.offset, binary,
-                                            shape.nodes, join, **options))
+                                            shape.nodes, join, shape.ports, **options))
         wait_joined(shards)
         yield tuple(shards)
     finally:

@@ -68,7 +68,7 @@ extension ProtocolConfiguration {
 package struct ListenerConfiguration: Sendable {
     /// Name of the setting that gives the listener its host.
     package let setting: String
-    package let listener: ClientListener
+    package var listener: ClientListener
     package var address: Address
     /// Whether the port shares one limit on connections with the main ports without TLS.
     package let sharesConnectionLimit: Bool

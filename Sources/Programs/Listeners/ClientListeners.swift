@@ -149,7 +149,7 @@ package final class ClientListeners {
                     + "tls-key", ["port": port.configuration.address])
         }
         // Without a login the listener stays plain, so that a guest does not lose rights by choosing TLS.
-        if listener.needsLogin { listener = ClientListener(name: listener.name, usesTLS: true, needsLogin: true) }
+        if listener.needsLogin { listener.usesTLS = true }
         port.listener.adopt(arrival.stream.descriptor, tls: arrival.stream, peer: arrival.peer) {
             serve($0, listener, port.gateway, subject: user, optionalTLS: nil)
         }

@@ -63,9 +63,8 @@ extension AdminHandler {
     var shardAlarms: [Alarm] {
         guard let shards = hub.shards else { return [] }
         let names = context.configuration.access.listenersOfShards
-        let brokers = replica.membership.advertisement(of: localID).listeners.filter { names.contains($0.listener) }
         return shards.others.flatMap {
-            Alarm.ofShard($0, settings: shards.settings, brokers: brokers, on: localID, now: hub.now)
+            Alarm.ofShard($0, settings: shards.settings, listeners: names, on: localID, now: hub.now)
         }
     }
 
@@ -94,20 +93,10 @@ extension AdminHandler {
     }
 }
 
-extension ShardStatus {
-    /// Reason why the clients of a listener of this node cannot find the shard; nil if they can.
-    fileprivate func mismatch(with own: ListenerAddress) -> String? {
-        let endpoints = voters.compactMap { $0.endpoint(of: own.listener) }
-        if endpoints.isEmpty { return "it has no listener \(own.listener), so those clients miss its messages" }
-        guard endpoints.contains(own.endpoint) else { return nil }
-        return "both advertise \(own.endpoint), so clients miss one shard, and older consumers are refused"
-    }
-}
-
 extension Alarm {
-    /// `brokers` has the addresses that this node advertises to RocketMQ's clients.
+    /// `listeners` has the names of this node's listeners for RocketMQ's clients.
     static func ofShard(
-        _ watch: ShardWatch, settings: ShardSettings, brokers: [ListenerAddress] = [], on node: NodeID, now: Instant
+        _ watch: ShardWatch, settings: ShardSettings, listeners: [String] = [], on node: NodeID, now: Instant
     ) -> [Alarm] {
         var alarms: [Alarm] = []
         var mistake = watch.refusal
@@ -115,7 +104,8 @@ extension Alarm {
             mistake = "it knows the shards \(listed), and this node knows \(settings.all)"
         }
         if mistake == nil, let status = watch.status, !status.voters.isEmpty {
-            mistake = brokers.compactMap { status.mismatch(with: $0) }.first
+            let missing = listeners.first { name in status.voters.allSatisfy { $0.endpoint(of: name) == nil } }
+            mistake = missing.map { "it has no listener \($0), so those clients miss its messages" }
         }
         if let mistake {
             alarms.append(

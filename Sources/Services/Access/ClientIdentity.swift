@@ -5,8 +5,10 @@ import HoldfastBytes
 package struct ClientListener: Hashable, Sendable {
     /// Name of the listener, as in `Advertisement.listeners`. It is the same on all nodes.
     package let name: String
-    package let usesTLS: Bool
+    package var usesTLS: Bool
     package let needsLogin: Bool
+    /// Whether the routes of another shard may name this port's number. Only the node with the socket knows this.
+    package var mayHavePortOfOtherShard = false
 
     package init(name: String, usesTLS: Bool = false, needsLogin: Bool = false) {
         self.name = name

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastSystemIO
@@ -8,10 +9,14 @@ import Testing
 @testable import HoldfastMonitoring
 
 @Suite struct ShardSettingsTests {
-    private func shards(_ arguments: [String], tokens: String = "") throws -> ShardConfiguration? {
+    private func configuration(_ arguments: [String], tokens: String = "") throws -> Configuration {
         let minimum = ["--data=d", "--node-id=1", "--peers=1=127.0.0.1:7001"]
         let values = try SettingValues(arguments: minimum + arguments, environment: [:]) { _ in tokens }
-        return try Configuration(values).shards
+        return try Configuration(values)
+    }
+
+    private func shards(_ arguments: [String], tokens: String = "") throws -> ShardConfiguration? {
+        try configuration(arguments, tokens: tokens).shards
     }
 
     private func complaint(_ arguments: [String], tokens: String = "") -> String {
@@ -50,6 +55,30 @@ import Testing
     ])
     func aWrongSettingStopsTheStart(arguments: [String], words: String) {
         #expect(complaint(arguments).contains(words))
+    }
+
+    @Test func noBrokerPortBelongsToTwoShards() {
+        let all = ShardSettings.numbers.map(ShardPorts.init)
+        #expect((0...UInt16.max).allSatisfy { port in all.count { $0.distance(from: port) == 0 } <= 1 })
+    }
+
+    @Test(arguments: ShardSettings.numbers) func theDefaultBrokerPortFollowsTheShard(shard: Int) throws {
+        let access = try configuration(["--shard=\(shard)", "--shards=\(shard == 0 ? 1 : 0)=127.0.0.1:1"]).access
+        let ports = access.listeners.filter { $0.listener.name == "rocketmq" }
+        #expect(ports.map { Int($0.address.port) } == [9876, 10_911 + 10 * shard])
+        #expect(ports.map(\.listener.mayHavePortOfOtherShard) == [true, false])
+    }
+
+    @Test(arguments: [
+        ("--rocketmq-broker-port-offset=1035", "offset to 1045", "--rocketmq-broker-port-offset=1045"),
+        ("--rocketmq-broker-port-offset=0", "offset to 50", "--rocketmq-broker-port-offset=50"),
+        ("--rocketmq-advertise=h:29866", "Add 10 to the advertised port", "--rocketmq-advertise=h:29876"),
+        ("--listeners=rocketmq:b=127.0.0.1:9885", "Add 190 to the port", "--listeners=rocketmq:b=127.0.0.1:10075"),
+    ])
+    func aForeignBrokerPortStopsTheStartAndTheAdviceHelps(wrong: String, advice: String, corrected: String) {
+        let second = ["--shard=1", "--shards=0=127.0.0.1:1"]
+        #expect(complaint(second + [wrong]).contains(advice))
+        #expect(complaint(second + [corrected]) == "accepted" && complaint([wrong]) == "accepted")
     }
 
     @Test func theTokenFileTakesOnlyShardTokensAndNeverShowsOne() throws {

@@ -41,9 +41,12 @@ def test_the_chart_passes_lint_and_refuses_wrong_values():
 @pytest.mark.slow
 def test_a_release_gets_the_settings_and_the_tokens_of_a_shard(tmp_path):
     shards = "0=https://a:8081,https://b:8081;2=https://c:8081"
-    values = {"image": "i", "shardsTokenSecret": "others", "settings": {"shard": 1, "shards": shards}}
+    values = {"image": "i", "shardsTokenSecret": "others", "settings": {"shard": 1, "shards": shards},
+              "tlsSecret": "t", "external": {"domain": "example.com"}, "networkPolicy": {"enabled": True}}
     (tmp_path / "values").write_text(yaml.safe_dump(values))
-    rendered = yaml.safe_load_all(helm("template", CHART, "--values", tmp_path / "values").stdout)
+    text = helm("template", CHART, "--values", tmp_path / "values").stdout
+    assert [text.count(f"ort: {port}}}") for port in (10911, 10912, 10921, 10922)] == [0, 0, 3, 4]
+    rendered = yaml.safe_load_all(text)
     [pod] = [one["spec"]["template"]["spec"] for one in rendered if one and one["kind"] == "StatefulSet"]
     [node] = pod["containers"]
     assert {"--shard=1", f"--shards={shards}", "--shards-token-file=/secrets/shards/tokens"} <= set(node["args"])

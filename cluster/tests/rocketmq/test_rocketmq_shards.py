@@ -25,8 +25,7 @@ from keys import admin_token, key_file
 from link_cuts import allow_cuts, directions, set_cuts
 from nodes import REPOSITORY, Node, require_binary, wait_until
 from page_tab import Tab
-from port_blocks import next_offset
-from ports import free_ports
+from port_blocks import SHARD_BROKERS, next_offset
 from remoting import NO_TOPIC, NOT_AVAILABLE, NOT_FOUND, POLLING_TIMEOUT, SYSTEM_ERROR
 from rocketmq_clients import NEW, QUICK_TIMERS, SECONDS, bodies, numbered, package_folder, stored
 from shards import (broker_names, connect, ephemeral_shards, masters, spread_topic, states, update_topic, wait_joined,
@@ -47,7 +46,7 @@ def new_shards():
         def make(*sizes, **options):
             shards = stack.enter_context(ephemeral_shards(
                 "test-shard", [next_offset() for _ in sizes], require_binary(), sizes, serve_options=QUICK_TIMERS,
-                **options))
+                brokers=SHARD_BROKERS, **options))
             for cluster in shards:
                 stack.callback(fail_if_crashed, cluster)
             return shards
@@ -216,7 +215,7 @@ def test_groups_begin_at_the_log_start_in_a_shard_that_got_the_topic_later(pair,
     update_topic(first.rocketmq_broker, TOPIC, 1).ok()
     wait_names([second], TOPIC, "holdfast-0")
     admin = AdminClient({"bootstrap.servers": second.bootstrap, **QUIET})
-    with connect(second.rocketmq) as link:
+    with connect(second.rocketmq_broker) as link:
         for topic in (TOPIC, "single"):
             update_topic(second.rocketmq_broker, topic, 1).ok()
             for body in (b"deleted", b"waiting"):
@@ -340,7 +339,7 @@ def test_all_name_servers_agree_on_the_name_of_an_amqp_queue(pair, rocketmq):
     wait_names([first, second], "jobs", "holdfast-1")
     wait_names([first, second], TOPIC, "holdfast-0")
     assert rocketmq.producer(NEW, first).send("jobs", "first", "second") == [0, 1]
-    with connect(second.rocketmq) as link:
+    with connect(second.rocketmq_broker) as link:
         assert link.end_offset("jobs") == 2
 
 
@@ -354,38 +353,41 @@ def test_offsets_and_send_backs_for_another_shard_end_the_connection(pair):
     for request in (lambda link: link.call(remoting.UPDATE_OFFSET, {**commit, "bname": "holdfast-1"}),
                     lambda link: link.pull(TOPIC, sysFlag=5, commitOffset=1, bname="holdfast-1"),
                     lambda link: link.send_back(unread, "readers", level=-1, bname="holdfast-1")):
-        with connect(node.rocketmq) as link, pytest.raises(Closed):
+        with connect(node.rocketmq_broker) as link, pytest.raises(Closed):
             request(link)
-    with connect(node.rocketmq) as link:
+    # This request names no broker, and another shard's broker may have the port of this name server.
+    with connect(node.rocketmq) as link, pytest.raises(Closed):
+        link.commit("readers", TOPIC, 0, 1)
+    with connect(node.rocketmq_broker) as link:
         assert link.offset("readers", TOPIC).number("offset") == 0
 
 
-def test_a_missing_listener_and_a_shared_address_are_alarms(new_shards):
-    def advertise(number, cluster):
-        cluster.serve_options += ["--rocketmq-advertise=127.0.0.1:7100"]
-        if number == 0:
-            port = free_ports(next_offset()).of("rocketmq", 1)
-            cluster.serve_options += [f"--listeners=rocketmq:outside=127.0.0.1:{port}"]
-
-    def has(node, text):
-        return text in node.get("/api/v1/overview", 30)[1].decode()
-
-    shards = new_shards(1, 1, prepare=advertise)
-    first, second = first_nodes(shards)
-    wait_until(lambda: has(first, "both advertise 127.0.0.1:8135"), SECONDS, "the alarm of the address")
-    update_topic(first.rocketmq, TOPIC, 1).ok()
-    with connect(first.rocketmq) as link:
-        link.send(TOPIC, b"unread").ok()
-        link.pull(TOPIC, bname="holdfast-0").ok()
-        # A consumer that names no broker may have this offset from the other shard.
-        with pytest.raises(Closed):
-            link.commit("readers", TOPIC, 0, 1)
-    second.kill()
-    shards[1].serve_options.remove("--rocketmq-advertise=127.0.0.1:7100")
+def test_a_node_cannot_take_the_broker_address_of_a_dead_shard(pair):
+    """Python's consumers name no broker. With their old route, they would use the offsets of shard 0 in shard 1."""
+    first, second = first_nodes(pair)
+    spread_topic(pair, TOPIC, 1)
+    for node in (first, second):
+        node.kill()
+    command = second.serve_command()
+    taken = f"127.0.0.1:{first.broker_port - pair[1].shape.ports.broker_offset}"
+    for changed in ([taken if word == second.rocketmq else word for word in command],
+                    [*command, f"--rocketmq-advertise={taken}"]):
+        assert f"port {first.broker_port}, but the brokers of shard 1 need" in failed_start(second, changed)
     second.start()
-    wait_until(lambda: has(first, "it has no listener rocketmq:outside"), SECONDS, "the alarm of the listener")
-    with connect(first.rocketmq) as link:
-        assert link.offset("readers", TOPIC).number("offset") == 0
+    pair[1].wait_ready()
+    with connect(second.rocketmq_broker) as link:
+        link.send(TOPIC, b"served alone").ok()
+        assert bodies(link.pull(TOPIC).ok().messages()) == [b"served alone"]
+
+
+def test_a_missing_listener_is_an_alarm(new_shards):
+    def add_listener(number, cluster):
+        if number == 0:
+            cluster.serve_options += [f"--listeners=rocketmq:outside=127.0.0.1:{cluster.nodes[0].rocketmq_port + 1}"]
+
+    first, _ = first_nodes(new_shards(1, 1, prepare=add_listener))
+    wait_until(lambda: b"it has no listener rocketmq:outside" in first.get("/api/v1/overview", 30)[1], SECONDS,
+               "the alarm")
 
 
 def test_waiting_requests_of_strangers_do_not_keep_a_shard_from_its_status(pair):
@@ -505,6 +507,7 @@ def failed_start(node, command):
 def test_a_node_refuses_another_shard_number(new_shards):
     _, second = first_nodes(new_shards(1, 1))
     second.kill()
+    second.rocketmq_options = lambda: ["--rocketmq-listen=off"]
     command = second.serve_command()
     renumbered = [word.replace("--shard=1", "--shard=2") for word in command]
     alone = [word for word in command if not word.startswith("--shard")]
@@ -517,6 +520,8 @@ def test_a_node_refuses_another_shard_number(new_shards):
 def test_a_cluster_that_has_run_without_shards_is_shard_0(new_cluster):
     """One node deletes its file, as a new disk would. It still cannot join the others with another number."""
     cluster = new_cluster()
+    for one in cluster.nodes:
+        one.rocketmq_options = lambda: ["--rocketmq-listen=off"]
     node, as_second = cluster.node(1), ["--shard=1", "--shards=0=127.0.0.1:1"]
     node.kill()
     assert "belongs to shard 0, not to shard 1" in failed_start(node, node.serve_command() + as_second)

@@ -3,7 +3,7 @@
 import itertools
 import os
 
-from ports import BLOCK, BROKER_OFFSET, FIRST_PORT, has_default_port
+from ports import BLOCK, BROKER_OFFSET, FIRST_PORT, FIRST_SHARD_PORT, has_default_port
 
 # The default ends below the ports that Linux gives to outgoing connections. Two runs at once need different ranges.
 _FIRST, _END = (int(port) - FIRST_PORT for port in os.environ.get("CLUSTER_TEST_PORTS", "10000-32768").split("-"))
@@ -12,6 +12,8 @@ _SIZE = (_END - BROKER_OFFSET - _FIRST) // int(os.environ.get("PYTEST_XDIST_WORK
 
 # Port offset of the worker's shared cluster.
 SHARED_OFFSET = _FIRST + _WORKER * _SIZE
+# Lowest port for the RocketMQ brokers of the worker's shards. Their range is a sixth of that of the blocks.
+SHARD_BROKERS = FIRST_SHARD_PORT + SHARED_OFFSET // 6 % 4000
 # The last two blocks are for `free_ports`, which takes the next block if one is in use.
 _offsets = itertools.cycle(offset for offset in range(SHARED_OFFSET + BLOCK, SHARED_OFFSET + _SIZE - 2 * BLOCK, BLOCK)
                            if not has_default_port(offset))

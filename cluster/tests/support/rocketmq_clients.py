@@ -55,7 +55,7 @@ def numbered(count, prefix="message"):
 
 def stored(node, topic, partition=0):
     """All messages of a partition."""
-    with Connection(node.rocketmq_port) as raw:
+    with Connection(node.broker_port) as raw:
         return raw.read(topic, raw.end_offset(topic, partition), partition)
 
 

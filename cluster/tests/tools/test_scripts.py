@@ -124,6 +124,8 @@ def test_a_cluster_gets_a_second_shard_and_the_commands_reach_each(scratch):
     # In a block of ports, the admin ports follow those of the peers too closely for two shards.
     assert "both in shard 0 and in shard 1" in check(1, "up", "--shards", "2")
     ports = replace(ports, peer=ports.kafka + 20, admin=ports.kafka + 60)
+    # The brokers will leave the block. They go to the highest ports, which no other test has.
+    ports = replace(ports, rocketmq=64260 - ports.offset)
     script = scripts_for(scratch, ports)
     try:
         check(0, "up", "--nodes", "1")

@@ -58,7 +58,7 @@ def stored_bytes(node):
     """Size of the topic's partitions on this node, once it has applied all that its leader has."""
     last = node.cluster.wait_ready(60).status()["last"]
     wait_until(lambda: node.status()["applied"] >= last, 60, f"{node} to catch up")
-    with connect(node.rocketmq) as link:
+    with connect(node.rocketmq_broker) as link:
         return sum(link.end_offset(TOPIC, number) for number in range(PARTITIONS)) * len(BODY)
 
 

@@ -13,8 +13,8 @@ from keys import key_file
 from link_cuts import allow_cuts, cut_file, describe, directions, present_cuts, set_cuts
 from nodes import (Cluster, ClusterError, Ports, Shape, default_root, lock, name_flag,
                    port_is_free, require_binary, wait_until)
-from ports import KINDS
-from shards import PORT_STEP, shard_directories, shard_directory, shard_options, share_key, wait_joined
+from ports import KINDS, SHARD_PORTS
+from shards import shard_directories, shard_directory, shard_options, share_key, wait_joined
 
 # Commands that work on all shards unless --shard names one
 FOR_ALL_SHARDS = ("up", "down", "status", "heal")
@@ -74,7 +74,7 @@ def add_up_arguments(parser):
                         help="how many nodes, 1 to 9 (default 3)")
     parser.add_argument("--shards", type=whole, choices=range(1, 10), metavar="SHARDS",
                         help="how many shards, 1 to 9 (default 1). Each is a cluster of NODES nodes, with ports "
-                             f"{PORT_STEP} above those of the shard before it. RocketMQ's clients see them as broker "
+                             f"{SHARD_PORTS} above those of the shard before it. RocketMQ's clients see them as broker "
                              "groups")
     parser.add_argument("--fresh", action="store_true", help="first stop the cluster and DELETE its data")
     parser.add_argument("--wait", type=whole, default=30, metavar="SECONDS",
@@ -189,6 +189,9 @@ def create_shards(arguments, directory):
         check_unchanged(arguments, existing, ports)
         check_shard_count(present, count)
     first = Cluster(directory, existing, None) if existing else Cluster.create(directory, nodes, ports, None)
+    if count > 1:
+        first.shape.ports = shard_ports(ports, 0)
+        first.save()
     for number in range(1, count):
         shape = Shape.read(shard_directory(directory, number) / "cluster.json")
         if shape is None or not shape.formatted:
@@ -197,14 +200,14 @@ def create_shards(arguments, directory):
 
 
 def shard_ports(first, number):
-    return replace(first, offset=first.offset + number * PORT_STEP)
+    return replace(first, offset=first.offset + number * SHARD_PORTS).in_shard(number)
 
 
 def check_shard_ports(first, nodes, count):
     """Raises ClusterError if two of `count` shards would have the same port. `first` are the ports of shard 0."""
     owners = {}
     for number in range(count):
-        ports = shard_ports(first, number)
+        ports = shard_ports(first, number) if count > 1 else first
         ports.check(nodes)
         for _, _, port in ports.all(nodes):
             if owners.setdefault(port, number) != number:

@@ -41,6 +41,12 @@ app.kubernetes.io/component: node
 {{- end }}
 {{- end }}
 
+{{/* Port of RocketMQ's broker. Each shard has its own. The port for outside clients is 1 higher. */}}
+{{- define "holdfast.brokerPort" -}}
+{{- $settings := .Values.settings | default dict }}
+{{- add 9876 (dig "rocketmq-broker-port-offset" (dig "shard" 0 $settings | mul 10 | add 1035) $settings) }}
+{{- end }}
+
 {{- define "holdfast.keySecret" -}}
 {{ .Values.keySecret | default (print (include "holdfast.name" .) "-key") }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- $name := include "holdfast.name" . }}
+{{- $broker := include "holdfast.brokerPort" . }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -29,9 +30,9 @@ spec:
     - from: {{ toJson .Values.networkPolicy.admins }}
       ports: [{port: 8081}]
     - from: {{ toJson .Values.networkPolicy.clients }}
-      ports: [{port: 9092}, {port: 5672}, {port: 15672}, {port: 9876}, {port: 10911}]
+      ports: [{port: 9092}, {port: 5672}, {port: 15672}, {port: 9876}, {port: {{ $broker }}}]
     {{- if .Values.external.domain }}
     # The load balancers apply external.sourceRanges.
-    - ports: [{port: 9094}, {port: 5671}, {port: 9877}, {port: 10912}]
+    - ports: [{port: 9094}, {port: 5671}, {port: 9877}, {port: {{ add1 $broker }}}]
     {{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- $name := include "holdfast.name" . }}
+{{- $broker := include "holdfast.brokerPort" . }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -24,7 +25,7 @@ spec:
     - {name: kafka, port: 9092}
     - {name: amqp, port: 5672}
     - {name: rocketmq, port: 9876}
-    - {name: rocketmq-broker, port: 10911}
+    - {name: rocketmq-broker, port: {{ $broker }}}
     - {name: management, port: 15672}
     - {name: admin, port: 8081}
 {{- if .Values.external.domain }}
@@ -49,6 +50,6 @@ spec:
     - {name: kafka, port: 9094}
     - {name: amqp, port: 5671}
     - {name: rocketmq, port: 9877}
-    - {name: rocketmq-broker, port: 10912}
+    - {name: rocketmq-broker, port: {{ add1 $broker }}}
 {{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- $name := include "holdfast.name" . }}
+{{- $broker := include "holdfast.brokerPort" . }}
 {{- $domain := include "holdfast.domain" . }}
 {{- $tls := not (empty .Values.tlsSecret) }}
 {{- if gt (len $name) 45 }}{{ fail (printf "the name %s is longer than 45 characters" $name) }}{{ end }}
@@ -138,7 +139,7 @@ spec:
             - {name: kafka, containerPort: 9092}
             - {name: amqp, containerPort: 5672}
             - {name: rocketmq, containerPort: 9876}
-            - {name: rocketmq-broker, containerPort: 10911}
+            - {name: rocketmq-broker, containerPort: {{ $broker }}}
             - {name: management, containerPort: 15672}
             - {name: peer, containerPort: 7001}
             - {name: admin, containerPort: 8081}

@@ -18,7 +18,9 @@ struct RocketMQConfiguration: ProtocolConfiguration {
             "address at which RocketMQ clients reach it; nodes may share a load balancer's (default: rocketmq-listen)"),
         Setting("rocketmq-tls-listen", "HOST:PORT|off", "name server for RocketMQ clients with TLS", "off"),
         Setting("rocketmq-tls-advertise", "HOST:PORT", "address at which RocketMQ clients with TLS reach it"),
-        Setting("rocketmq-broker-port-offset", "N", "the broker's port is the name server's + N; 0: one port", "1035"),
+        Setting(
+            "rocketmq-broker-port-offset", "N",
+            "the broker's port is the name server's + N; 0: one port (default: 1035 + 10 * shard)"),
         Setting(
             "rocketmq-login", "true|false",
             "check the signatures of RocketMQ clients (default: true if other clients are checked)"),
@@ -36,11 +38,16 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         Setting("rocketmq-drain-ms", "MS", "how long a stopping node serves until its clients have moved", "35000"),
     ]
 
+    /// Distance between RocketMQ's default ports, 9876 and 10911.
+    private static let brokerOffset = 1035
+
     /// Ports of the listeners. Each has the name server's port, and then the broker's.
     private(set) var listeners: [ListenerConfiguration] = []
     /// Port of each listener's broker, with the address that routes name.
     private(set) var brokers: [(port: ListenerConfiguration, address: Address)] = []
     private(set) var settings = RocketMQSettings()
+    /// Nil without the setting `shards`.
+    private let shardPorts: ShardPorts?
     var spansShards: Bool { true }
 
     static func asksForLogins(_ values: SettingValues) throws(ConfigurationError) -> Bool {
@@ -48,6 +55,8 @@ struct RocketMQConfiguration: ProtocolConfiguration {
     }
 
     init(_ values: SettingValues, named: [NamedListener], policy: PortPolicy) throws(ConfigurationError) {
+        let shard = try values.integer("shard", in: ShardSettings.numbers)
+        shardPorts = values.isGiven("shards") ? ShardPorts(shard: shard) : nil
         let login = try values.givenBoolean("rocketmq-login")
         settings.signatureWindow = .minutes(try values.integer("rocketmq-signature-minutes", in: 1...1440))
         settings.autoCreateTopics = try values.boolean("auto-create-topics")
@@ -72,14 +81,15 @@ struct RocketMQConfiguration: ProtocolConfiguration {
             // A port that accepts clients without TLS gains nothing by asking the others for a certificate.
             files = TLSFiles(certificate: certificate, key: key, clientAuthorities: nil)
         }
-        let offset = UInt16(try values.integer("rocketmq-broker-port-offset", in: 0...Int(UInt16.max)))
+        let usual = Self.brokerOffset + ShardPorts.count * shard
+        let offset = UInt16(try values.integer("rocketmq-broker-port-offset", in: 0...Int(UInt16.max), default: usual))
         for kind in RocketMQListener.allCases where try values.text("\(kind.rawValue)-listen") != "off" {
             let setting = "\(kind.rawValue)-listen"
             let address = try values.address(setting)
             let checksCertificates = kind == .tls && values.isGiven("tls-client-ca")
             let needsLogin = policy.needsLogin(given: login, checksCertificates: checksCertificates)
             // Other shards can name only a port that this node advertises.
-            let isOptional = !values.isGiven(setting) && !values.isGiven("shards")
+            let isOptional = !values.isGiven(setting) && shardPorts == nil
             let port = ListenerConfiguration(
                 setting: setting, listener: kind.listener(needsLogin: needsLogin), address: address,
                 sharesConnectionLimit: kind == .plain, isOptional: isOptional, optionalTLSFiles: files)
@@ -98,7 +108,7 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         }
     }
 
-    /// Adds the two ports of a listener. Both serve all requests, and routes name only the broker's.
+    /// Adds the two ports of a listener. Routes name only the broker's.
     ///
     /// A Java client keeps its name server while it has a connection to that address. Sends and pulls open the
     /// broker's connection again after each timeout. So with one port, the client never leaves a node that hangs.
@@ -112,16 +122,42 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         let address = Address(host: advertised.host, port: advertised.port + offset)
         var broker = nameServer
         broker.address = Address(host: nameServer.address.host, port: nameServer.address.port + offset)
+        try requireOwnPorts(broker, advertised: address.port, offset: offset)
         // The default ports may be taken by another node or by RocketMQ itself. That is not fatal, so other nodes must
         // not send their clients there.
         broker.advertised = nameServer.isOptional ? nil : address
         if offset > 0 {
             broker.role = "broker"
-            listeners.append(nameServer)
+            var first = nameServer
+            first.listener.mayHavePortOfOtherShard = shardPorts != nil
+            listeners.append(first)
         }
         listeners.append(broker)
         brokers.append((broker, address))
         settings.ownAddresses[broker.listener.name] = .init(address.endpoint, ipv4: address.host)
+    }
+
+    /// Throws unless a broker has ports of its shard. The local port counts, too: a load balancer may also have an
+    /// outdated address.
+    private func requireOwnPorts(
+        _ broker: ListenerConfiguration, advertised: UInt16, offset: UInt16
+    ) throws(ConfigurationError) {
+        guard let shardPorts else { return }
+        let rule = "the brokers of shard \(shardPorts.shard) need a port from \(shardPorts)"
+        let subject = "the broker of listener \(broker.listener.name)"
+        let distance = shardPorts.distance(from: broker.address.port)
+        if distance > 0 {
+            // All listeners share the offset, and it is right for the earlier ones.
+            let advice =
+                brokers.isEmpty
+                ? "Set rocketmq-broker-port-offset to \(Int(offset) + distance)"
+                : "Add \(distance) to the port of that listener"
+            throw ConfigurationError("\(subject) would have port \(broker.address.port), but \(rule). \(advice)")
+        }
+        if case let distance = shardPorts.distance(from: advertised), distance > 0 {
+            throw ConfigurationError(
+                "\(subject) would advertise port \(advertised), but \(rule). Add \(distance) to the advertised port")
+        }
     }
 
     /// Gives routes and messages the same IPv4 address. Old C++ clients return a failed message to the address in it,

@@ -46,11 +46,6 @@ package final class Shards {
     /// The first other shard that has a queue with this stored name, by the last statuses.
     package func holder(ofQueue name: ByteString) -> ShardWatch? { others.first { $0.topics.queues.contains(name) } }
 
-    /// Whether a node of another shard advertises this address for the listener, by the last statuses.
-    package func isAdvertisedByOther(_ address: Endpoint, for listener: String) -> Bool {
-        others.contains { watch in (watch.status?.voters ?? []).contains { $0.endpoint(of: listener) == address } }
-    }
-
     /// Calls `completion` when the other shards have had time to hear of the changes so far.
     package func afterAnnouncing(_ completion: @escaping () -> Void) {
         announcements.append((node.clock.now + Self.announcementTime, completion))

@@ -39,13 +39,6 @@ struct ShardTests {
         return try client.call(RemotingCommand(.popMessage, fields: header.fields)).pulled
     }
 
-    /// A query for the offset of group "g" that names its broker, as newer clients do.
-    private func offsetQuery(inShard shard: Int) -> RemotingCommand {
-        var query = RemotingCommand.queryOffset()
-        query.fields = query.fields.appending(["bname": Self.both[shard]])
-        return query
-    }
-
     /// Submits a command as Kafka's requests and the admin API do. Returns the reason of its refusal.
     private func refusal(of command: Command, at cluster: RocketMQCluster) throws -> String? {
         var reason: String? = "no outcome"
@@ -173,16 +166,6 @@ struct ShardTests {
         try client.call(.join("c"))
         shards.run(milliseconds: 1000)
         #expect(try names("%RETRY%g", at: shards[0]) == Self.both)
-    }
-
-    /// The simulated shards advertise the same addresses.
-    @Test func aConsumerMustNameItsBrokerIfShardsShareAnAddress() throws {
-        let shards = try TwoShards()
-        let client = try shards[0].connect()
-        #expect(try client.offset(offsetQuery(inShard: 0)) == 0 && client.code(.send("m")) == .success)
-        client.post(.queryOffset())
-        shards.run()
-        #expect(try client.take().isEmpty && client.closeReason == "the request may be for another shard")
     }
 
     // MARK: Topics
@@ -313,7 +296,7 @@ struct ShardTests {
         try other.apply(.topics(.delete(try other.key().topic)))
         shards.run()
         #expect(try names("t", at: cluster).count == 1)
-        #expect(try client.offset(offsetQuery(inShard: shard)) == 1)
+        #expect(try client.offset(.queryOffset()) == 1)
         #expect(try pop(client).map(\.body.text) == ["a", "b"])
     }
 

@@ -93,13 +93,11 @@ final class RocketMQSession: ClientSession {
 
     /// Whether a consumer has reached this node in place of another shard, for example by an outdated address. Its
     /// offsets and locators would mean other messages here. It gets no response, because clients take an error for a
-    /// missing offset. Older clients name no broker, so they are refused if another shard has this node's address.
+    /// missing offset. Older clients name no broker, so they must use the broker's port, which no other shard has.
     private func isForOtherShard(_ command: RemotingCommand) -> Bool {
-        guard let shards = link.hub.shards, command.requestCode?.usesPositions == true else { return false }
+        guard link.hub.shards != nil, command.requestCode?.usesPositions == true else { return false }
         guard let name = command.fields["bname"].map({ ByteString($0) }), name.hasPrefix(BrokerGroup.namePrefix) else {
-            let listener = link.client.listener
-            guard let address = gateway.routes.ownAddress(of: listener)?.endpoint else { return false }
-            return shards.isAdvertisedByOther(address, for: listener.name)
+            return link.client.listener.mayHavePortOfOtherShard
         }
         let own = gateway.routes.groups.own(partitions: 1)
         return name != own.name && name != own.writerName
