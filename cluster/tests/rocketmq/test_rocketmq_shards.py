@@ -312,6 +312,11 @@ def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair, last_st
     second.signal(signal.SIGCONT)
     wait_until(lambda: states(second) == ["silent", "up"], SECONDS, "shard 0 to be silent")
     spool, values = Spool(pair[1], "--max-bytes", 128 << 20), [b"first", b"second"]
+
+    def delivered(topic):
+        with connect(second.rocketmq_broker) as link:
+            return bodies(link.read(topic, len(values)))
+
     try:
         producer = Producer({"bootstrap.servers": spool.start().bootstrap, **QUIET})
         for value in values:
@@ -319,7 +324,7 @@ def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair, last_st
                 producer.produce(name, value, partition=0)
             assert producer.flush(SECONDS) == 0
         spool.wait_for(lambda figures: figures["waiting"]["records"] <= 4, "the records of the known topic")
-        assert broker_names(second, TOPIC) == [] and bodies(stored(second, "known")) == values
+        assert broker_names(second, TOPIC) == [] and delivered("known") == values
         wait_until(lambda: "shard 0 does not answer" in spool.command()[1], SECONDS, "the reason in the status")
         direct = Producer({"bootstrap.servers": second.bootstrap, **QUIET})
         assert direct.list_topics(TOPIC, SECONDS).topics[TOPIC].error.name() == "LEADER_NOT_AVAILABLE"
@@ -328,7 +333,7 @@ def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair, last_st
         spool.wait_empty()
     finally:
         spool.delete()
-    assert bodies(stored(second, "new")) == values and broker_names(second, TOPIC) == ["holdfast-0"]
+    assert delivered("new") == values and broker_names(second, TOPIC) == ["holdfast-0"]
 
 
 def test_all_name_servers_agree_on_the_name_of_an_amqp_queue(pair, rocketmq):
