@@ -115,6 +115,9 @@ package final class Forwarder {
         // After a failure, report success only after a complete cycle, which shows that the cause is gone.
         if failures == 0 { recordSuccess() }
         let now = host.now
+        for source in work.partitions {
+            if let reason = sender.reasonToWait(for: source.topic) { postpone(source, because: reason) }
+        }
         let partitions = work.partitions.filter { postponed[$0.key]?.due ?? .zero <= now }
         if partitions.isEmpty { last = lastOffered ?? last }
         let bytes = partitions.isEmpty ? 0 : try deliver(partitions, by: sender)
@@ -122,6 +125,12 @@ package final class Forwarder {
         reportDelay(now: now)
         let skipsLinger = settings.isWriteThrough || !isolations.isEmpty || bytes >= min(Self.lingerBytes, budget / 2)
         if lastOffered != nil, partitions.isEmpty || !skipsLinger { host.pause(for: Self.lingerTime) }
+    }
+
+    private func postpone(_ source: SpoolPartition, because reason: String) {
+        postponed[source.key] = (
+            host.now + Self.postponeTime, "topic '\(source.topic)' takes no records now: \(reason)"
+        )
     }
 
     /// Returns the part of `source` that is not delivered yet; nil if there is none.
@@ -295,9 +304,7 @@ package final class Forwarder {
         var isolation = isolation(of: source)
         postponed[source.key] = nil
         switch batch.refusal {
-        case .temporary(let reason):
-            let due = host.now + Self.postponeTime
-            postponed[source.key] = (due, "topic '\(source.topic)' takes no records now: \(reason)")
+        case .temporary(let reason): postpone(source, because: reason)
         case nil:
             isolation = isolation.map {
                 RecordIsolation(end: $0.end, window: min($0.window * 2, Self.maximumSingleRecords))

@@ -46,6 +46,8 @@ final class OutboxSender: Sender {
 
     var transactionBytes: Int { Self.limit.bytes }
 
+    func reasonToWait(for topic: ByteString) -> String? { nil }
+
     func lacksCopies(of key: PartitionKey) -> Bool { neededCopies > 0 }
 
     /// Always nil: the progress message names the needed copies, so a check needs no right on the other queues.

@@ -101,6 +101,8 @@ protocol Sender: AnyObject {
     func lacksCopies(of key: PartitionKey) -> Bool
     /// Name of a topic with kept records whose copies the spool has no right to check; nil if there is none.
     var uncheckableTopic: ByteString? { get }
+    /// Reason why the records of a topic must wait, as of the last `prepare`; nil if they may be sent.
+    func reasonToWait(for topic: ByteString) -> String?
     /// Connects, and fences all earlier sessions with this name, so that their transactions can no longer commit.
     /// Returns the progress record of the last committed transaction.
     func open(as name: String) throws -> Progress

@@ -13,6 +13,7 @@ extension TopicSender {
     /// they exist during the next outage. Checks for missing copies, and when idle also the connection.
     func prepare(for work: Work) throws {
         try checkCopiesIfDue()
+        try checkHeldTopicsIfDue()
         let now = host.now
         if !work.requestedTopics.isEmpty {
             try copy(Set(work.requestedTopics.joined()).sorted(), for: work.requestedTopics.count)
@@ -27,6 +28,25 @@ extension TopicSender {
         let request = OffsetFetchRequest(groups: [.init(groupId: name, topics: [])])
         let code = try cluster.exchange(request, OffsetFetchResponse.self).groups.first?.errorCode ?? .none
         if code != .groupAuthorizationFailed { try code.require("asking the leader") }
+    }
+
+    func reasonToWait(for topic: ByteString) -> String? { heldTopics[topic] }
+
+    /// Releases the held topics that exist now, or all if no shard is silent. A request for each topic would delay the
+    /// other deliveries. All wait for the same event, so one trial is enough.
+    private func checkHeldTopicsIfDue() throws {
+        guard !heldTopics.isEmpty, host.now >= due.held else { return }
+        defer { due.held = host.now + Self.checkInterval }
+        let names = heldTopics.keys.sorted()
+        for start in stride(from: 0, to: names.count, by: Self.topicsPerRequest) {
+            for topic in try describe(Array(names[start...].prefix(Self.topicsPerRequest)))
+            where topic.errorCode != .unknownTopicOrPartition {
+                heldTopics[topic.name ?? ""] = nil
+            }
+        }
+        guard let first = heldTopics.keys.min() else { return }
+        if case .temporary = try create(first, partitions: 1, [.notSpread], validateOnly: true) { return }
+        heldTopics = [:]
     }
 
     /// Copies the topics `names` (nil: all) from the cluster, without records. Then resumes `requests` client requests.
@@ -104,7 +124,10 @@ extension TopicSender {
         let reason = "the topic is missing and cannot be created: \(result.errorCode.explained(result.errorMessage))"
         if final.contains(result.errorCode) { return .all(reason: reason) }
         // This code means that a silent shard may have the topic.
-        if result.errorCode == .brokerNotAvailable { return .temporary(reason: reason) }
+        if result.errorCode == .brokerNotAvailable {
+            heldTopics[name] = reason
+            return .temporary(reason: reason)
+        }
         try result.errorCode.require("creating topic '\(name)'", result.errorMessage)
         return nil
     }

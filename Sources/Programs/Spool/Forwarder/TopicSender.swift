@@ -47,8 +47,10 @@ final class TopicSender: Sender {
     var partitionCounts: [ByteString: Int] = [:]
     /// Topics with fewer partitions in the cluster than in the spool. A warning is logged once for each.
     var topicsWithFewerPartitions: Set<ByteString> = []
-    /// Times of the next check of the connection and of the next copy of all topics.
-    var due: (check: Instant, copy: Instant) = (.zero, .zero)
+    /// Missing topics that a silent shard may have, with the cluster's reason.
+    var heldTopics: [ByteString: String] = [:]
+    /// Times of the next check of the connection, copy of all topics, and check of `heldTopics`.
+    var due: (check: Instant, copy: Instant, held: Instant) = (.zero, .zero, .zero)
 
     init(
         _ host: any ForwarderHost, _ settings: SpoolSettings, _ file: SpoolFile, _ store: LocalStore,
