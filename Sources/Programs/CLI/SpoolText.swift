@@ -35,11 +35,14 @@ enum SpoolText {
 
     private static func state(_ spool: JSONValue) -> String {
         if spool["delivering"]?.flag == true { return "reachable" }
-        return spool["reachable"]?.flag == true ? "reachable, but records cannot be delivered" : "not reachable"
+        return spool["reachable"]?.flag == true ? "reachable, but some records cannot be delivered" : "not reachable"
     }
 
     private static func acknowledgement(_ spool: JSONValue) -> String {
         if spool["acknowledgedBy"]?.text == "cluster" { return "the cluster: it has stored or refused the record" }
+        if spool["acknowledgedBy"]?.text == "mixed" {
+            return "this machine's disk alone (fsynced) for the partitions that wait; the cluster for the others"
+        }
         let end = spool["through"]?.flag == true ? ", until the spool has caught up" : ""
         return "this machine's disk alone (fsynced)\(end)"
     }

@@ -30,7 +30,6 @@ from remoting import NO_TOPIC, NOT_AVAILABLE, NOT_FOUND, POLLING_TIMEOUT, SYSTEM
 from rocketmq_clients import NEW, QUICK_TIMERS, SECONDS, bodies, numbered, package_folder, stored
 from shards import (broker_names, connect, ephemeral_shards, masters, spread_topic, states, update_topic, wait_joined,
                     wait_names)
-from spools import Spool
 from wire import Closed
 
 pytestmark = pytest.mark.slow
@@ -276,64 +275,6 @@ def test_a_kafka_client_does_not_spread_a_topic_by_asking_for_it(pair):
     assert producer.list_topics("own", SECONDS).topics["own"].partitions
     assert not producer.list_topics(TOPIC, SECONDS).topics[TOPIC].partitions
     assert broker_names(second, TOPIC) == ["holdfast-0"]
-
-
-def test_a_spool_does_not_spread_a_topic(pair):
-    first, second = first_nodes(pair)
-    update_topic(first.rocketmq_broker, TOPIC, 1).ok()
-    wait_names([second], TOPIC, "holdfast-0")
-    spool = Spool(pair[1], "--max-bytes", 128 << 20)
-    try:
-        producer = Producer({"bootstrap.servers": spool.start().bootstrap, **QUIET})
-        for name in (TOPIC, "new"):
-            producer.produce(name, b"spooled")
-        assert producer.flush(SECONDS) == 0
-        wait_names([first, second], "new", "holdfast-1")
-        spool.wait_for(lambda figures: figures["refused"]["records"] == 1, "the dead letter")
-        assert f"shard 0 has a topic or queue '{TOPIC}'" in spool.log.read_text()
-    finally:
-        spool.delete()
-    assert broker_names(second, TOPIC) == ["holdfast-0"]
-
-
-@pytest.mark.slow(seconds=8)
-@pytest.mark.parametrize("last_status", ["none", "old"])
-def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair, last_status):
-    """Shard 0 creates the topic while shard 1 cannot hear of it. The spool has never delivered before."""
-    first, second = first_nodes(pair)
-    update_topic(second.rocketmq_broker, "known", 1).ok()
-    second.signal(signal.SIGSTOP)
-    wait_until(lambda: states(first) == ["up", "silent"], SECONDS, "shard 1 to be silent")
-    update_topic(first.rocketmq_broker, TOPIC, 1).ok()
-    first.kill()
-    if last_status == "none":
-        second.kill()
-        second.start()
-    second.signal(signal.SIGCONT)
-    wait_until(lambda: states(second) == ["silent", "up"], SECONDS, "shard 0 to be silent")
-    spool, values = Spool(pair[1], "--max-bytes", 128 << 20), [b"first", b"second"]
-
-    def delivered(topic):
-        with connect(second.rocketmq_broker) as link:
-            return bodies(link.read(topic, len(values)))
-
-    try:
-        producer = Producer({"bootstrap.servers": spool.start().bootstrap, **QUIET})
-        for value in values:
-            for name in (TOPIC, "new", "known"):
-                producer.produce(name, value, partition=0)
-            assert producer.flush(SECONDS) == 0
-        spool.wait_for(lambda figures: figures["waiting"]["records"] <= 4, "the records of the known topic")
-        assert broker_names(second, TOPIC) == [] and delivered("known") == values
-        wait_until(lambda: "shard 0 does not answer" in spool.command()[1], SECONDS, "the reason in the status")
-        direct = Producer({"bootstrap.servers": second.bootstrap, **QUIET})
-        assert direct.list_topics(TOPIC, SECONDS).topics[TOPIC].error.name() == "LEADER_NOT_AVAILABLE"
-        first.start()
-        spool.wait_for(lambda figures: figures["refused"]["records"] == 2, "the dead letters")
-        spool.wait_empty()
-    finally:
-        spool.delete()
-    assert delivered("new") == values and broker_names(second, TOPIC) == ["holdfast-0"]
 
 
 def test_all_name_servers_agree_on_the_name_of_an_amqp_queue(pair, rocketmq):

@@ -55,8 +55,7 @@ package final class Forwarder {
     /// Partitions that the cluster refuses for now. They are tried again at `due`.
     private var postponed: [PartitionKey: (due: Instant, reason: String)] = [:]
     private var kept: [PartitionKey: KeptRecords] = [:]
-    /// Last reported reason for a postponed partition.
-    private var delayReason: String?
+    private var reportedDelay: DeliveryDelay?
     private var last: PartitionKey?
     /// Target size of a cycle, in bytes. It adapts to the link and to quotas, so that transactions do not time out.
     private var budget = Forwarder.initialBudget
@@ -160,8 +159,9 @@ package final class Forwarder {
         // Forget partitions that were not retried for a long time: they have been deleted or emptied in the spool.
         postponed = postponed.filter { $0.value.due + Self.postponeTime * 10 > now }
         let reason = kept.isEmpty ? postponed.values.map(\.reason).min() : keepingReason
-        if reason != delayReason { store.report(delayReason: reason) }
-        delayReason = reason
+        let delay = reason.map { DeliveryDelay(reason: $0, partitions: Set(postponed.keys).union(kept.keys)) }
+        if delay != reportedDelay { store.report(delay: delay) }
+        reportedDelay = delay
     }
 
     private var keepingReason: String {

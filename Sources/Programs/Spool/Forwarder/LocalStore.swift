@@ -36,7 +36,7 @@ final class LocalStore {
 
     func report(_ problem: SpoolError?) { host.post { [route] in $0.report(problem, of: route) } }
 
-    func report(delayReason: String?) { host.post { [route] in $0.report(delayReason: delayReason, of: route) } }
+    func report(delay: DeliveryDelay?) { host.post { [route] in $0.report(delay: delay, of: route) } }
 
     func awaitWork(after last: PartitionKey?) throws -> Work {
         try call { [route] in $0.awaitWork(of: route, after: last, $1) }

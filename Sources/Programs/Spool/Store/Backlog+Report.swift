@@ -92,7 +92,7 @@ extension Backlog: SpoolReporter {
     private var problems: [(route: Route, problem: SpoolError)] {
         if routes.isEmpty { return [(.topics, SpoolError("the spool is starting"))] }
         return routes.sorted { "\($0.key)" > "\($1.key)" }.compactMap { route, state in
-            (state.problem ?? state.delayReason.map { SpoolError($0, isOutage: false) }).map { (route, $0) }
+            (state.problem ?? state.delay.map { SpoolError($0.reason, isOutage: false) }).map { (route, $0) }
         }
     }
 
@@ -109,11 +109,12 @@ extension Backlog: SpoolReporter {
             ("records", .integer(statistics.deadLetters)), ("topic", .name(Self.deadLetterTopic)),
             ("lastReason", metrics.lastRefusal.flatMap { statistics.deadLetters > 0 ? .string($0) : nil } ?? .null),
         ]
+        let source = acknowledgedLocally.isEmpty ? "cluster" : "mixed"
         var members: [(ByteString, JSONValue)] = [
             ("cluster", file.cluster.map { .string($0) } ?? .null),
             ("reachable", .bool(isReachable)), ("delivering", .bool(problems.isEmpty)),
             ("problems", .array(problems.map { .string("\($0.route): \($0.problem)") })),
-            ("acknowledgedBy", .string(acknowledgements.areHeld ? "cluster" : "local-disk")),
+            ("acknowledgedBy", .string(acknowledgements.areHeld ? source : "local-disk")),
             ("through", .bool(settings.isWriteThrough)),
             ("waiting", routes.isEmpty ? .null : .object(waiting)), ("refused", .object(refused)),
         ]
@@ -137,7 +138,7 @@ extension Backlog: SpoolReporter {
         gauge("delivering", "1 while the cluster takes records from this spool", problems.isEmpty ? 1 : 0)
         gauge(
             "acknowledges_locally", "1 while an acknowledgement means only: fsynced on this machine's disk",
-            acknowledgements.areHeld ? 0 : 1)
+            acknowledgements.areHeld && acknowledgedLocally.isEmpty ? 0 : 1)
         gauge("waiting_records", "records that are only on this machine's disk", statistics.records)
         gauge("waiting_bytes", "approximate size of the waiting records", statistics.bytes)
         let age = statistics.oldestMilliseconds.converted(from: .milliseconds, to: .seconds)

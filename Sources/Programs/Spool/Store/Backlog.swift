@@ -34,6 +34,13 @@ struct Work: Sendable {
     var requestedTopics: [[ByteString]] = []
 }
 
+/// Partitions whose records stay in the spool for now, although the cluster takes those of others.
+struct DeliveryDelay: Equatable, Sendable {
+    /// Reason for one of the partitions.
+    let reason: String
+    let partitions: Set<PartitionKey>
+}
+
 /// The part of a spool that runs on the event loop. It tracks the partitions with undelivered records, hands them to
 /// the forwarders, and decides when producers get their acknowledgements.
 package final class Backlog {
@@ -54,8 +61,7 @@ package final class Backlog {
         var problem: SpoolError? = SpoolError("the first connection is being opened")
         /// Time when the current problems began; nil until the first connection attempt has ended.
         var problemSince: Instant?
-        /// Reason why the cluster temporarily refuses some partitions; nil if it refuses none.
-        var delayReason: String?
+        var delay: DeliveryDelay?
     }
 
     let settings: SpoolSettings
@@ -76,6 +82,8 @@ package final class Backlog {
     private var tickIndex: UInt64 = 0
     /// Number of delivered records when the cluster became unavailable; nil if the spool has caught up since.
     private var deliveredAtOutage: UInt64?
+    /// Delayed partitions for which no acknowledgement waits, even in write-through mode.
+    private(set) var acknowledgedLocally: Set<PartitionKey> = []
 
     package init(
         _ kafka: KafkaGateway, _ loop: any SpoolLoop, _ logger: any SpoolLog, _ settings: SpoolSettings,
@@ -194,7 +202,8 @@ package final class Backlog {
     /// producer waits for later records of the same partition.
     private var deliveredIndex: UInt64 {
         let counted = oldestEntries.filter {
-            isReady($0.key) || $0.index <= acknowledgements.hold?.awaited[$0.key] ?? 0
+            !acknowledgedLocally.contains($0.key)
+                && (isReady($0.key) || $0.index <= acknowledgements.hold?.awaited[$0.key] ?? 0)
         }
         return counted.map { $0.index - 1 }.min() ?? replica.appliedIndex
     }
@@ -266,9 +275,11 @@ package final class Backlog {
         routes[route] = state
     }
 
-    func report(delayReason: String?, of route: Route) {
-        if let delayReason { logger.warning("some records wait", ["to": route, "reason": delayReason]) }
-        routes[route]?.delayReason = delayReason
+    func report(delay: DeliveryDelay?, of route: Route) {
+        if let reason = delay?.reason, reason != routes[route]?.delay?.reason {
+            logger.warning("some records wait", ["to": route, "reason": reason])
+        }
+        routes[route]?.delay = delay
     }
 
     private func isOverdue(_ since: Instant?) -> Bool {
@@ -305,6 +316,7 @@ package final class Backlog {
     /// Switches to acknowledging from the local disk during an outage, and back when the spool has caught up. Switching
     /// back earlier would make producers time out, because new records queue after the backlog.
     private func updateAcknowledgementMode(_ hold: AcknowledgementHold) {
+        updateLocalPartitions(hold)
         if hold.isOn {
             guard isOverdue(hold.oldestSince) || routes.keys.contains(where: isUnavailable) else { return }
             logger.warning("acknowledgements now come from the local disk")
@@ -313,5 +325,18 @@ package final class Backlog {
             logger.info("acknowledgements come from the cluster again")
         }
         hold.turn(on: !hold.isOn)
+    }
+
+    /// Makes the same switch for the delayed partitions alone, so that the others keep the cluster's acknowledgement.
+    private func updateLocalPartitions(_ hold: AcknowledgementHold) {
+        let delayed = Set(routes.values.flatMap { $0.delay?.partitions ?? [] })
+        acknowledgedLocally = acknowledgedLocally.filter { key in
+            delayed.contains(key) || isReady(key) && broker.partition(key)?.lowestLiveIndex ?? .max <= tickIndex
+        }
+        guard !hold.isOn || isOverdue(hold.oldestSince), !delayed.isSubset(of: acknowledgedLocally) else { return }
+        acknowledgedLocally.formUnion(delayed)
+        logger.warning(
+            "the local disk now acknowledges for the partitions that wait", ["partitions": acknowledgedLocally.count])
+        hold.release(through: deliveredIndex)
     }
 }

@@ -1,0 +1,128 @@
+"""A spool with topics that its cluster does not take: another shard has or may have them, or they are full queues."""
+
+import signal
+
+import pytest
+from confluent_kafka import Producer
+
+from amqp_client import Client
+from history import QUIET
+from nodes import require_binary, wait_until
+from port_blocks import SHARD_BROKERS, next_offset
+from rocketmq_clients import SECONDS, bodies
+from shards import broker_names, connect, ephemeral_shards, states, update_topic, wait_names
+from spools import Spool
+
+pytestmark = pytest.mark.slow
+TOPIC = "events"
+
+
+@pytest.fixture
+def pair():
+    """Two shards with one node each."""
+    with ephemeral_shards("spool-shard", [next_offset(), next_offset()], require_binary(), [1, 1],
+                          brokers=SHARD_BROKERS) as shards:
+        yield shards
+
+
+def test_a_spool_does_not_spread_a_topic(pair):
+    first, second = (shard.nodes[0] for shard in pair)
+    update_topic(first.rocketmq_broker, TOPIC, 1).ok()
+    wait_names([second], TOPIC, "holdfast-0")
+    spool = Spool(pair[1], "--max-bytes", 128 << 20)
+    try:
+        producer = Producer({"bootstrap.servers": spool.start().bootstrap, **QUIET})
+        for name in (TOPIC, "new"):
+            producer.produce(name, b"spooled")
+        assert producer.flush(SECONDS) == 0
+        wait_names([first, second], "new", "holdfast-1")
+        spool.wait_for(lambda figures: figures["refused"]["records"] == 1, "the dead letter")
+        assert f"shard 0 has a topic or queue '{TOPIC}'" in spool.log.read_text()
+    finally:
+        spool.delete()
+    assert broker_names(second, TOPIC) == ["holdfast-0"]
+
+
+@pytest.mark.slow(seconds=8)
+@pytest.mark.parametrize("last_status", ["none", "old"])
+def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair, last_status):
+    """Shard 0 creates the topic while shard 1 cannot hear of it. The spool has never delivered before."""
+    first, second = (shard.nodes[0] for shard in pair)
+    update_topic(second.rocketmq_broker, "known", 1).ok()
+    second.signal(signal.SIGSTOP)
+    wait_until(lambda: states(first) == ["up", "silent"], SECONDS, "shard 1 to be silent")
+    update_topic(first.rocketmq_broker, TOPIC, 1).ok()
+    first.kill()
+    if last_status == "none":
+        second.kill()
+        second.start()
+    second.signal(signal.SIGCONT)
+    wait_until(lambda: states(second) == ["silent", "up"], SECONDS, "shard 0 to be silent")
+    spool, values = Spool(pair[1], "--max-bytes", 128 << 20), [b"first", b"second"]
+
+    def delivered(topic):
+        with connect(second.rocketmq_broker) as link:
+            return bodies(link.read(topic, len(values)))
+
+    try:
+        producer = Producer({"bootstrap.servers": spool.start().bootstrap, **QUIET})
+        for value in values:
+            for name in (TOPIC, "new", "known"):
+                producer.produce(name, value, partition=0)
+            assert producer.flush(SECONDS) == 0
+        spool.wait_for(lambda figures: figures["waiting"]["records"] <= 4, "the records of the known topic")
+        assert broker_names(second, TOPIC) == [] and delivered("known") == values
+        wait_until(lambda: "shard 0 does not answer" in spool.command()[1], SECONDS, "the reason in the status")
+        direct = Producer({"bootstrap.servers": second.bootstrap, **QUIET})
+        assert direct.list_topics(TOPIC, SECONDS).topics[TOPIC].error.name() == "LEADER_NOT_AVAILABLE"
+        first.start()
+        spool.wait_for(lambda figures: figures["refused"]["records"] == 2, "the dead letters")
+        spool.wait_empty()
+    finally:
+        spool.delete()
+    assert delivered("new") == values and broker_names(second, TOPIC) == ["holdfast-0"]
+
+
+@pytest.mark.slow(seconds=10)
+@pytest.mark.parametrize("obstacle", ["silent shard", "full queue"])
+def test_a_waiting_topic_does_not_end_write_through_for_the_others(pair, obstacle):
+    first, second = (shard.nodes[0] for shard in pair)
+    update_topic(second.rocketmq_broker, "known", 1).ok()
+    if obstacle == "silent shard":
+        first.kill()
+        wait_until(lambda: states(second) == ["silent", "up"], SECONDS, "shard 0 to be silent")
+    else:
+        with Client(second.amqp_port) as client:
+            client.channel.queue_declare(TOPIC, durable=True,
+                                         arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+            client.publish(TOPIC, b"fills it")
+    spool = Spool(pair[1], "--max-bytes", 128 << 20, "--through")
+
+    def send(topic):
+        producer.produce(topic, b"spooled", partition=0)
+        assert producer.flush(SECONDS) == 0
+
+    def are_stored_when_acknowledged():
+        """On a busy machine, a delivery may be overdue. The local disk then acknowledges all topics for a moment."""
+        spool.wait_for(lambda figures: figures["acknowledgedBy"] == "mixed", "the cluster to acknowledge", SECONDS)
+        with connect(second.rocketmq_broker) as link:
+            start = link.end_offset("known")
+            for _ in range(20):
+                send("known")
+            # Each record has a transaction of its own, and the marker takes an offset.
+            return link.end_offset("known") == start + 40
+
+    try:
+        producer = Producer({"bootstrap.servers": spool.start().bootstrap, "linger.ms": 0, **QUIET})
+        send(TOPIC)
+        wait_until(are_stored_when_acknowledged, SECONDS, "acknowledgements by the cluster")
+        assert "for the partitions that wait" in spool.command()[1]
+        if obstacle == "silent shard":
+            update_topic(second.rocketmq_broker, TOPIC, 1).ok()
+        else:
+            with Client(second.amqp_port) as client:
+                client.channel.queue_purge(TOPIC)
+        assert spool.wait_empty()["refused"]["records"] == 0
+        spool.wait_for(lambda figures: figures["acknowledgedBy"] == "cluster", "the cluster to acknowledge all topics")
+    finally:
+        spool.delete()
