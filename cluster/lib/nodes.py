@@ -528,10 +528,9 @@ class Cluster:
 
 
 def ephemeral_cluster(name, offset, binary, nodes=3, prepare=None, ports=None, **options):
-    """Starts a new cluster for one run in .cluster/NAME.run, on free ports, and waits until it is ready.
+    """Starts a new cluster for one run in .cluster/NAME.run, on `ports` or free ones, and waits until it is ready.
 
     `prepare` is called with the cluster before its nodes are formatted. `options` are those of `Cluster`.
-    `ports` replaces the search from `offset` on.
     """
     # This folder is deleted first. It never holds a user's cluster, because --name allows no dot.
     directory = default_root() / f"{name}.run"

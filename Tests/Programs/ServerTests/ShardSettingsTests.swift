@@ -71,6 +71,7 @@ import Testing
 
     @Test(arguments: [
         ("--rocketmq-broker-port-offset=1035", "offset to 1045", "--rocketmq-broker-port-offset=1045"),
+        ("--rocketmq-broker-port-offset=1055", "offset to 1045", "--rocketmq-broker-port-offset=1045"),
         ("--rocketmq-broker-port-offset=0", "offset to 50", "--rocketmq-broker-port-offset=50"),
         ("--rocketmq-advertise=h:29866", "Add 10 to the advertised port", "--rocketmq-advertise=h:29876"),
         ("--listeners=rocketmq:b=127.0.0.1:9885", "Add 190 to the port", "--listeners=rocketmq:b=127.0.0.1:10075"),

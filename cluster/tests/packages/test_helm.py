@@ -31,6 +31,7 @@ def test_the_chart_passes_lint_and_refuses_wrong_values():
                           ("external.sourceRange=r", "no value external.sourceRange;"),
                           ("objectStore.bucket=b", "no value objectStore.bucket;"),
                           ("settings.object-store=s3://b", "as objectStore.url"),
+                          ("settings.rocketmq-broker-port-offset=0", "the chart chooses"),
                           (monitoring, "needs monitoring.")):
         assert words in helm("template", CHART, "--set", f"image=i,{values}").stderr
     rendered = helm("template", CHART, "--set", "image=i,keySecret=k,userSecret=u").stdout

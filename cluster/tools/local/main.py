@@ -13,7 +13,7 @@ from keys import key_file
 from link_cuts import allow_cuts, cut_file, describe, directions, present_cuts, set_cuts
 from nodes import (Cluster, ClusterError, Ports, Shape, default_root, lock, name_flag,
                    port_is_free, require_binary, wait_until)
-from ports import KINDS, SHARD_PORTS
+from ports import KINDS, SHARD_PERIOD, SHARD_PORTS
 from shards import shard_directories, shard_directory, shard_options, share_key, wait_joined
 
 # Commands that work on all shards unless --shard names one
@@ -90,7 +90,8 @@ def add_up_arguments(parser):
                                  f"{getattr(Ports(), kind)}, moved as far as the Kafka port is; or "
                                  f"CLUSTER_{kind.upper()}_PORT)")
     parser.add_argument("--port-offset", type=whole,
-                        help="added to every port (default 0, or CLUSTER_PORT_OFFSET)")
+                        help="added to every port (default 0, or CLUSTER_PORT_OFFSET). With shards, take a multiple "
+                             f"of {SHARD_PERIOD}, or RocketMQ's brokers move further")
 
 
 DESCRIPTIONS = {
@@ -189,9 +190,6 @@ def create_shards(arguments, directory):
         check_unchanged(arguments, existing, ports)
         check_shard_count(present, count)
     first = Cluster(directory, existing, None) if existing else Cluster.create(directory, nodes, ports, None)
-    if count > 1:
-        first.shape.ports = shard_ports(ports, 0)
-        first.save()
     for number in range(1, count):
         shape = Shape.read(shard_directory(directory, number) / "cluster.json")
         if shape is None or not shape.formatted:
@@ -234,8 +232,9 @@ def report_used_ports(cluster):
                 if not port_is_free(port):
                     taken.append(f"{port} ({kind} port of node {node.number})")
     if taken:
-        raise ClusterError(f"ports in use: {', '.join(taken)}. Choose others, for example with --port-offset 100. To "
-                           "see which processes use them, run: ss -ltnp")
+        other = cluster.shape.ports.offset + SHARD_PERIOD
+        raise ClusterError(f"ports in use: {', '.join(taken)}. Choose others, for example with --port-offset {other}. "
+                           "To see which processes use them, run: ss -ltnp")
 
 
 def print_nodes(cluster, leader):
@@ -251,6 +250,7 @@ def print_shards(shards, leaders):
         print(f"\nShard {number} is RocketMQ's broker holdfast-{number}. Page: http://{cluster.nodes[0].admin}/  "
               f"Logs and data: {cluster.directory}", end="")
         print_nodes(cluster, leader)
+        print(f"RocketMQ's brokers: {' '.join(node.rocketmq_broker for node in cluster.nodes)} (named in routes)")
     first, name = shards[0], name_flag(shards[0].directory)
     print(f"\nRocketMQ's clients see all shards at any node. Kafka and AMQP clients see separate clusters.\n"
           f"The program holdfast: {first.binary}\n"
@@ -296,6 +296,9 @@ def find(directory):
         if cluster is None:
             raise ClusterError(f"there is no cluster in {one}; start one with: cluster/up{name_flag([*shards][0])}")
     cluster = shards[directory]
+    if len(shards) > 1:
+        cluster.shape.ports = cluster.shape.ports.in_shard([*shards].index(directory))
+        cluster = Cluster(directory, cluster.shape, None)
     cluster.serve_options += shard_options([*shards].index(directory), [one.shape for one in shards.values()])
     allow_cuts(cluster)
     return cluster

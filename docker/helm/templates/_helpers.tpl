@@ -44,7 +44,10 @@ app.kubernetes.io/component: node
 {{/* Port of RocketMQ's broker. Each shard has its own. The port for outside clients is 1 higher. */}}
 {{- define "holdfast.brokerPort" -}}
 {{- $settings := .Values.settings | default dict }}
-{{- add 9876 (dig "rocketmq-broker-port-offset" (dig "shard" 0 $settings | mul 10 | add 1035) $settings) }}
+{{- if hasKey $settings "rocketmq-broker-port-offset" }}
+{{- fail "the chart chooses RocketMQ's ports; remove settings.rocketmq-broker-port-offset" }}
+{{- end }}
+{{- dig "shard" 0 $settings | mul 10 | add 10911 }}
 {{- end }}
 
 {{- define "holdfast.keySecret" -}}

@@ -147,10 +147,13 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         let subject = "the broker of listener \(broker.listener.name)"
         let distance = shardPorts.distance(from: broker.address.port)
         if distance > 0 {
+            let higher = Int(offset) + distance
+            let lower = higher - ShardPorts.period
+            let nearest = lower > 0 && distance > ShardPorts.period / 2 ? lower : higher
             // All listeners share the offset, and it is right for the earlier ones.
             let advice =
                 brokers.isEmpty
-                ? "Set rocketmq-broker-port-offset to \(Int(offset) + distance)"
+                ? "Set rocketmq-broker-port-offset to \(nearest)"
                 : "Add \(distance) to the port of that listener"
             throw ConfigurationError("\(subject) would have port \(broker.address.port), but \(rule). \(advice)")
         }

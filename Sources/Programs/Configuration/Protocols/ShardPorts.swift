@@ -10,7 +10,7 @@ struct ShardPorts: CustomStringConvertible {
     /// Number of consecutive ports of one shard. The next shard's ports follow them.
     static let count = 10
     /// Distance at which a shard's ports repeat. It divides 1,000, so that a mapping such as 30911:10911 is allowed.
-    private static let period = 200
+    static let period = 200
     /// The first port of shard 0. RocketMQ's default port is the one after it.
     private static let base = 10_910
 
