@@ -6,6 +6,7 @@ import pytest
 from confluent_kafka import Producer
 
 from amqp_client import Client
+from clusters import fail_if_crashed
 from history import QUIET
 from nodes import require_binary, wait_until
 from port_blocks import SHARD_BROKERS, next_offset
@@ -23,6 +24,8 @@ def pair():
     with ephemeral_shards("spool-shard", [next_offset(), next_offset()], require_binary(), [1, 1],
                           brokers=SHARD_BROKERS) as shards:
         yield shards
+        for shard in shards:
+            fail_if_crashed(shard)
 
 
 def test_a_spool_does_not_spread_a_topic(pair):
