@@ -147,7 +147,7 @@ extension FuzzTarget {
             first: 3, last: 4, timeMs: 5, stateLength: 6, writer: .init(index: 7, token: 8), counter: 9)
         return [
             .begin(HistoryID(1), token: 2, first: 3, reason: nil), .addWriter(token: 4), .mark(6, timeMs: 5),
-            .addBase(KeptBase(base)), .skip(first: 11), .expire(before: 2),
+            .addBase(KeptBase(base)), .skip(first: 11), .expire(before: 2), .releasePacks(through: 0),
         ]
     }
 

@@ -187,6 +187,7 @@ struct CommandCodingTests {
         .backups(.history(.addBase(KeptBase(base, madeAtMs: 9, format: 10)))), .backups(.history(.skip(first: 11))),
         .backups(.history(.expire(before: 2))), .testMark,
         .records(.addPack(PartitionKey(topic: 1, partition: 2), pack, generation: 3)),
+        .backups(.history(.releasePacks(through: 12))),
     ]
 
     private static let pack = Pack(

@@ -182,6 +182,10 @@ struct PackTests {
         let passed = try rig.build(10..<20).pack
         #expect(try rig.pack(0..<10))
         #expect(try !rig.add(passed))
+        let released = try rig.build(10..<20).pack
+        try rig.log(.releasePacks(through: released.id.counter))
+        try rig.log(.releasePacks(through: 0))
+        #expect(try !rig.add(released))
         let ofOldWriter = try rig.build(10..<20).pack
         try rig.log(.addWriter(token: 2))
         #expect(try !rig.add(ofOldWriter))

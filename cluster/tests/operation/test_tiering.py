@@ -436,6 +436,19 @@ def test_deleted_records_leave_the_bucket(words, tiered, bucket):
     assert metric(cluster.leader(), "holdfast_pack_bytes") == 0 and "pack-missing" not in alarms(cluster)
 
 
+def test_a_pack_whose_upload_was_given_up_leaves_the_bucket(tiered, bucket):
+    cluster = tiered(*SWEEPS)
+    logged = set(packs(bucket))
+    # The bucket takes packs, but does not return them, so the leader cannot log them.
+    bucket.proxy.fault = lambda request, body: (
+        buckets.error(503, "SlowDown") if request.method == "GET" and "/packs/" in request.path.partition("?")[0]
+        else bucket.proxy.forward(request, body))
+    command(cluster, "topic", "configure", "old", "remote.log.copy.disable=false")
+    wait_until(lambda: set(packs(bucket)) - logged, SECONDS, "a further pack")
+    command(cluster, "topic", "delete", "old", "--yes")
+    wait_until(lambda: await_upload(cluster) or not packs(bucket), SECONDS, "the packs to be deleted")
+
+
 def test_settings_that_would_lose_old_records_are_refused(cluster, bucket, new_cluster):
     on = "remote.storage.enable=true"
     assert "has no bucket" in command(cluster, "topic", "create", "never-tiered", "--config", on, code=1)

@@ -118,7 +118,7 @@ package struct BackupHistory: Equatable, Sendable {
     package private(set) var removals: [Removal] = []
     /// Last entry before the first change after the mark. The backup's own commands are no changes.
     package private(set) var savedThrough: UInt64
-    /// Highest counter of a pack that the current writer has logged; 0 if it has logged none.
+    /// Highest counter of a pack that the current writer has logged or released; 0 if there is none.
     package private(set) var packCounter: UInt64 = 0
     /// The retired packs of this history that a kept base may need, in the order of their retirement.
     package private(set) var retiredPacks: [RetiredPack] = []
@@ -196,6 +196,7 @@ package struct BackupHistory: Equatable, Sendable {
             bases.append(kept)
             exposedSinceMs = nil
         case .expire(let entry): bases.removeFirst(bases.dropLast().count { $0.base.last < entry })
+        case .releasePacks(let counter): packCounter = max(packCounter, counter)
         }
         if let oldest = bases.first?.base.last, retiredPacks.first?.entry ?? .max <= oldest {
             retiredPacks.removeAll { $0.entry <= oldest }
@@ -219,6 +220,8 @@ package enum HistoryCommand: Equatable, Sendable {
     case addBase(KeptBase)
     /// Releases the bases whose `last` is before this entry. The newest base stays.
     case expire(before: UInt64)
+    /// Gives up the current writer's packs through this counter that are not logged. A sweep may then delete them.
+    case releasePacks(through: UInt64)
 }
 
 // MARK: Coding
@@ -234,7 +237,7 @@ extension ByteReader {
 
 extension HistoryCommand: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
-        case begin, addWriter, mark, skip, addBase, expire
+        case begin, addWriter, mark, skip, addBase, expire, releasePacks
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -246,6 +249,7 @@ extension HistoryCommand: BinaryCodable {
         case .skip(let first): writer.write(Tag.skip, first)
         case .addBase(let base): writer.write(Tag.addBase, base)
         case .expire(let entry): writer.write(Tag.expire, entry)
+        case .releasePacks(let counter): writer.write(Tag.releasePacks, counter)
         }
     }
 
@@ -260,6 +264,7 @@ extension HistoryCommand: BinaryCodable {
         case .skip: self = .skip(first: try reader.index())
         case .addBase: self = .addBase(try reader.read())
         case .expire: self = .expire(before: try reader.index())
+        case .releasePacks: self = .releasePacks(through: try reader.read())
         }
     }
 }

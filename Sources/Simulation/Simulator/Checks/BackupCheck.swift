@@ -129,6 +129,14 @@ final class BackupCheck {
         }
     }
 
+    /// Names of the packs in a site's history that no partition has or had. Each must be logged or deleted soon.
+    func unloggedPacks(of site: Int) -> [String] {
+        bucket.names.filter { name in
+            guard let id = PackHistory.id(ofObject: name), id.history == sites[site].history?.id else { return false }
+            return !sites[site].packs.wasLogged(id)
+        }
+    }
+
     /// Checks that the bucket has the packs of a restored state, if the site promises that restore.
     private func requirePacks(of state: Broker, at index: UInt64, _ site: Int) throws(ViolationError) {
         guard let history = sites[site].history, !disturbed.contains(history.id),

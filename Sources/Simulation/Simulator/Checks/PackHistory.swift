@@ -72,6 +72,9 @@ struct PackHistory {
 
     func isRetired(_ id: PackID) -> Bool { retiredAt[id] != nil }
 
+    /// Whether a partition has or had the pack.
+    func wasLogged(_ id: PackID) -> Bool { live.contains(id) || isRetired(id) }
+
     /// Says why the bucket must keep a pack of the history; nil if the pack is garbage.
     func need(for id: PackID, in history: BackupHistory) -> String? {
         if live.contains(id) { return "it has live records" }

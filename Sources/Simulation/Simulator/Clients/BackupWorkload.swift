@@ -109,10 +109,12 @@ final class BackupWorkload {
 
     private func awaitSweep() {
         var garbage = check.garbagePacks(of: 0)
+        var unlogged = check.unloggedPacks(of: 0)
         // A sweep lists and deletes all older objects first, one request at a time.
         _ = simulation.wait(within: 3 * Simulation.livenessBound) {
             garbage.removeAll { bucket.contents($0) == nil }
-            return garbage.first.map { "O6: no sweep deletes \($0), which nothing needs" }
+            if !unlogged.isEmpty { unlogged = unlogged.filter(Set(check.unloggedPacks(of: 0)).contains) }
+            return (garbage.first ?? unlogged.first).map { "O6: no sweep deletes \($0), which nothing needs" }
         } backlog: {
             bucket.names.count
         }

@@ -149,6 +149,25 @@ private final class PackRig {
         #expect(try rig.checkPacks() >= 16)
     }
 
+    /// The bucket has the packs, but does not return them. No later pack and no later leader follows.
+    @Test(arguments: [
+        Command.topics(.delete(0)), .records(.delete(PartitionKey(topic: 0, partition: 0), before: 12)),
+        .topics(
+            .configure(topic: 0, changes: [.init(name: "remote.log.copy.disable", value: "true")], replacesAll: false)),
+    ])
+    func theSweepDeletesThePacksThatWereGivenUp(after command: Command) throws {
+        let rig = try PackRig()
+        rig.bucket.aim = { $0.operation == .get && PackRig.isPack($0.name) ? .failed : nil }
+        try rig.produce(12)
+        try #require(try !rig.packNames.isEmpty && rig.liveNames().isEmpty)
+        try rig.run(command)
+        rig.cluster.run(milliseconds: 5_000)
+        #expect(rig.packNames == [])
+        let index = try rig.leader().appliedIndex
+        rig.cluster.run(milliseconds: 500)
+        #expect(try rig.leader().appliedIndex <= index + 1, "the writer releases them only once")
+    }
+
     @Test func aDeletedTopicKeepsItsPacksForTheOlderBases() throws {
         let rig = try PackRig()
         try rig.produce(12)

@@ -179,6 +179,6 @@ final class BackupTask: CommitWaiter {
     private func startWorkers() {
         let parts = PartUploader(task: self, backup: backup, replica: replica)
         let bases = BaseKeeper(task: self, parts: parts, backup: backup, replica: replica)
-        workers = (parts, bases, PackWriter(history, leader: leader, backup: backup, replica: replica))
+        workers = (parts, bases, PackWriter(task: self, leader: leader, backup: backup, replica: replica))
     }
 }

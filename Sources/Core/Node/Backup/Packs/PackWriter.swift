@@ -20,7 +20,9 @@ final class PackWriter: CommitWaiter {
     private var reading: PackReading?
     /// Packs that are not applied yet, ascending by counter.
     private var uploads: [PackUpload] = []
+    private var isReleasing = false
 
+    private unowned let task: BackupTask
     private let bucket: BucketCheck
     private unowned let replica: Replica
     private let leader: Leader
@@ -30,7 +32,9 @@ final class PackWriter: CommitWaiter {
     private let history: HistoryID
     private let writer: WriterID
 
-    init(_ state: BackupHistory, leader: Leader, backup: ContinuousBackup, replica: Replica) {
+    init(task: BackupTask, leader: Leader, backup: ContinuousBackup, replica: Replica) {
+        let state = task.history
+        self.task = task
         self.leader = leader
         self.backup = backup
         self.replica = replica
@@ -49,6 +53,7 @@ final class PackWriter: CommitWaiter {
         for upload in uploads { upload.tick() }
         tiering.setFailure(due.isEmpty ? failureOfUploads : bucket.failure ?? failureOfUploads)
         proposeVerified()
+        releaseAbandoned()
         search()
         if !due.isEmpty { bucket.tick() }
         if bucket.isPassed { readNext() }
@@ -113,6 +118,7 @@ final class PackWriter: CommitWaiter {
         guard let (pack, pieces) = batches.builder.finish(as: id, storedIndex: batches.lastIndex) else { return }
         let upload = PackUpload(pack, pieces, plan: plan, tiering, replica)
         uploads.append(upload)
+        tiering.lastPack = id
         upload.tick()
         due.append(plan.key)
         readNext()
@@ -129,6 +135,13 @@ final class PackWriter: CommitWaiter {
             upload.isProposed = false
             return
         }
+    }
+
+    /// Lets the sweep delete the packs that were given up. It would otherwise keep them until a later pack is logged.
+    private func releaseAbandoned() {
+        guard uploads.isEmpty, !isReleasing, let last = tiering.lastPack, task.history.expects(last) else { return }
+        isReleasing = true
+        task.log(.releasePacks(through: last.counter)) { [unowned self] in isReleasing = false }
     }
 
     func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {

@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastPorts
 
 /// Status of the move of old records to the bucket, as each node with a bucket has it. Only a leader's `PackWriter`
@@ -18,6 +19,8 @@ package final class Tiering {
     let store: any ObjectStore
     /// Number of open requests. Those of an earlier term count until they end, because they hold their bytes.
     var openRequests = 0
+    /// The last pack whose upload this node has begun. It outlasts a `PackWriter`, which is replaced after a gap.
+    var lastPack: PackID?
     /// Tick at which `failure` has ceased to be nil.
     private var failingSince = 0
     private let context: ReplicaContext
