@@ -5,18 +5,32 @@ import HoldfastPorts
 @testable import HoldfastGatewayCore
 
 extension FuzzTarget {
+    private static var shardTopics: ShardTopics {
+        ShardTopics(["t", "u"].map { ShardTopic(name: $0, partitionCount: 4) }, queues: ["q"])
+    }
+
+    private static var sampleStatus: ShardStatus {
+        let listeners = [ListenerAddress("rocketmq", Endpoint(host: "a", port: 1))]
+        return ShardStatus(
+            shard: 1, cluster: ClusterID(high: 1, low: 2), term: 3, leader: NodeID(1),
+            voters: [.init(id: NodeID(1), works: true, listeners: listeners)], listed: [0, 1], heard: [0],
+            topicsDigest: shardTopics.digest)
+    }
+
     static let shardStatus = FuzzTarget(
-        "shard-status", "the status of another shard, with its nodes and topics",
+        "shard-status", "the status of another shard, with its nodes and topics, and its answer about names",
         seeds: {
-            let topics = ShardTopics(["t", "u"].map { ShardTopic(name: $0, partitionCount: 4) }, queues: ["q"])
-            let listeners = [ListenerAddress("rocketmq", Endpoint(host: "a", port: 1))]
-            let status = ShardStatus(
-                shard: 1, cluster: ClusterID(high: 1, low: 2), term: 3, leader: NodeID(1),
-                voters: [.init(id: NodeID(1), works: true, listeners: listeners)], listed: [0, 1], heard: [0],
-                topicsDigest: topics.digest)
-            return [topics, nil].map { ShardAnswer(status: status, index: 4, topics: $0).encoded }
+            let status = sampleStatus
+            let uses: [NameUse] = [.free, .queue, .topic(isFIFO: true, deduplicates: false), .reserved]
+            let names = ByteWriter.bytes { $0.write(NameAnswer(shard: 1, cluster: status.cluster, uses: uses)) }
+            return [shardTopics, nil].map { ShardAnswer(status: status, index: 4, topics: $0).encoded } + [names]
         },
         run: { input in
+            do throws(ShardCallError) {
+                require(try NameAnswer.uses(in: input, count: 4, of: sampleStatus).count == 4, "each name has a use")
+            } catch {
+                require(!error.reason.isEmpty, "a refused answer has a reason")
+            }
             var watch = ShardWatch(.init(shard: 1, addresses: ["a"]), first: 0, now: .zero)
             for call in watch.takeCalls(now: .zero) { watch.onAnswer(.success(input), from: call.target, now: .zero) }
             guard let status = watch.status else { return require(watch.topics.all.isEmpty, "topics need a status") }

@@ -124,8 +124,9 @@ package struct AdminGuard {
             return AdminError(403, "backup-only", "this token may only make backups")
         }
         if scope == .shard {
-            if isRead, request.path == ShardQuery.path { return nil }
-            return AdminError(403, "shard-only", "this token may only ask for the status of the shard")
+            if isRead, ShardRequest.paths.contains(request.path) { return nil }
+            return AdminError(
+                403, "shard-only", "this token may only ask for the status and the topic names of the shard")
         }
         if !isRead, scope != .admin {
             return AdminError(403, "read-only", "this token may only read; 'holdfast token' makes one for changes")

@@ -108,15 +108,15 @@ private final class SystemShardCalls: ShardCalls {
     }
 
     func ask(
-        _ address: String, ofShard shard: Int, _ query: ShardQuery,
+        _ address: String, ofShard shard: Int, _ request: ShardRequest,
         done: @escaping (Result<ByteSlice, ShardCallError>) -> Void
     ) {
         // Shards with the same cluster key accept each other's own tokens.
         let token = tokens[shard] ?? keys.map { AdminToken(.shard, key: $0.current) }
         let origin = address.hasPrefix(ShardConfiguration.securePrefix) ? address : "http://" + address
         getter.get(
-            origin: origin, target: query.target, headers: token.map { ["Authorization: Bearer " + $0.text] } ?? [],
-            maximumBytes: ShardAnswer.maximumBytes
+            origin: origin, target: request.target, headers: token.map { ["Authorization: Bearer " + $0.text] } ?? [],
+            maximumBytes: request.maximumAnswerBytes
         ) { outcome in
             switch outcome {
             case .success(let (status, body)): done(status == 200 ? .success(body) : .failure(Self.error(status, body)))

@@ -63,9 +63,16 @@ extension AdminHandler {
     var shardAlarms: [Alarm] {
         guard let shards = hub.shards else { return [] }
         let names = context.configuration.access.listenersOfShards
-        return shards.others.flatMap {
+        let ofStatuses = shards.others.flatMap {
             Alarm.ofShard($0, settings: shards.settings, listeners: names, on: localID, now: hub.now)
         }
+        let ofNames = shards.nameChecks.unanswering.map { shard, failure in
+            Alarm(
+                code: .shardSilent, node: localID,
+                text: "The leader of shard \(shard) does not tell node \(localID) which topic names it uses.",
+                advice: Alarm.adviceForSilentShard(failure))
+        }
+        return ofStatuses + ofNames
     }
 
     var spreadTopicAlarms: [Alarm] {
@@ -116,13 +123,17 @@ extension Alarm {
                         + "If the shard was restored, recovered or replaced, restart this node."))
         }
         if watch.isSilent(now: now) {
-            let cause = watch.failure.map { " The last failure: \($0)." } ?? ""
             alarms.append(
                 Alarm(
                     code: .shardSilent, node: node,
                     text: "Shard \(watch.shard) is down, has no leader, or cannot be reached from node \(node).",
-                    advice: "Run 'holdfast status' at that shard, and check the network to its admin ports." + cause))
+                    advice: adviceForSilentShard(watch.failure)))
         }
         return alarms
+    }
+
+    fileprivate static func adviceForSilentShard(_ failure: String?) -> String {
+        "Run 'holdfast status' at that shard, and check the network to its admin ports."
+            + (failure.map { " The last failure: \($0)." } ?? "")
     }
 }

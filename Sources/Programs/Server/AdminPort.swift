@@ -90,8 +90,8 @@ final class AdminPort: HTTPPortMetrics {
             context.audit.record(caller.event(kind, request.method, request.path.description, error.code))
             return refuse(reply, error)
         }
-        // Other requests from a shard's host must not make this shard silent. The reporter limits its waiting requests.
-        let isShardCall = scope == .shard && request.path == ShardQuery.path
+        // Other requests from a shard's host must not make this shard silent. Its own calls wait for 2 s at most.
+        let isShardCall = scope == .shard && ShardRequest.paths.contains(request.path)
         if AdminGuard.probes.contains(request.path) || scope == .admin || isShardCall {
             return route(request, reply, caller.unlimited)
         }
@@ -130,12 +130,15 @@ final class AdminPort: HTTPPortMetrics {
     }
 
     /// Answers another shard. The body is binary, and no part of the public API.
-    private func answerShard(_ request: HTTPRequest, _ respond: @escaping Responder) {
+    private func answerShard(_ request: ShardRequest, _ respond: @escaping Responder) {
         guard let shards = context.hub.shards else {
             return respond(AdminError(404, "not-found", "that node runs without the setting shards").response)
         }
-        shards.reporter.answer(ShardQuery { request.query($0) }) {
-            respond(HTTPResponse(contentType: "application/octet-stream", body: $0))
+        shards.answer(request) {
+            switch $0 {
+            case .success(let body): respond(HTTPResponse(contentType: "application/octet-stream", body: body))
+            case .failure(let error): respond(AdminError(503, "no-leader", error.reason).response)
+            }
         }
     }
 
@@ -148,7 +151,8 @@ final class AdminPort: HTTPPortMetrics {
         switch path {
         case "/metrics": serve = { [metrics] in metrics?.respond($0) }
         case "/status": serve = request.query("all") == "true" ? status.respondForAll : status.respond
-        case ShardQuery.path: serve = { [self] in answerShard(request, $0) }
+        case ShardQuery.path: serve = { [self] in answerShard(.status(ShardQuery(parameters: request.query)), $0) }
+        case NameQuery.path: serve = { [self] in answerShard(.names(NameQuery(parameters: request.query)), $0) }
         case PortDirectory.path: serve = { [context] in $0(PortDirectory(context).document().response) }
         case "/health/live": serve = { $0(.text("alive\n")) }
         // HAProxy can keep the connections of a node that answers 404, while it cuts those of a node that fails.

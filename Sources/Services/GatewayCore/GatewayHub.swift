@@ -152,7 +152,7 @@ package final class GatewayHub {
 
     /// Begins to exchange statuses with the other shards. Call it at most once, before the first client connects.
     package func joinShards(_ settings: ShardSettings, calls: any ShardCalls) {
-        shards = Shards(settings, calls: calls, node: node, proposer: proposer, protocols: protocols)
+        shards = Shards(settings, calls: calls, node: node, proposer: proposer, proxy: proxy, protocols: protocols)
         proposer.rules = shards?.spreadTopics
     }
 

@@ -67,7 +67,10 @@ import Testing
 
     @Test func aShardTokenAsksOnlyForTheShardsStatus() throws {
         #expect(try verdict("GET /shard/status?seen=1", bearer(.shard), reads: .nothing) == "served")
-        #expect(try verdict("GET /shard/status", reads: .publicNames) == "no-token")
+        #expect(try verdict("GET /shard/names?names=a,b", bearer(.shard), reads: .nothing) == "served")
+        for line in ["GET /shard/status", "GET /shard/names?names=a"] {
+            #expect(try verdict(line, reads: .publicNames) == "no-token")
+        }
         for line in ["POST /shard/status", "POST /api/v1/topic/delete", "GET /api/v1/messages", "GET /metrics"] {
             #expect(try verdict(line, bearer(.shard), reads: .nothing) == "shard-only", "\(line)")
         }

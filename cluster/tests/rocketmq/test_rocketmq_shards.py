@@ -7,6 +7,8 @@ import os
 import signal
 import ssl
 import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
 import pytest
@@ -265,6 +267,39 @@ def test_only_shard_0_creates_a_topic_on_a_send_and_only_after_a_status_from_eac
         link.send("new", b"creates it").ok()
     wait_names([first, second], TOPIC, "holdfast-1")
     wait_names([first, second], "new", "holdfast-0")
+
+
+@pytest.mark.slow(seconds=6)
+def test_a_send_does_not_spread_a_topic_that_is_newer_than_the_last_status(pair):
+    first, second = first_nodes(pair)
+    with connect(first.rocketmq_broker) as link:
+        first.signal(signal.SIGSTOP)
+        # This creation waits 2 s for shard 0. Meanwhile, shard 1 answers that shard's last request for a status.
+        update_topic(second.rocketmq_broker, "earlier", 1).ok()
+        update_topic(second.rocketmq_broker, TOPIC, 1).ok()
+        second.signal(signal.SIGSTOP)
+        first.signal(signal.SIGCONT)
+        assert link.send(TOPIC, b"at the wrong shard").code == NOT_AVAILABLE
+        second.signal(signal.SIGCONT)
+    wait_names([first, second], TOPIC, "holdfast-1")
+
+
+def test_kafka_clients_of_two_shards_create_each_topic_in_only_one(uneven_pair):
+    names = [f"topic-{number}" for number in range(30)]
+
+    def create(cluster):
+        producer = Producer({"bootstrap.servers": cluster.bootstrap, **QUIET})
+        created = set()
+        for name in names:
+            start.wait(SECONDS)
+            if producer.list_topics(name, SECONDS).topics[name].partitions:
+                created.add(name)
+        return created
+
+    start = threading.Barrier(2)
+    with ThreadPoolExecutor(2) as pool:
+        first, second = pool.map(create, uneven_pair)
+    assert first | second and not first & second
 
 
 def test_a_kafka_client_does_not_spread_a_topic_by_asking_for_it(pair):

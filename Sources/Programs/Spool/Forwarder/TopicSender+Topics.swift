@@ -97,11 +97,8 @@ extension TopicSender {
         }
         // If another shard has the topic, a second copy would change the key mapping for all other producers.
         // The progress topic has no other producers, and all deliveries need it.
-        if name != self.name, !settings.contains(where: { $0.name == ConfigEntry.notSpread.name }),
-            let refusal = try create(name, partitions: partitions, settings + [.notSpread], validateOnly: true)
-        {
-            return refusal
-        }
+        let maySpread = name == self.name || settings.contains { $0.name == ConfigEntry.notSpread.name }
+        let settings = maySpread ? settings : settings + [.notSpread]
         if let refusal = try create(name, partitions: partitions, settings, validateOnly: false) { return refusal }
         logger.info("topic created in the cluster", ["topic": name, "partitions": partitions])
         partitionCounts[name] = partitions

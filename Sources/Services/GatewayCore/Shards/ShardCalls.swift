@@ -51,8 +51,31 @@ package struct ShardQuery: Equatable, Sendable {
     }
 
     /// Path and query of the HTTP request.
+    var target: String { "\(Self.path)?topics=\(topics?.description ?? "")&seen=\(seen?.description ?? "")" }
+}
+
+/// A call to a node of another shard. No call changes anything there.
+package enum ShardRequest: Equatable, Sendable {
+    case status(ShardQuery)
+    case names(NameQuery)
+
+    /// Paths of all calls on the admin port.
+    package static let paths = [ShardQuery.path, NameQuery.path]
+
+    /// Path and query of the HTTP request.
     package var target: String {
-        "\(Self.path)?topics=\(topics?.description ?? "")&seen=\(seen?.description ?? "")"
+        switch self {
+        case .status(let query): query.target
+        case .names(let query): query.target
+        }
+    }
+
+    /// Maximum size of the answer, in bytes.
+    package var maximumAnswerBytes: Int {
+        switch self {
+        case .status: ShardAnswer.maximumBytes
+        case .names: NameAnswer.maximumBytes
+        }
     }
 }
 
@@ -61,12 +84,18 @@ package enum ShardCallError: Error, Equatable, Sendable {
     case unreachable(String)
     /// The call cannot succeed until an operator corrects a setting.
     case refused(String)
+
+    package var reason: String {
+        switch self {
+        case .unreachable(let reason), .refused(let reason): reason
+        }
+    }
 }
 
 /// Port for calls to the nodes of other shards. A call may be lost or late.
 package protocol ShardCalls: AnyObject {
-    /// Asks a node for the status of its shard. `done` runs once, on the event loop, with the bytes of a `ShardAnswer`.
+    /// Sends a request to a node. `done` runs once, on the event loop, with the bytes of the answer.
     func ask(
-        _ address: String, ofShard shard: Int, _ query: ShardQuery,
+        _ address: String, ofShard shard: Int, _ request: ShardRequest,
         done: @escaping (Result<ByteSlice, ShardCallError>) -> Void)
 }

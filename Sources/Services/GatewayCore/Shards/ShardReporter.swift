@@ -101,6 +101,12 @@ package final class ShardReporter {
         if !areTopicsStale { index = node.replica.appliedIndex }
     }
 
+    /// Use of a name in this node's state. It never counts what the status leaves out.
+    func use(of name: ByteString) -> NameUse {
+        guard let topic = node.replica.broker.topic(named: name) else { return .free }
+        return describe(topic).map(NameUse.init) ?? (listedName(ofQueue: topic) == nil ? .free : .queue)
+    }
+
     /// Name for `ShardTopics.queues`; nil for a topic, and for a queue that is left out. Auto-delete queues come and
     /// go, and each change sends the whole list again.
     private func listedName(ofQueue topic: Topic) -> ByteString? {

@@ -84,12 +84,6 @@ package struct ShardTopic: Equatable, Sendable {
     var deduplicates = false
     /// Whether the topic has `holdfast.second.broker.name`.
     package var wantsSecondName = false
-
-    /// The topic's setting that needs a topic in one shard; nil if it has none.
-    var singleShardSetting: ByteString? {
-        if isFIFO { return "\(SubscriptionSettings.messageTypeName)=fifo" }
-        return deduplicates ? DedupSettings.windowName : nil
-    }
 }
 
 /// All topics of a shard, and the names of some queues. The internal topics of protocols are left out.
@@ -143,7 +137,7 @@ package struct ShardTopics: Sendable {
 /// Answer to a `ShardQuery`.
 package struct ShardAnswer: Sendable {
     /// Maximum size of an answer, in bytes. It has room for 200,000 topics and 250,000 queues with the longest names.
-    package static let maximumBytes = 96 << 20
+    static let maximumBytes = 96 << 20
     /// The letters "HFS1".
     private static let magic: UInt32 = 0x4846_5331
 

@@ -58,6 +58,11 @@ package struct ShardWatch {
 
     package func works(now: Instant) -> Bool { status != nil && !isSilent(now: now) }
 
+    /// Use of a name in the shard, by its last status.
+    func use(of name: ByteString) -> NameUse {
+        topics[name].map(NameUse.init) ?? (topics.queues.contains(name) ? .queue : .free)
+    }
+
     /// The first address that shows a wrong setting, with the reason.
     package var refusal: String? { targets.lazy.compactMap(\.refusal).first }
 
@@ -96,12 +101,8 @@ package struct ShardWatch {
             // A late answer says nothing about the present.
             isGood = try adopt(answer, asOf: min(now, start + Self.patience))
         } catch {
-            switch error {
-            case .unreachable(let reason): failure = "\(addresses[target]): \(reason)"
-            case .refused(let reason):
-                failure = "\(addresses[target]): \(reason)"
-                targets[target].refusal = failure
-            }
+            failure = "\(addresses[target]): \(error.reason)"
+            if case .refused = error { targets[target].refusal = failure }
         }
         targets[target].startedAt = nil
         targets[target].endedAt = now

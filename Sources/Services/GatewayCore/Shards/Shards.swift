@@ -1,32 +1,36 @@
+import HoldfastBroker
 import HoldfastBytes
+import HoldfastLeaderProxy
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
 
-/// A node's knowledge of the other shards. Each query is answered from memory, so no client waits for another shard.
+/// A node's knowledge of the other shards. Routes come from memory. Only changes of topics wait for another shard.
 package final class Shards {
-    /// Time within which other shards normally hear of a change: a heartbeat, a tick and a call, with a margin.
-    private static let announcementTime = Duration.milliseconds(500)
-
     package let settings: ShardSettings
     /// The other shards, by ascending number.
     package private(set) var others: [ShardWatch]
     package let reporter: ShardReporter
     package private(set) lazy var spreadTopics = SpreadTopics(self, replica: node.replica, proposer: proposer)
+    package private(set) lazy var nameChecks = NameChecks(self, calls: calls, replica: node.replica, clock: node.clock)
     private let node: Node
     private let proposer: Proposer
+    private let proxy: LeaderProxy
     private let calls: any ShardCalls
     private var timeWithoutLeader = Duration.zero
-    private var announcements = Deque<(due: Instant, completion: () -> Void)>()
 
-    init(_ settings: ShardSettings, calls: any ShardCalls, node: Node, proposer: Proposer, protocols: ProtocolRegistry)
-    {
+    init(
+        _ settings: ShardSettings, calls: any ShardCalls, node: Node, proposer: Proposer, proxy: LeaderProxy,
+        protocols: ProtocolRegistry
+    ) {
         self.settings = settings
         self.calls = calls
         self.node = node
         self.proposer = proposer
+        self.proxy = proxy
         others = settings.others.map { ShardWatch($0, first: Int(node.replica.node.rawValue), now: node.clock.now) }
         reporter = ShardReporter(settings, node: node, protocols: protocols)
+        proxy.serve(NameQuery.self) { [unowned self] query, _, respond in answerOnLeader(query, respond) }
     }
 
     /// The first shard without a current status. It may have any topic, because it may only be cut off.
@@ -46,9 +50,31 @@ package final class Shards {
     /// The first other shard that has a queue with this stored name, by the last statuses.
     package func holder(ofQueue name: ByteString) -> ShardWatch? { others.first { $0.topics.queues.contains(name) } }
 
-    /// Calls `completion` when the other shards have had time to hear of the changes so far.
-    package func afterAnnouncing(_ completion: @escaping () -> Void) {
-        announcements.append((node.clock.now + Self.announcementTime, completion))
+    /// Answers another shard. `respond` runs once.
+    package func answer(_ request: ShardRequest, _ respond: @escaping (Result<ByteSlice, ShardCallError>) -> Void) {
+        switch request {
+        case .status(let query): reporter.answer(query) { respond(.success($0)) }
+        case .names(let query):
+            proxy.call(query, deadline: node.clock.now + ShardWatch.patience) { result in
+                guard case .success(let answer) = result else {
+                    return respond(.failure(.unreachable("no leader answers")))
+                }
+                var writer = ByteWriter()
+                writer.write(answer)
+                respond(.success(writer.finish()))
+            }
+        }
+    }
+
+    private func answerOnLeader(_ query: NameQuery, _ respond: @escaping (Result<NameAnswer, OperationError>) -> Void) {
+        // The reservations come first. One that ends during the wait may leave a proposal that the wait does not cover.
+        let reserved = nameChecks.reserved
+        proposer.confirmLeadership(awaitsProposals: true, deadline: node.clock.now + ShardWatch.patience) {
+            [weak self] error in
+            guard let self, error == nil else { return respond(.failure(error ?? .notLeader)) }
+            let uses = query.names.map { reserved.contains($0) ? .reserved : self.reporter.use(of: $0) }
+            respond(.success(NameAnswer(shard: settings.own, cluster: node.identity.cluster, uses: uses)))
+        }
     }
 
     func onTopicsChanged() {
@@ -65,19 +91,19 @@ package final class Shards {
         reporter.heard = others.filter { $0.works(now: now) }.map(\.shard)
         reporter.tick(now: now)
         spreadTopics.tick(now: now)
-        while let first = announcements.first, first.due <= now { announcements.removeFirst().completion() }
+        nameChecks.tick(now: now)
     }
 
     private func start(_ call: ShardWatch.Call, at position: Int) {
         let watch = others[position]
-        calls.ask(watch.addresses[call.target], ofShard: watch.shard, call.query) { [weak self] result in
+        calls.ask(watch.addresses[call.target], ofShard: watch.shard, .status(call.query)) { [weak self] result in
             guard let self else { return }
             others[position].onAnswer(result, from: call.target, now: node.clock.now)
         }
     }
 
     func abandon() {
-        announcements = []
+        nameChecks.abandon()
         reporter.abandon()
         proposer.rules = nil
     }

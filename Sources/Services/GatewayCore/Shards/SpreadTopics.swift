@@ -2,13 +2,15 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 import HoldfastOperations
+import HoldfastPorts
 import HoldfastQueues
 
 /// Keeps the rules for topics that are in several shards.
 ///
-/// - Order by key and deduplication need a topic in one shard. The leader refuses each command that would break that.
-///   It also refuses while a shard is silent, because that shard may have created the topic since its last status.
-///   Statuses may be late, so two shards can still break it together. That is a `Conflict`.
+/// - Order by key and deduplication need a topic in one shard, and only a user's command spreads a topic. The leader
+///   asks the other shards first (`NameChecks`), and refuses each command that would or might break these rules.
+/// - A user can create a topic while another shard is silent. If that shard has it with FIFO or deduplication,
+///   that is a `Conflict`.
 /// - The leader logs `ConfigEntry.spreadMark` for each spread topic. Statuses are lost at a restart, and the mark must
 ///   outlast the topic in the other shard.
 package final class SpreadTopics: CommandRules {
@@ -18,6 +20,17 @@ package final class SpreadTopics: CommandRules {
         package let setting: ByteString
         /// Another shard that has the topic.
         package let shard: Int
+    }
+
+    /// Use of one name in the other shards.
+    private struct Usage {
+        /// The shards that have a topic or a queue with the name, ascending.
+        var users: [(shard: Int, use: NameUse)] = []
+        /// The first shard whose use is not known for sure.
+        var silentShard: Int?
+
+        var holders: [(shard: Int, use: NameUse)] { users.filter(\.use.isTopic) }
+        var mayBeSpread: Bool { silentShard != nil || !holders.isEmpty }
     }
 
     private static let maximumConflicts = 10
@@ -47,38 +60,88 @@ package final class SpreadTopics: CommandRules {
     // MARK: Commands
 
     package func reviewed(_ command: Command) throws(BrokerError) -> Command {
+        try reviewed(command) { usage(of: $0, answers: nil) }
+    }
+
+    package func prepare(_ commands: [Command], deadline: Instant, _ completion: @escaping (Review?) -> Void) {
+        let names = Set(commands.compactMap(nameToCheck))
+        if names.isEmpty { return completion(review(with: [:])) }
+        shards.nameChecks.check(names.sorted(), deadline: deadline) { [unowned self] in completion($0.map(review)) }
+    }
+
+    private func review(with answers: NameChecks.Uses) -> Review {
+        { [unowned self] command throws(BrokerError) in
+            // A command that the statuses refuse has no answers. Only this review names the right shard for it.
+            _ = try reviewed(command)
+            return try reviewed(command) { usage(of: $0, answers: Self.needsCheck($0) ? answers[$0] ?? [:] : nil) }
+        }
+    }
+
+    /// The name on whose use in other shards the command depends. Nil if there is none, or if the statuses already
+    /// refuse the command.
+    private func nameToCheck(for command: Command) -> ByteString? {
+        var needed: ByteString?
+        do throws(BrokerError) {
+            _ = try reviewed(command) { name in
+                needed = name
+                return usage(of: name, answers: nil)
+            }
+        } catch {
+            return nil
+        }
+        return needed.flatMap { Self.needsCheck($0) ? $0 : nil }
+    }
+
+    /// Each shard has its own topics for a group, and `apply` refuses an illegal name.
+    private static func needsCheck(_ name: ByteString) -> Bool {
+        !TopicName.isOfGroup(name) && TopicName.invalidReason(of: name) == nil
+    }
+
+    /// Takes the use in each shard from `answers`. A shard without an answer counts as silent.
+    /// If `answers` is nil, the statuses count.
+    private func usage(of name: ByteString, answers: [Int: NameUse]?) -> Usage {
+        var usage = Usage(silentShard: answers == nil ? shards.unheard : nil)
+        for watch in shards.others {
+            if let answers, answers[watch.shard] == nil { usage.silentShard = usage.silentShard ?? watch.shard }
+            let use = answers?[watch.shard] ?? watch.use(of: name)
+            if use != .free { usage.users.append((watch.shard, use)) }
+        }
+        return usage
+    }
+
+    /// Calls `usage` only if the result depends on other shards.
+    private func reviewed(_ command: Command, usage: (ByteString) -> Usage) throws(BrokerError) -> Command {
         let mark = ConfigEntry.spreadMark
         switch command {
         case .topics(.create(let name, let id, let count, let configs, let isAutomatic)):
-            guard shards.reporter.lists(name), replica.broker.topicNumber(named: name) == nil else { return command }
-            if isAutomatic || configs.contains(.notSpread) { try requireUnused(name, isAutomatic: isAutomatic) }
-            guard mayBeSpread(name) else { return command }
-            for (watch, topic) in shards.holders(of: name) {
-                guard let setting = topic.singleShardSetting else { continue }
-                throw .invalidConfig(
-                    name: "the topic's shard", value: "\(shards.settings.own)",
-                    expected: "\(watch.shard), because shard \(watch.shard) has topic '\(name)' with \(setting), "
-                        + "which needs a topic in one shard")
+            guard shards.reporter.lists(name) else { return command }
+            // A deletion that is not applied yet would let the command pass without a check.
+            if replica.broker.topicNumber(named: name) != nil { throw .topicExists(name: name) }
+            let usage = usage(name)
+            if isAutomatic || configs.contains(.notSpread) { try requireUnused(name, usage, isAutomatic: isAutomatic) }
+            guard usage.mayBeSpread else { return command }
+            for (shard, use) in usage.holders {
+                guard let setting = use.singleShardSetting else { continue }
+                throw wrongShard(shard, has: "topic '\(name)' with \(setting), which needs a topic in one shard")
             }
-            for entry in configs { try check(entry, of: name) }
+            for entry in configs { try check(entry, of: name, usage) }
             let marked = configs.filter { $0.name != mark.name } + [mark]
             return .topics(
                 .create(name: name, id: id, partitionCount: count, configs: marked, isAutomatic: isAutomatic))
         case .topics(.configure(let number, let changes, let replacesAll)):
-            guard let topic = replica.broker.topic(number: number), topic.queue == nil, mayBeSpread(topic.name) else {
-                return command
-            }
+            guard let topic = replica.broker.topic(number: number), topic.queue == nil else { return command }
             for change in changes {
                 if change.name == mark.name, change.value != mark.value, topic.hasSpreadMark {
-                    try requireOneShard(for: .notSpread, of: topic.name, otherwise: mark.value)
+                    try requireOneShard(for: .notSpread, of: topic.name, usage(topic.name), otherwise: mark.value)
                 }
                 // Tools repeat the settings that a topic has already.
                 guard let entry = change.value.map({ ConfigEntry(name: change.name, value: $0) }),
                     !topic.overrides.contains(entry)
                 else { continue }
-                try check(entry, of: topic.name)
+                try check(entry, of: topic.name, usage(topic.name))
             }
-            guard replacesAll, topic.hasSpreadMark, !changes.contains(Self.marking) else { return command }
+            guard replacesAll, topic.hasSpreadMark, !changes.contains(Self.marking), usage(topic.name).mayBeSpread
+            else { return command }
             return .topics(.configure(topic: number, changes: changes + [Self.marking], replacesAll: true))
         default: return command
         }
@@ -88,37 +151,39 @@ package final class SpreadTopics: CommandRules {
         ConfigChange(name: ConfigEntry.spreadMark.name, value: ConfigEntry.spreadMark.value)
     }
 
-    private func mayBeSpread(_ name: ByteString) -> Bool { shards.unheard != nil || !shards.holders(of: name).isEmpty }
+    private func wrongShard(_ other: Int, has thing: String) -> BrokerError {
+        .invalidConfig(
+            name: "the topic's shard", value: "\(shards.settings.own)",
+            expected: "\(other), because shard \(other) has \(thing)")
+    }
 
     /// Throws if another shard has or may have a topic or a queue with this name. A second topic would move the keys of
     /// RocketMQ's producers, or take those producers away from the queue.
-    private func requireUnused(_ name: ByteString, isAutomatic: Bool) throws(BrokerError) {
-        if let other = shards.holders(of: name).first?.watch ?? shards.holder(ofQueue: name) {
-            if isAutomatic { throw .unknownTopic }
-            throw .invalidConfig(
-                name: "the topic's shard", value: "\(shards.settings.own)",
-                expected: "\(other.shard), because shard \(other.shard) has a topic or queue '\(name)'")
+    private func requireUnused(_ name: ByteString, _ usage: Usage, isAutomatic: Bool) throws(BrokerError) {
+        if let other = usage.holders.first ?? usage.users.first {
+            throw isAutomatic ? .unknownTopic : wrongShard(other.shard, has: "a topic or queue '\(name)'")
         }
-        if let shard = shards.unheard { throw .shardSilent(shard, topic: name) }
+        if let shard = usage.silentShard { throw .shardSilent(shard, topic: name) }
     }
 
     /// Throws if the setting needs a topic in one shard, and the topic may be spread.
-    private func check(_ entry: ConfigEntry, of name: ByteString) throws(BrokerError) {
+    private func check(_ entry: ConfigEntry, of name: ByteString, _ usage: @autoclosure () -> Usage) throws(BrokerError)
+    {
         let isFIFO = entry == SubscriptionSettings.fifoTopic
         guard isFIFO || entry.name == DedupSettings.windowName && Int64(entry.value) != 0 else { return }
-        try requireOneShard(for: entry, of: name, otherwise: isFIFO ? "normal" : "0")
+        try requireOneShard(for: entry, of: name, usage(), otherwise: isFIFO ? "normal" : "0")
     }
 
     /// Throws if the topic may be spread. `allowed` is the value that the setting may have then.
     private func requireOneShard(
-        for entry: ConfigEntry, of name: ByteString, otherwise allowed: ByteString
+        for entry: ConfigEntry, of name: ByteString, _ usage: Usage, otherwise allowed: ByteString
     ) throws(BrokerError) {
-        if let other = shards.holders(of: name).first?.watch {
+        if let other = usage.holders.first {
             throw .invalidConfig(
                 name: entry.name, value: entry.value,
                 expected: "\(allowed), because shard \(other.shard) has topic '\(name)', too")
         }
-        if let shard = shards.unheard { throw .shardSilent(shard, topic: name) }
+        if let shard = usage.silentShard { throw .shardSilent(shard, topic: name) }
     }
 
     // MARK: Marks and conflicts
@@ -151,7 +216,7 @@ package final class SpreadTopics: CommandRules {
             else { continue }
             count += 1
             if !topic.hasSpreadMark { unmarked.append(topic.number) }
-            let setting = ([own] + holders.map(\.topic)).compactMap(\.singleShardSetting).first
+            let setting = ([own] + holders.map(\.topic)).compactMap { NameUse($0).singleShardSetting }.first
             if let setting, conflicts.count < Self.maximumConflicts {
                 conflicts.append(Conflict(topic: own.name, setting: setting, shard: first.watch.shard))
             }

@@ -2,6 +2,7 @@ import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastQueues
 
 /// Commands that are proposed together and completed together, usually those of one request.
 package final class CommandBatch: CommitWaiter {
@@ -34,11 +35,28 @@ package final class CommandBatch: CommitWaiter {
         rules: (any CommandRules)? = nil
     ) {
         if commands.isEmpty { return finish() }
-        for (position, var command) in commands.enumerated() {
+        for (position, command) in commands.enumerated() {
             do throws(BrokerError) {
                 try rights.require(command)
                 try replica.requireBucket(for: command)
-                if let rules { command = try rules.reviewed(command) }
+            } catch {
+                complete(position, .applied(.refused(error)))
+            }
+        }
+        guard let rules else { return append(commands, by: author, to: replica) { $0 } }
+        let allowed = zip(commands, outcomes).filter { $1 == nil }.map(\.0)
+        rules.prepare(allowed, deadline: deadline) { [self] review in
+            if let review { return append(commands, by: author, to: replica, review) }
+            for position in commands.indices { complete(position, .notLeading) }
+        }
+    }
+
+    /// Appends the commands that have no outcome yet.
+    private func append(_ commands: [Command], by author: Principal, to replica: Replica, _ review: CommandRules.Review)
+    {
+        for (position, var command) in commands.enumerated() where outcomes[position] == nil {
+            do throws(BrokerError) {
+                command = try review(command).withoutConditions
             } catch {
                 complete(position, .applied(.refused(error)))
                 continue
@@ -84,6 +102,17 @@ package final class CommandBatch: CommitWaiter {
         let completion = completion
         self.completion = nil
         completion?(outcomes.compactMap { $0 })
+    }
+}
+
+extension Command {
+    /// The command without `ConfigEntry.notSpread`, which is a condition of a creation and no setting of the topic.
+    fileprivate var withoutConditions: Command {
+        guard case .topics(.create(let name, let id, let count, let configs, let isAutomatic)) = self else {
+            return self
+        }
+        let settings = configs.filter { $0 != .notSpread }
+        return .topics(.create(name: name, id: id, partitionCount: count, configs: settings, isAutomatic: isAutomatic))
     }
 }
 

@@ -6,8 +6,15 @@ import HoldfastPorts
 
 /// Rules that depend on more than the replicated state, so that only the leader can check them.
 package protocol CommandRules: AnyObject {
-    /// Returns the command to propose in place of `command`. Throws if the command breaks a rule.
+    /// Returns the command to propose in place of the given one. Throws if that breaks a rule.
+    typealias Review = (Command) throws(BrokerError) -> Command
+
+    /// Reviews a command by what this node knows now, which may be outdated. It serves for previews.
     func reviewed(_ command: Command) throws(BrokerError) -> Command
+
+    /// Gathers the facts that `commands` depend on. `completion` gets their review, which holds only during that call.
+    /// It gets nil if leadership has ended, and may get no call after `deadline`.
+    func prepare(_ commands: [Command], deadline: Instant, _ completion: @escaping (Review?) -> Void)
 }
 
 extension Replica {

@@ -56,7 +56,7 @@ struct ShardTests {
     // MARK: Routes
 
     @Test func everyNameServerKnowsAllShards() throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         try shards[1].createTopic("one", partitions: 3)
         shards.run()
         for shard in 0...1 {
@@ -77,7 +77,7 @@ struct ShardTests {
 
     @Test(arguments: ["DefaultCluster", "holdfast-0"] as [ByteString])
     func aTopicWithTheNameOfABrokerHasOneRoute(name: ByteString) throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         try shards[1].createTopic(name)
         shards.run()
         for shard in 0...1 { #expect(try names(name, at: shards[shard]) == ["holdfast-1"]) }
@@ -85,7 +85,7 @@ struct ShardTests {
 
     /// Schedule 1: a producer must not retry at a second name of a shard that hangs.
     @Test func onlyATopicInOneShardHasASecondName() throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         try shards[1].createTopicWithSecondName()
         shards.run()
         for shard in 0...1 { #expect(try names("two", at: shards[shard]) == ["holdfast-1", "holdfast-1-w"]) }
@@ -95,7 +95,7 @@ struct ShardTests {
     }
 
     @Test func aShardWithoutAMajorityRefusesAtOnceAndLeavesTheRoutes() throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         try shards[1].createTopic("one")
         shards.run()
         for follower in shards[1].followers { shards[1].nodes.crash(follower, losesPower: false) }
@@ -113,7 +113,7 @@ struct ShardTests {
 
     /// Schedule 6: the cut-off node is the old leader.
     @Test func aCutOffNodeNeitherSilencesItsShardNorStaysInRoutes() throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         let old = shards[1].leader
         shards[1].isolate(old)
         shards.run(milliseconds: 9000)
@@ -126,7 +126,7 @@ struct ShardTests {
 
     /// Schedule 4.
     @Test(arguments: [0, 1]) func popAndGRPCConsumersGetAQueueOfEachShard(asked: Int) throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         let body = ByteSlice(utf8: #"{"topic":"t","consumerGroup":"g","clientId":"c"}"#)
         let json = try JSONValue(body: try shards[asked].connect().call(.init(.queryAssignment, body: body)).body)
         let assigned = json["messageQueueAssignments"]?.elements.compactMap { $0["messageQueue"]?["brokerName"]?.name }
@@ -146,7 +146,7 @@ struct ShardTests {
     }
 
     @Test func receiptsAndTablesNameTheirOwnShard() throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         let client = try shards[1].connect()
         try client.call(.send("m"))
         let receipt = try #require(try pop(client).first?.properties["POP_CK"])
@@ -157,7 +157,7 @@ struct ShardTests {
 
     /// `mqadmin consumerProgress` asks only the shards in the route of the group's retry topic.
     @Test func aHeartbeatAddsItsShardToTheRouteOfTheRetryTopic() throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         #expect(try names("%RETRY%g", at: shards[0]) == ["holdfast-0"])
         let client = try shards[1].connect()
         try client.call(.join("c") { $0.model = .broadcasting })
@@ -172,7 +172,7 @@ struct ShardTests {
 
     /// Schedule 5: shard 0 has had no status, and "one" exists in shard 1.
     @Test func aSendCreatesATopicOnlyInShard0AndAfterAllStatuses() throws {
-        let shards = try TwoShards(unreachable: [1])
+        let shards = try ShardRig(unreachable: [1])
         try shards[1].createTopic("one")
         for request in [RemotingCommand.route("one"), .send("m", to: "one")] {
             #expect(try shards[0].connect().code(request) == .serviceNotAvailable)
@@ -193,7 +193,7 @@ struct ShardTests {
 
     /// Schedule 5 with an old status: shard 1 is only cut off, and creates "one" meanwhile.
     @Test func noUseCreatesATopicWhileAShardIsSilent() throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         let topics = try shards[0].hub.topics
         try shards[0].createTopic("plain")
         try shards[0].createTopic("ordered", [Self.fifo.name: "fifo"])
@@ -218,7 +218,7 @@ struct ShardTests {
     }
 
     @Test func everyNameServerLeadsToAQueueAndNoUseCreatesATopicWithItsName() throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         try shards[1].declareQueue("jobs")
         shards.run(milliseconds: 1000)
         for shard in 0...1 { #expect(try names("jobs", at: shards[shard]) == ["holdfast-1"]) }
@@ -232,7 +232,7 @@ struct ShardTests {
     }
 
     @Test func aQueueDoesNotTakeTheRouteOfATopicInAnotherShard() throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         try shards[1].createTopic("one")
         try shards[0].declareQueue("one")
         shards.run(milliseconds: 1000)
@@ -241,7 +241,7 @@ struct ShardTests {
 
     /// Schedule 2, and the same for order by key.
     @Test(arguments: [fifo, window]) func orderAndDeduplicationNeedATopicInOneShard(setting: ConfigChange) throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         let (first, second) = (try shards[0].hub.topics, try shards[1].hub.topics)
         for replacesAll in [false, true] {
             let change = try first.planConfigs(of: "t", [setting], replacesAll: replacesAll)
@@ -259,21 +259,20 @@ struct ShardTests {
     }
 
     @Test func mqadminMakesAFIFOTopicInOneShardOnly() throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         let (first, second) = (try shards[0].connect(), try shards[1].connect())
         #expect(try first.code(update("t", isFIFO: true)) == .systemError)
-        let opaque = first.post(update("f", isFIFO: true))
-        shards.run(milliseconds: 450)
-        #expect(try first.take().isEmpty)
-        #expect(try first.response(to: opaque).responseCode == .success)
+        shards.delay = { request, _ in if case .status = request { nil } else { 0 } }
+        #expect(try first.code(update("f", isFIFO: true)) == .success)
         #expect(try second.code(update("f", isFIFO: true)) == .systemError && second.code(update("f")) == .systemError)
     }
 
-    @Test func aRaceIsAConflictUntilTheSettingIsRemoved() throws {
-        let shards = try TwoShards()
-        shards.unreachable = [0, 1]
+    @Test func aCreationDuringACutIsAConflictUntilTheSettingIsRemoved() throws {
+        let shards = try ShardRig()
+        shards.unreachable = [0]
         try shards[0].createTopic("r", [Self.fifo.name: "fifo"])
         try shards[1].createTopic("r")
+        shards.run(milliseconds: 2000)
         shards.unreachable = []
         shards.run(milliseconds: 2000)
         for shard in 0...1 { #expect(try shards[shard].hub.shards?.spreadTopics.conflicts.map(\.topic) == ["r"]) }
@@ -287,7 +286,7 @@ struct ShardTests {
     /// Schedule 3. Both shards have created "t" before they knew of each other. Its partition is not young, so a new
     /// group would begin at the end.
     @Test(arguments: [0, 1]) func aGroupWithoutAnOffsetBeginsAtTheLogStartOfASpreadTopic(shard: Int) throws {
-        let shards = try TwoShards()
+        let shards = try ShardRig()
         let (cluster, other) = (shards[shard], shards[1 - shard])
         let client = try cluster.connect()
         for body in ["deleted", "a", "b"] { try client.call(.send(body)) }
@@ -302,7 +301,7 @@ struct ShardTests {
 
     /// Schedule 3, while the first shard is down.
     @Test func aTopicThatMayBeSpreadIsMarkedAtItsCreation() throws {
-        let shards = try TwoShards(unreachable: [0])
+        let shards = try ShardRig(unreachable: [0])
         #expect(try shards[1].connect().code(update("x")) == .success && hasMark("x", shards[1]))
         #expect(try shards[1].connect().code(update("f", isFIFO: true)) == .serviceNotAvailable)
         let removal = try shards[1].hub.topics.planConfigs(of: "x", [.init(name: "holdfast.spread", value: nil)])

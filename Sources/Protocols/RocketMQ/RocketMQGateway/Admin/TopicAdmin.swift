@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastLeaderProxy
+import HoldfastQueues
 import HoldfastRocketMQWire
 
 /// Creates, deletes, lists and describes topics. The topics of queues are left to AMQP and the admin API.
@@ -37,11 +38,12 @@ final class TopicAdmin {
                 if !job.rights.allowCreating(topic: topic.storedName) { try job.responder.require(.create, topic) }
                 job.rights.auditCreation(of: topic)
                 return gateway.topics.create(
-                    topic, partitions: count, isFIFO: isFIFO == true, by: job.rights, deadline: job.deadline
+                    topic, partitions: count, adding: isFIFO == true ? SubscriptionSettings.fifoTopic : nil,
+                    by: job.rights, deadline: job.deadline
                 ) { result in
                     switch result {
                     // Another client may have created the topic first.
-                    case .success(let shape): Self.setType(of: topic, shape, isFIFO, job) { Self.created(isFIFO, job) }
+                    case .success(let shape): Self.setType(of: topic, shape, isFIFO, job) { job.respond() }
                     case .failure(let error): job.fail(error)
                     }
                 }
@@ -59,12 +61,6 @@ final class TopicAdmin {
             guard isFIFO == true else { return Self.setType(of: topic, found, isFIFO, job) { job.change(growth) } }
             job.change(growth) { Self.setType(of: topic, found, isFIFO, job) { job.respond() } }
         }
-    }
-
-    /// Responds to a creation. `updateTopic -c` goes to the next shard at once, which must know a FIFO topic by then.
-    private static func created(_ isFIFO: Bool?, _ job: AdminJob) {
-        guard isFIFO == true, let shards = job.responder.session.gateway.hub.shards else { return job.respond() }
-        shards.afterAnnouncing { job.respond() }
     }
 
     /// Calls `proceed` when the topic has the wanted type. A failure ends the job.

@@ -2,6 +2,7 @@ import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastQueues
 import HoldfastRocketMQWire
 
 /// Handles the calls with which a client starts, stays known and ends: routes, settings and heartbeats.
@@ -37,7 +38,8 @@ struct GRPCClient {
             && request.rights.allowCreating(topic: topic.storedName) && groups.allowsAutoCreation(of: topic)
         let lookUp = {
             guard creates else { return topics.catchUp(deadline: call.leaderDeadline, completion: finish) }
-            topics.create(topic, partitions: Self.newPartitions, by: rights, deadline: call.leaderDeadline) {
+            let deadline = call.leaderDeadline
+            topics.create(topic, partitions: Self.newPartitions, adding: .notSpread, by: rights, deadline: deadline) {
                 finish($0.error)
             }
         }

@@ -257,7 +257,9 @@ final class Sends {
         guard creates else { return gateway.topics.catchUp(deadline: deadline, completion: resume) }
         let count = min(max(Int(header.defaultPartitionCount), 1), Routes.templatePartitions)
         request.rights.auditCreation(of: topic)
-        gateway.topics.create(topic, partitions: count, by: request.rights, deadline: deadline) { resume($0.error) }
+        gateway.topics.create(topic, partitions: count, adding: .notSpread, by: request.rights, deadline: deadline) {
+            resume($0.error)
+        }
     }
 
     private func mayCreate(_ topic: RocketMQTopic, _ header: SendRequest, _ rights: Rights) -> Bool {

@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastLeaderProxy
 import HoldfastNode
 import HoldfastOperations
+import HoldfastQueues
 import HoldfastRocketMQWire
 
 /// Finds and creates the topics of RocketMQ clients, on any node. It also gives the node's own rights to the few steps
@@ -42,20 +43,23 @@ final class Topics {
         return values.map { ConfigChange(name: $0, value: $1) }
     }
 
-    /// Creates a topic unless it exists. The topic of a group gets one partition, and the node creates it for any
-    /// client that may read it. `completion` runs when this node knows the topic.
+    /// Creates a topic unless it exists. The topic of a group gets one partition and no further `setting`, and the node
+    /// creates it for any client that may read it. `completion` runs when this node knows the topic.
     func create(
-        _ topic: RocketMQTopic, partitions: Int = 1, isFIFO: Bool = false, by rights: Rights, deadline: Instant,
-        completion: @escaping (Result<TopicShape, RocketMQError>) -> Void
+        _ topic: RocketMQTopic, partitions: Int = 1, adding setting: ConfigEntry? = nil, by rights: Rights,
+        deadline: Instant, completion: @escaping (Result<TopicShape, RocketMQError>) -> Void
     ) {
         let creator = topic.group != nil && rights.allow(.read, .topic, topic.storedName) ? nodeRights : rights
-        let fifo = SubscriptionSettings.fifoTopic
-        let order = isFIFO && topic.group == nil ? [ConfigChange(name: fifo.name, value: fifo.value)] : []
+        var configs = Self.configs(of: topic)
+        if let setting, topic.group == nil { configs.append(ConfigChange(name: setting.name, value: setting.value)) }
         proxy.createTopic(
-            topic.storedName, partitions: topic.group == nil ? partitions : 1, configs: Self.configs(of: topic) + order,
+            topic.storedName, partitions: topic.group == nil ? partitions : 1, configs: configs,
             for: creator, by: rights.client.principal, deadline: deadline
         ) { [unowned self] error in
             if let found = find(topic, for: creator) { return completion(.success(found)) }
+            if setting == .notSpread, case .refused(.invalidConfig) = error {
+                return completion(.failure(RocketMQError(.topicNotExist, "topic \(topic.name) is in another shard")))
+            }
             let taken = RocketMQError(.topicNotExist, "topic \(topic.name) was deleted, or a queue has its name")
             completion(.failure(error.map { RocketMQError($0) } ?? taken))
         }

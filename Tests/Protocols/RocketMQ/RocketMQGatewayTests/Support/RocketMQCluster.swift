@@ -21,6 +21,8 @@ final class RocketMQCluster {
     let leader: Machine
     /// The other nodes, by ascending id.
     let followers: [Machine]
+    /// Runs this cluster together with its other shards, for some milliseconds; nil if it has none.
+    var runAllShards: ((Int) -> Void)?
 
     /// Starts the nodes, waits for a leader, and creates the topic "t" with two partitions.
     init(
@@ -64,7 +66,7 @@ final class RocketMQCluster {
         return client
     }
 
-    func run(milliseconds: Int) { nodes.run(milliseconds: milliseconds) }
+    func run(milliseconds: Int) { (runAllShards ?? nodes.run)(milliseconds) }
 
     /// Runs until all nodes have applied what is committed now.
     func settle() { run(milliseconds: 100) }

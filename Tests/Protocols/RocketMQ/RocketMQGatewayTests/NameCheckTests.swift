@@ -1,0 +1,198 @@
+import HoldfastAccess
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPorts
+import HoldfastQueues
+import HoldfastRocketMQWire
+import HoldfastSimulatedIO
+import HoldfastSimulator
+import Testing
+
+@testable import HoldfastGatewayCore
+
+/// Changes of topics in several shards that happen faster than statuses travel.
+struct NameCheckTests {
+    enum Creation: CaseIterable {
+        case byKafkaUse, bySpool, fifo, deduplicating, plain
+
+        var configs: [ConfigEntry] {
+            switch self {
+            case .byKafkaUse, .plain: []
+            case .bySpool: [.notSpread]
+            case .fifo: [SubscriptionSettings.fifoTopic]
+            case .deduplicating: [ConfigEntry(name: DedupSettings.windowName, value: "60000")]
+            }
+        }
+    }
+
+    /// Errors of a request's commands, in order; nil while it waits.
+    private final class Pending {
+        var errors: [OperationError?]?
+    }
+
+    @discardableResult private func begin(_ commands: [Command], at hub: GatewayHub) -> Pending {
+        let pending = Pending()
+        hub.proposer.propose(commands) { pending.errors = $0.map(OperationError.init) }
+        return pending
+    }
+
+    @discardableResult private func begin(_ kind: Creation, _ names: [ByteString], at hub: GatewayHub) -> Pending {
+        let commands = names.map {
+            Command.topics(
+                .create(
+                    name: $0, id: hub.topics.makeID(), partitionCount: 1, configs: kind.configs,
+                    isAutomatic: kind == .byKafkaUse))
+        }
+        return begin(commands, at: hub)
+    }
+
+    private func holders(of name: ByteString, _ shards: ShardRig, count: Int = 2) throws -> [Int] {
+        try (0..<count).filter { try shards[$0].hub.broker.topic(named: name) != nil }
+    }
+
+    /// Shards whose statuses are lost from now on. They count as working for five more seconds.
+    private func shardsWithOldStatuses(queryMilliseconds: Int = 0) throws -> ShardRig {
+        let shards = try ShardRig()
+        shards.delay = { request, _ in if case .status = request { nil } else { queryMilliseconds } }
+        return shards
+    }
+
+    @Test func aSendCreatesNoTopicThatAnotherShardHasJustCreated() throws {
+        let shards = try shardsWithOldStatuses()
+        try shards[1].createTopic("one")
+        try shards[1].declareQueue("jobs")
+        for name in ["one", "jobs"] as [ByteString] {
+            #expect(try shards[0].connect().code(.send("m", to: name)) == .topicNotExist)
+            let query = ProtobufWriter.encode { request in
+                request.message(1) { $0.text(2, name) }
+                request.message(2) { $0.text(2, "address") }
+            }
+            #expect(try shards[0].connectGRPC().code(.queryRoute, message: query) == .topicNotFound)
+            #expect(try holders(of: name, shards) == [1])
+        }
+        #expect(try shards[0].connect().code(.send("m", to: "new")) == .success)
+        let overrides = try #require(try shards[0].hub.broker.topic(named: "new")).overrides
+        #expect(!overrides.contains { $0.name == ConfigEntry.notSpread.name })
+    }
+
+    @Test(arguments: Creation.allCases, Creation.allCases)
+    func theLowerShardGoesFirstIfTwoWantOneName(first: Creation, second: Creation) throws {
+        let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
+        let lower = begin(first, ["x"], at: try shards[0].hub)
+        let higher = begin(second, ["x"], at: try shards[1].hub)
+        shards.run(milliseconds: 1500)
+        let spreads = second == .plain && first != .fifo && first != .deduplicating
+        #expect(lower.errors == [nil] && higher.errors != nil)
+        #expect(try holders(of: "x", shards) == (spreads ? [0, 1] : [0]))
+        if spreads { #expect(try shards[1].hub.broker.topic(named: "x")?.hasSpreadMark == true) }
+    }
+
+    @Test func aTopicGetsNoFIFOWhileAnotherShardCreatesIt() throws {
+        let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
+        try shards[1].createTopic("x")
+        shards.run()
+        let fifo = SubscriptionSettings.fifoTopic
+        let change = try shards[1].hub.topics.planConfigs(of: "x", [ConfigChange(name: fifo.name, value: fifo.value)])
+        let ordered = begin([change], at: try shards[1].hub)
+        let spread = begin(.plain, ["x"], at: try shards[0].hub)
+        shards.run(milliseconds: 1500)
+        #expect(spread.errors == [nil] && ordered.errors != nil)
+        #expect(try shards[1].hub.broker.topic(named: "x")?.settings.isFIFO == false)
+    }
+
+    /// Shard 1 has answers for its first names when shard 0 reserves all of them.
+    @Test func requestsWithManyNamesDoNotWaitForEachOther() throws {
+        let shards = try shardsWithOldStatuses(queryMilliseconds: 30)
+        let names = (100..<170).map { ByteString("\($0)" + String(repeating: "n", count: 240)) }
+        let higher = begin(.bySpool, names, at: try shards[1].hub)
+        shards.run(milliseconds: 100)
+        let lower = begin(.bySpool, names, at: try shards[0].hub)
+        shards.run(milliseconds: 2000)
+        #expect(lower.errors == names.map { _ in nil } && higher.errors?.contains(nil) == false)
+    }
+
+    @Test func anAnswerCoversACreationThatIsNotCommittedYet() throws {
+        let shards = try shardsWithOldStatuses()
+        let hub = try shards[1].hub
+        var answer: Result<ByteSlice, ShardCallError>?
+        begin(.plain, ["x"], at: hub)
+        while hub.shards?.nameChecks.reserved.isEmpty == false { shards.run(milliseconds: 10) }
+        try #require(hub.broker.topic(named: "x") == nil)
+        hub.shards?.answer(.names(NameQuery(["x", "y"]))) { answer = $0 }
+        shards.run()
+        let uses = try NameAnswer.uses(in: try #require(answer).get(), count: 2, of: hub.shards?.reporter.status)
+        #expect(uses == [.topic(isFIFO: false, deduplicates: false), .free])
+    }
+
+    @Test func aLeaderThatIsCutOffDoesNotAnswer() throws {
+        let shards = try shardsWithOldStatuses()
+        let old = try shards[1].hub
+        var answer: Result<ByteSlice, ShardCallError>?
+        shards[1].isolate(shards[1].leader)
+        old.shards?.answer(.names(NameQuery(["x"]))) { answer = $0 }
+        shards.run(milliseconds: 2500)
+        #expect(answer == .failure(.unreachable("no leader answers")))
+    }
+
+    @Test(arguments: [1, 2, 3] as [UInt32]) func aNodeThatHangsDelaysNoCreation(node: UInt32) throws {
+        let shards = try ShardRig()
+        shards.hangingNode = node
+        let pending = begin(.bySpool, ["x"], at: try shards[0].hub)
+        shards.run(milliseconds: 100)
+        #expect(pending.errors == [nil])
+    }
+
+    @Test func aShardThatAnswersNoQueriesDelaysOnlyTheFirstCreationAndIsReported() throws {
+        let shards = try ShardRig()
+        let hub = try shards[0].hub
+        shards.delay = { request, _ in if case .names = request { nil } else { 0 } }
+        let first = begin(.byKafkaUse, ["x"], at: hub)
+        shards.run(milliseconds: 2100)
+        #expect(first.errors == [.refused(.shardSilent(1, topic: "x"))])
+        #expect(begin(.byKafkaUse, ["x"], at: hub).errors == first.errors)
+        try shards[0].createTopic("by-command")
+        #expect(hub.broker.topic(named: "by-command")?.hasSpreadMark == true)
+        shards.run(milliseconds: 3000)
+        #expect(hub.shards?.nameChecks.unanswering.map(\.shard) == [1])
+        shards.delay = { _, _ in 0 }
+        shards.run(milliseconds: 3200)
+        let last = begin(.byKafkaUse, ["x"], at: hub)
+        shards.run()
+        #expect(last.errors == [nil] && hub.shards?.nameChecks.unanswering.isEmpty == true)
+    }
+
+    /// Three shards want the same names, while calls are late or lost, and leaders are cut off.
+    @Test(arguments: 1...12 as ClosedRange<UInt64>) func noScheduleSpreadsATopicUnasked(seed: UInt64) throws {
+        let shards = try ShardRig(count: 3)
+        var random = SimulationRandom(seed: seed)
+        var links = random.fork()
+        shards.delay = { _, _ in links.chance(perMille: 20) ? nil : links.skewed(below: 400) }
+        let kinds = Creation.allCases.filter { $0 != .plain }
+        let names = (0..<40).map { ByteString("n\($0)") }
+        var isolated: (cluster: RocketMQCluster, node: Machine)?
+        for step in 0..<300 {
+            let cluster = shards[random.below(3)]
+            // A leader that was cut off still takes requests for a while.
+            for hub in cluster.nodes.members.compactMap(\.gateways) where hub.isActiveLeader {
+                let wanted = Set((0...random.below(3)).map { _ in names[step / 8 + random.below(3)] })
+                begin(random.pick(kinds), wanted.sorted(), at: hub)
+            }
+            if step % 50 == 25 {
+                if let isolated { isolated.cluster.isolate(isolated.node, false) }
+                isolated = cluster.nodes.leader.map { (cluster, $0) }
+                if let isolated { cluster.isolate(isolated.node) }
+            }
+            shards.run(milliseconds: 10 * random.below(10))
+        }
+        if let isolated { isolated.cluster.isolate(isolated.node, false) }
+        shards.delay = { _, _ in 0 }
+        shards.run(milliseconds: 8000)
+        let counts = try names.map { try holders(of: $0, shards, count: 3).count }
+        #expect(counts.allSatisfy { $0 <= 1 } && counts.contains(1))
+        for shard in 0..<3 { begin(.bySpool, names, at: try shards[shard].hub) }
+        shards.run(milliseconds: 2000)
+        #expect(try names.allSatisfy { try holders(of: $0, shards, count: 3).count == 1 })
+    }
+}
