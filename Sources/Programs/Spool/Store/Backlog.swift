@@ -306,10 +306,12 @@ package final class Backlog {
             logger.warning("the cluster is away; records stay on this disk", ["reason": problem])
             deliveredAtOutage = metrics.deliveredRecords
         } else if let before = deliveredAtOutage, hasCaughtUp {
-            logger.info("the spool has caught up", ["records": metrics.deliveredRecords - before])
+            logger.info("the spool has caught up\(exceptionText)", ["records": metrics.deliveredRecords - before])
             deliveredAtOutage = nil
         }
     }
+
+    private var exceptionText: String { acknowledgedLocally.isEmpty ? "" : ", except for the partitions that wait" }
 
     private var hasCaughtUp: Bool { routes.values.allSatisfy { $0.problem == nil } && deliveredIndex >= tickIndex }
 
@@ -322,7 +324,7 @@ package final class Backlog {
             logger.warning("acknowledgements now come from the local disk")
         } else {
             guard hasCaughtUp else { return }
-            logger.info("acknowledgements come from the cluster again")
+            logger.info("acknowledgements come from the cluster again\(exceptionText)")
         }
         hold.turn(on: !hold.isOn)
     }
