@@ -274,7 +274,7 @@ def test_a_send_does_not_spread_a_topic_that_is_newer_than_the_last_status(pair)
     first, second = first_nodes(pair)
     with connect(first.rocketmq_broker) as link:
         first.signal(signal.SIGSTOP)
-        # This creation waits 2 s for shard 0. Meanwhile, shard 1 answers that shard's last request for a status.
+        # This creation waits 1.5 s for shard 0. Meanwhile, shard 1 answers that shard's last request for a status.
         update_topic(second.rocketmq_broker, "earlier", 1).ok()
         update_topic(second.rocketmq_broker, TOPIC, 1).ok()
         second.signal(signal.SIGSTOP)

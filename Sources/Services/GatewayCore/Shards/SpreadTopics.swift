@@ -50,6 +50,8 @@ package final class SpreadTopics: CommandRules {
     private var scanned: [UInt64] = []
     private var nextScan = Instant.zero
     private var nextMark = Instant.zero
+    /// Log index of each topic's last proposed change of settings, until it is applied.
+    private var lastChanges: [UInt32: UInt64] = [:]
 
     init(_ shards: Shards, replica: Replica, proposer: Proposer) {
         self.shards = shards
@@ -63,22 +65,27 @@ package final class SpreadTopics: CommandRules {
         try reviewed(command) { usage(of: $0, answers: nil) }
     }
 
-    package func prepare(_ commands: [Command], deadline: Instant, _ completion: @escaping (Review?) -> Void) {
+    package func prepare(
+        _ commands: [Command], deadline: Instant, _ completion: @escaping (Result<Review, OperationError>) -> Void
+    ) {
+        let proceed = { [unowned self] (answers: Result<NameChecks.Uses, OperationError>) in
+            completion(answers.map(review))
+            for case .topics(.configure(let number, _, _)) in commands {
+                lastChanges[number] = replica.leader?.tailIndex
+            }
+        }
         let names = Set(commands.compactMap(nameToCheck))
-        if names.isEmpty { return completion(review(with: [:])) }
-        shards.nameChecks.check(names.sorted(), deadline: deadline) { [unowned self] in completion($0.map(review)) }
+        if names.isEmpty { return proceed(.success([:])) }
+        shards.nameChecks.check(names.sorted(), deadline: deadline, proceed)
     }
 
     private func review(with answers: NameChecks.Uses) -> Review {
         { [unowned self] command throws(BrokerError) in
-            // A command that the statuses refuse has no answers. Only this review names the right shard for it.
-            _ = try reviewed(command)
-            return try reviewed(command) { usage(of: $0, answers: Self.needsCheck($0) ? answers[$0] ?? [:] : nil) }
+            try reviewed(command) { usage(of: $0, answers: Self.needsCheck($0) ? answers[$0] ?? [:] : nil) }
         }
     }
 
-    /// The name on whose use in other shards the command depends. Nil if there is none, or if the statuses already
-    /// refuse the command.
+    /// The name on whose use in other shards the command depends. Nil if there is none, or if it is refused anyway.
     private func nameToCheck(for command: Command) -> ByteString? {
         var needed: ByteString?
         do throws(BrokerError) {
@@ -130,13 +137,14 @@ package final class SpreadTopics: CommandRules {
                 .create(name: name, id: id, partitionCount: count, configs: marked, isAutomatic: isAutomatic))
         case .topics(.configure(let number, let changes, let replacesAll)):
             guard let topic = replica.broker.topic(number: number), topic.queue == nil else { return command }
+            let isChanging = lastChanges[number] ?? 0 > replica.appliedIndex
             for change in changes {
                 if change.name == mark.name, change.value != mark.value, topic.hasSpreadMark {
                     try requireOneShard(for: .notSpread, of: topic.name, usage(topic.name), otherwise: mark.value)
                 }
-                // Tools repeat the settings that a topic has already.
+                // Tools repeat the settings that a topic has already. An unapplied change may be removing them.
                 guard let entry = change.value.map({ ConfigEntry(name: change.name, value: $0) }),
-                    !topic.overrides.contains(entry)
+                    isChanging || !topic.overrides.contains(entry)
                 else { continue }
                 try check(entry, of: topic.name, usage(topic.name))
             }
@@ -191,6 +199,7 @@ package final class SpreadTopics: CommandRules {
     func onTopicsChanged() { scanned = [] }
 
     func tick(now: Instant) {
+        lastChanges = lastChanges.filter { $0.value > replica.appliedIndex }
         let digests = [shards.reporter.topics.digest] + shards.others.map(\.topics.digest)
         if digests != scanned, now >= nextScan {
             scanned = digests

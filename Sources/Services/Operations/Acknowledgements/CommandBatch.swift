@@ -18,6 +18,9 @@ package final class CommandBatch: CommitWaiter {
     let deadline: Instant
     private var outcomes: [Outcome?]
     private var pendingCount: Int
+    /// Whether the commands wait for `CommandRules`. The batch does not expire meanwhile, so its request keeps its
+    /// share of the `PartBudget`, and its commands are still proposed.
+    private var isPreparing = false
     private var completion: (([Outcome]) -> Void)?
 
     /// `completion` is called once, with the outcomes in the order of the commands.
@@ -39,15 +42,21 @@ package final class CommandBatch: CommitWaiter {
             do throws(BrokerError) {
                 try rights.require(command)
                 try replica.requireBucket(for: command)
+                _ = try rules?.reviewed(command)
             } catch {
                 complete(position, .applied(.refused(error)))
             }
         }
         guard let rules else { return append(commands, by: author, to: replica) { $0 } }
         let allowed = zip(commands, outcomes).filter { $1 == nil }.map(\.0)
-        rules.prepare(allowed, deadline: deadline) { [self] review in
-            if let review { return append(commands, by: author, to: replica, review) }
-            for position in commands.indices { complete(position, .notLeading) }
+        isPreparing = true
+        rules.prepare(allowed, deadline: deadline) { [self] result in
+            isPreparing = false
+            switch result {
+            case .success(let review): append(commands, by: author, to: replica, review)
+            case .failure(let error):
+                for position in commands.indices { complete(position, error == .timedOut ? .timedOut : .notLeading) }
+            }
         }
     }
 
@@ -86,7 +95,7 @@ package final class CommandBatch: CommitWaiter {
     }
 
     func expire() {
-        guard !isComplete else { return }
+        guard !isComplete, !isPreparing else { return }
         for position in outcomes.indices where outcomes[position] == nil { outcomes[position] = .timedOut }
         finish()
     }

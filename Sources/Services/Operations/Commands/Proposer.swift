@@ -9,12 +9,13 @@ package protocol CommandRules: AnyObject {
     /// Returns the command to propose in place of the given one. Throws if that breaks a rule.
     typealias Review = (Command) throws(BrokerError) -> Command
 
-    /// Reviews a command by what this node knows now, which may be outdated. It serves for previews.
+    /// Reviews a command by what this node knows now. A refusal is final, but an approval may be outdated.
     func reviewed(_ command: Command) throws(BrokerError) -> Command
 
-    /// Gathers the facts that `commands` depend on. `completion` gets their review, which holds only during that call.
-    /// It gets nil if leadership has ended, and may get no call after `deadline`.
-    func prepare(_ commands: [Command], deadline: Instant, _ completion: @escaping (Review?) -> Void)
+    /// Gathers the facts that `commands` depend on. `completion` runs once, perhaps a few seconds after `deadline`. The
+    /// review holds only during that call. The error is `notLeader` or `timedOut`.
+    func prepare(
+        _ commands: [Command], deadline: Instant, _ completion: @escaping (Result<Review, OperationError>) -> Void)
 }
 
 extension Replica {

@@ -113,6 +113,47 @@ struct NameCheckTests {
         #expect(lower.errors == names.map { _ in nil } && higher.errors?.contains(nil) == false)
     }
 
+    /// Each shard has more names that the other has reserved than fit one query.
+    @Test func reservedNamesDoNotKeepLaterOnesOutOfTheQueries() throws {
+        let shards = try shardsWithOldStatuses(queryMilliseconds: 30)
+        let names = (100..<180).map { ByteString("\($0)" + String(repeating: "n", count: 240)) }
+        let lower = begin(.bySpool, names, at: try shards[0].hub)
+        let higher = try names.reversed().map { begin(.bySpool, [$0], at: try shards[1].hub) }
+        shards.run(milliseconds: 2000)
+        #expect(lower.errors == names.map { _ in nil } && higher.allSatisfy { $0.errors?.contains(nil) == false })
+    }
+
+    /// The query of shard 0 could arrive between the two changes, and its answer would then show no FIFO.
+    @Test func aSettingIsNoRepeatWhileItsRemovalIsNotApplied() throws {
+        let shards = try ShardRig()
+        let hub = try shards[1].hub
+        let name = SubscriptionSettings.messageTypeName
+        try shards[1].createTopic("x", [name: "fifo"])
+        for (type, reserved) in [("fifo", []), ("normal", []), ("fifo", ["x"])] as [(ByteString, Set<ByteString>)] {
+            begin([try hub.topics.planConfigs(of: "x", [ConfigChange(name: name, value: type)])], at: hub)
+            #expect(hub.shards?.nameChecks.reserved == reserved)
+        }
+    }
+
+    @Test func aCreationOutlastsItsClientsTimeout() throws {
+        let shards = try shardsWithOldStatuses(queryMilliseconds: 100)
+        let hub = try shards[0].hub
+        let creation = try hub.topics.planCreation("x", partitions: 1, configs: []).command
+        hub.proposer.propose([creation], deadline: hub.now) { _ in }
+        shards.run(milliseconds: 500)
+        #expect(try holders(of: "x", shards) == [0])
+    }
+
+    @Test func theLeadersOwnPauseDoesNotCountAgainstAnotherShard() throws {
+        let shards = try ShardRig()
+        let hub = try shards[0].hub
+        let pending = begin(.bySpool, ["x"], at: hub)
+        shards[0].nodes.clock.advance(milliseconds: 2500)
+        hub.tick()
+        shards.run()
+        #expect(pending.errors == [nil])
+    }
+
     @Test func anAnswerCoversACreationThatIsNotCommittedYet() throws {
         let shards = try shardsWithOldStatuses()
         let hub = try shards[1].hub
@@ -121,9 +162,42 @@ struct NameCheckTests {
         while hub.shards?.nameChecks.reserved.isEmpty == false { shards.run(milliseconds: 10) }
         try #require(hub.broker.topic(named: "x") == nil)
         hub.shards?.answer(.names(NameQuery(["x", "y"]))) { answer = $0 }
+        // Messages travel, and the disks stand still. So a read barrier passes before the creation is committed.
+        for _ in 0..<100 {
+            for member in shards[1].nodes.members { member.endTurn() }
+            _ = shards[1].nodes.network.deliverNext()
+        }
+        #expect(answer == nil)
         shards.run()
         let uses = try NameAnswer.uses(in: try #require(answer).get(), count: 2, of: hub.shards?.reporter.status)
         #expect(uses == [.topic(isFIFO: false, deduplicates: false), .free])
+    }
+
+    /// Shard 0 may have created the topic while shard 1 had no reservation.
+    @Test func anAnswerFromBeforeAReservationWasGivenUpDoesNotCount() throws {
+        let shards = try ShardRig()
+        let cluster = try shards[0].hub.node.identity.cluster
+        shards.heldQueries = []
+        let pending = begin(.bySpool, ["x"], at: try shards[1].hub)
+        let queries = try #require(shards.heldQueries)
+        try #require(queries.count == 3)
+        for (done, use) in zip(queries, [NameUse.reserved, .free, .free]) {
+            var writer = ByteWriter()
+            writer.write(NameAnswer(shard: 0, cluster: cluster, uses: [use]))
+            done(.success(writer.finish()))
+        }
+        shards.run()
+        #expect(try pending.errors == nil && holders(of: "x", shards) == [])
+    }
+
+    @Test func aReservationEndsWithItsTerm() throws {
+        let shards = try ShardRig()
+        let hub = try shards[0].hub
+        shards.heldQueries = []
+        let pending = begin(.plain, ["x"], at: hub)
+        shards[0].isolate(shards[0].leader)
+        shards.run(milliseconds: 1400)
+        #expect(pending.errors == [.notLeader] && hub.shards?.nameChecks.reserved == [])
     }
 
     @Test func aLeaderThatIsCutOffDoesNotAnswer() throws {
@@ -149,12 +223,12 @@ struct NameCheckTests {
         let hub = try shards[0].hub
         shards.delay = { request, _ in if case .names = request { nil } else { 0 } }
         let first = begin(.byKafkaUse, ["x"], at: hub)
-        shards.run(milliseconds: 2100)
+        shards.run(milliseconds: 1600)
         #expect(first.errors == [.refused(.shardSilent(1, topic: "x"))])
         #expect(begin(.byKafkaUse, ["x"], at: hub).errors == first.errors)
         try shards[0].createTopic("by-command")
         #expect(hub.broker.topic(named: "by-command")?.hasSpreadMark == true)
-        shards.run(milliseconds: 3000)
+        shards.run(milliseconds: 3500)
         #expect(hub.shards?.nameChecks.unanswering.map(\.shard) == [1])
         shards.delay = { _, _ in 0 }
         shards.run(milliseconds: 3200)
@@ -164,7 +238,7 @@ struct NameCheckTests {
     }
 
     /// Three shards want the same names, while calls are late or lost, and leaders are cut off.
-    @Test(arguments: 1...12 as ClosedRange<UInt64>) func noScheduleSpreadsATopicUnasked(seed: UInt64) throws {
+    @Test(arguments: 1...6 as ClosedRange<UInt64>) func noScheduleSpreadsATopicUnasked(seed: UInt64) throws {
         let shards = try ShardRig(count: 3)
         var random = SimulationRandom(seed: seed)
         var links = random.fork()

@@ -28,6 +28,8 @@ final class ShardRig {
     var hangingNode: UInt32?
     /// Time in milliseconds that a call to a shard takes in each direction; nil loses the call.
     var delay: (ShardRequest, _ shard: Int) -> Int? = { _, _ in 0 }
+    /// If set, queries about names are not sent. Their callbacks are added here, and the test answers them.
+    var heldQueries: [(Result<ByteSlice, ShardCallError>) -> Void]?
     /// Milliseconds since the start.
     private var now = 0
     private var events: [(time: Int, happen: () -> Void)] = []
@@ -65,6 +67,10 @@ final class ShardRig {
         _ request: ShardRequest, to node: UInt32, of shard: Int,
         done: @escaping (Result<ByteSlice, ShardCallError>) -> Void
     ) {
+        if case .names = request, let held = heldQueries {
+            heldQueries = held + [done]
+            return
+        }
         var pending: ((Result<ByteSlice, ShardCallError>) -> Void)? = done
         let finish: (Result<ByteSlice, ShardCallError>) -> Void = { pending.take()?($0) }
         let travel = { [unowned self] (arrive: @escaping () -> Void) in
