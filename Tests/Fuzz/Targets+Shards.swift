@@ -21,13 +21,14 @@ extension FuzzTarget {
         "shard-status", "the status of another shard, with its nodes and topics, and its answer about names",
         seeds: {
             let status = sampleStatus
-            let uses: [NameUse] = [.free, .queue, .topic(isFIFO: true, deduplicates: false), .reserved]
-            let names = ByteWriter.bytes { $0.write(NameAnswer(shard: 1, cluster: status.cluster, uses: uses)) }
+            let uses: [NameUse] = [.free, .queue, .topic(isFIFO: true, deduplicates: false), .free]
+            let states = zip(uses, [nil, nil, nil, 7]).map { NameState(use: $0, ticket: $1) }
+            let names = ByteWriter.bytes { $0.write(NameAnswer(shard: 1, cluster: status.cluster, states: states)) }
             return [shardTopics, nil].map { ShardAnswer(status: status, index: 4, topics: $0).encoded } + [names]
         },
         run: { input in
             do throws(ShardCallError) {
-                require(try NameAnswer.uses(in: input, count: 4, of: sampleStatus).count == 4, "each name has a use")
+                require(try NameAnswer.states(in: input, count: 4, of: sampleStatus).count == 4, "each name has one")
             } catch {
                 require(!error.reason.isEmpty, "a refused answer has a reason")
             }

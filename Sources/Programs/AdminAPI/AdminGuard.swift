@@ -59,6 +59,9 @@ package struct AdminGuard {
         return ["token": scope?.rawValue ?? "none", "messages": isShown]
     }
 
+    /// Whether `request` may come from another shard. A node without a key knows no tokens, and listens on loopback.
+    package func isFromShard(_ request: HTTPRequest) -> Bool { keys == nil || scope(of: request) == .shard }
+
     /// Scope of the request's token; nil if it has no token of this cluster.
     package func scope(of request: HTTPRequest) -> AdminToken.Scope? {
         guard let token = request.credentials("bearer").flatMap({ AdminToken($0.description) }) else { return nil }

@@ -129,6 +129,18 @@ final class AdminPort: HTTPPortMetrics {
             || logins.knownCaller(of: head, from: host).flatMap { RightsCheck($0, context) }?.isAdministrator == true
     }
 
+    /// A query about names can delay this shard's creations of topics. So it needs a token even if reads are open.
+    private func answerNames(_ request: HTTPRequest, _ respond: @escaping Responder) {
+        guard adminGuard.isFromShard(request) else {
+            let advice = "this request needs a token from 'holdfast token --scope shard'"
+            return respond(AdminError(401, "no-token", advice).response)
+        }
+        guard let query = NameQuery(parameters: request.query) else {
+            return respond(AdminError(400, "bad-request", "shard, term and ticket must be numbers").response)
+        }
+        answerShard(.names(query), respond)
+    }
+
     /// Answers another shard. The body is binary, and no part of the public API.
     private func answerShard(_ request: ShardRequest, _ respond: @escaping Responder) {
         guard let shards = context.hub.shards else {
@@ -152,7 +164,7 @@ final class AdminPort: HTTPPortMetrics {
         case "/metrics": serve = { [metrics] in metrics?.respond($0) }
         case "/status": serve = request.query("all") == "true" ? status.respondForAll : status.respond
         case ShardQuery.path: serve = { [self] in answerShard(.status(ShardQuery(parameters: request.query)), $0) }
-        case NameQuery.path: serve = { [self] in answerShard(.names(NameQuery(parameters: request.query)), $0) }
+        case NameQuery.path: serve = { [self] in answerNames(request, $0) }
         case PortDirectory.path: serve = { [context] in $0(PortDirectory(context).document().response) }
         case "/health/live": serve = { $0(.text("alive\n")) }
         // HAProxy can keep the connections of a node that answers 404, while it cuts those of a node that fails.

@@ -76,6 +76,12 @@ import Testing
         }
     }
 
+    @Test func onlyANodeWithoutAKeyTakesAnyCallerForAShard() throws {
+        let request = try HTTPRequest(head: Array("GET /shard/names HTTP/1.1".utf8)[...])
+        let guards = [nil, KeyRing(Self.key)].map { AdminGuard(keys: $0, names: [], anonymousReads: .everything) }
+        #expect(guards.map { $0.isFromShard(request) } == [true, false])
+    }
+
     @Test(arguments: ["GET", "HEAD"]) func readsCanBeClosed(_ method: String) throws {
         #expect(try verdict("\(method) /metrics") == "served")
         #expect(try verdict("\(method) /metrics", reads: .nothing) == "no-token")

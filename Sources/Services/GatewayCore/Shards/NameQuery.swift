@@ -12,24 +12,43 @@ package struct NameQuery: Equatable, Sendable {
     /// Maximum size of the names with their separators, in bytes. The head of a request may have 8 KiB.
     static let maximumBytes = 6_000
 
+    /// Shard and term of the leader that asks.
+    let shard: Int
+    let term: UInt64
+    /// The latest ticket of the requests that wait for the answer.
+    let ticket: UInt64
     /// Legal names of topics. They need no escaping in a URL.
     let names: [ByteString]
 
-    init(_ names: [ByteString]) { self.names = names }
-
-    /// Reads the parameters of `target`.
-    package init(parameters: (ByteString) -> ByteString?) { names = parameters("names")?.split(separator: ",") ?? [] }
-
     /// Path and query of the HTTP request.
-    var target: String { "\(Self.path)?names=" + names.map(\.description).joined(separator: ",") }
+    var target: String {
+        "\(Self.path)?shard=\(shard)&term=\(term)&ticket=\(ticket)&names="
+            + names.map(\.description).joined(separator: ",")
+    }
 }
 
 extension NameQuery: LeaderCall {
     package typealias Response = NameAnswer
     package static let id: CallID = 111
 
-    package func encode(into writer: inout ByteWriter) { writer.write(names) }
-    package init(from reader: inout ByteReader) throws(DecodeError) { names = try reader.read() }
+    /// Reads the parameters of `target`. Nil if a number is missing or malformed.
+    package init?(parameters: (ByteString) -> ByteString?) {
+        guard let shard = parameters("shard").flatMap({ UInt8($0) }),
+            let term = parameters("term").flatMap({ UInt64($0) }),
+            let ticket = parameters("ticket").flatMap({ UInt64($0) })
+        else { return nil }
+        self.init(
+            shard: Int(shard), term: term, ticket: ticket, names: parameters("names")?.split(separator: ",") ?? [])
+    }
+
+    package func encode(into writer: inout ByteWriter) { writer.write(UInt8(shard), term, ticket, names) }
+
+    package init(from reader: inout ByteReader) throws(DecodeError) {
+        shard = Int(try reader.uint8())
+        term = try reader.read()
+        ticket = try reader.read()
+        names = try reader.read()
+    }
 }
 
 /// Use of one name in one shard.
@@ -37,8 +56,6 @@ enum NameUse: Equatable, Sendable {
     case free
     case queue
     case topic(isFIFO: Bool, deduplicates: Bool)
-    /// The leader may be about to create or change a topic with this name.
-    case reserved
 
     init(_ topic: ShardTopic) { self = .topic(isFIFO: topic.isFIFO, deduplicates: topic.deduplicates) }
 
@@ -54,14 +71,13 @@ enum NameUse: Equatable, Sendable {
 
 /// Byte layout: tag u8, and for a topic two flags u8.
 extension NameUse: BinaryCodable {
-    private enum Tag: UInt8, BinaryCodable { case free, queue, topic, reserved }
+    private enum Tag: UInt8, BinaryCodable { case free, queue, topic }
 
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .free: writer.write(Tag.free)
         case .queue: writer.write(Tag.queue)
         case .topic(let isFIFO, let deduplicates): writer.write(Tag.topic, isFIFO, deduplicates)
-        case .reserved: writer.write(Tag.reserved)
         }
     }
 
@@ -70,8 +86,24 @@ extension NameUse: BinaryCodable {
         case .free: self = .free
         case .queue: self = .queue
         case .topic: self = .topic(isFIFO: try reader.read(), deduplicates: try reader.read())
-        case .reserved: self = .reserved
         }
+    }
+}
+
+/// What a leader answers about one name.
+struct NameState: Equatable, Sendable {
+    let use: NameUse
+    /// The earliest ticket with which the leader has reserved the name; nil if it has not reserved it.
+    let ticket: UInt64?
+}
+
+/// Byte layout: use, optional ticket u64.
+extension NameState: BinaryCodable {
+    func encode(into writer: inout ByteWriter) { writer.write(use, ticket) }
+
+    init(from reader: inout ByteReader) throws(DecodeError) {
+        use = try reader.read()
+        ticket = try reader.read()
     }
 }
 
@@ -85,25 +117,26 @@ package struct NameAnswer: Equatable, Sendable {
     let shard: Int
     let cluster: ClusterID
     /// One for each name of the query, in the same order.
-    let uses: [NameUse]
+    let states: [NameState]
 
-    /// Returns the uses in another shard's bytes. Throws unless they answer `count` names for the shard of `status`.
-    static func uses(in bytes: ByteSlice, count: Int, of status: ShardStatus?) throws(ShardCallError) -> [NameUse] {
+    /// Returns the states in another shard's bytes. Throws unless they answer `count` names for the shard of `status`.
+    static func states(in bytes: ByteSlice, count: Int, of status: ShardStatus?) throws(ShardCallError) -> [NameState] {
         var reader = ByteReader(bytes)
         let answer: NameAnswer
         do { answer = try reader.read() } catch { throw .refused("its answer is not a list of names (\(error))") }
         guard answer.shard == status?.shard, answer.cluster == status?.cluster else {
             throw .refused("it is shard \(answer.shard) of cluster \(answer.cluster)")
         }
-        guard answer.uses.count == count else { throw .refused("it answers \(answer.uses.count) of \(count) names") }
-        return answer.uses
+        let states = answer.states
+        guard states.count == count else { throw .refused("it answers \(states.count) of \(count) names") }
+        return states
     }
 }
 
-/// Byte layout: magic u32, shard u8, cluster id, list of uses.
+/// Byte layout: magic u32, shard u8, cluster id, list of states.
 extension NameAnswer: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(Self.magic, UInt8(shard), cluster.high, cluster.low, uses)
+        writer.write(Self.magic, UInt8(shard), cluster.high, cluster.low, states)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -111,6 +144,6 @@ extension NameAnswer: BinaryCodable {
         guard magic == Self.magic else { throw .badValue("magic number", Int64(magic)) }
         shard = Int(try reader.uint8())
         cluster = ClusterID(high: try reader.read(), low: try reader.read())
-        uses = try reader.read()
+        states = try reader.read()
     }
 }

@@ -54,7 +54,7 @@ package struct ShardQuery: Equatable, Sendable {
     var target: String { "\(Self.path)?topics=\(topics?.description ?? "")&seen=\(seen?.description ?? "")" }
 }
 
-/// A call to a node of another shard. No call changes anything there.
+/// A call to a node of another shard. No call changes the replicated state there.
 package enum ShardRequest: Equatable, Sendable {
     case status(ShardQuery)
     case names(NameQuery)

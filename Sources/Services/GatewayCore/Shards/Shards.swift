@@ -68,12 +68,12 @@ package final class Shards {
 
     private func answerOnLeader(_ query: NameQuery, _ respond: @escaping (Result<NameAnswer, OperationError>) -> Void) {
         // The reservations come first. One that ends during the wait may leave a proposal that the wait does not cover.
-        let reserved = nameChecks.reserved
+        let tickets = nameChecks.onQuery(query)
         proposer.confirmLeadership(awaitsProposals: true, deadline: node.clock.now + ShardWatch.patience) {
             [weak self] error in
             guard let self, error == nil else { return respond(.failure(error ?? .notLeader)) }
-            let uses = query.names.map { reserved.contains($0) ? .reserved : self.reporter.use(of: $0) }
-            respond(.success(NameAnswer(shard: settings.own, cluster: node.identity.cluster, uses: uses)))
+            let states = query.names.map { NameState(use: self.reporter.use(of: $0), ticket: tickets[$0]) }
+            respond(.success(NameAnswer(shard: settings.own, cluster: node.identity.cluster, states: states)))
         }
     }
 

@@ -81,7 +81,7 @@ package final class SpreadTopics: CommandRules {
 
     private func review(with answers: NameChecks.Uses) -> Review {
         { [unowned self] command throws(BrokerError) in
-            try reviewed(command) { usage(of: $0, answers: Self.needsCheck($0) ? answers[$0] ?? [:] : nil) }
+            try reviewed(command) { usage(of: $0, answers: Self.needsCheck($0) ? answers : nil) }
         }
     }
 
@@ -106,11 +106,12 @@ package final class SpreadTopics: CommandRules {
 
     /// Takes the use in each shard from `answers`. A shard without an answer counts as silent.
     /// If `answers` is nil, the statuses count.
-    private func usage(of name: ByteString, answers: [Int: NameUse]?) -> Usage {
+    private func usage(of name: ByteString, answers: NameChecks.Uses?) -> Usage {
         var usage = Usage(silentShard: answers == nil ? shards.unheard : nil)
         for watch in shards.others {
-            if let answers, answers[watch.shard] == nil { usage.silentShard = usage.silentShard ?? watch.shard }
-            let use = answers?[watch.shard] ?? watch.use(of: name)
+            let answer = answers?[watch.shard]?[name]
+            if answers != nil, answer == nil { usage.silentShard = usage.silentShard ?? watch.shard }
+            let use = answer ?? watch.use(of: name)
             if use != .free { usage.users.append((watch.shard, use)) }
         }
         return usage
@@ -122,8 +123,8 @@ package final class SpreadTopics: CommandRules {
         switch command {
         case .topics(.create(let name, let id, let count, let configs, let isAutomatic)):
             guard shards.reporter.lists(name) else { return command }
-            // A deletion that is not applied yet would let the command pass without a check.
-            if replica.broker.topicNumber(named: name) != nil { throw .topicExists(name: name) }
+            // A hopeless command reserves no name. It must fail here, or an unapplied deletion could let it pass.
+            if case .refused(let error) = replica.broker.preview(command) { throw error }
             let usage = usage(name)
             if isAutomatic || configs.contains(.notSpread) { try requireUnused(name, usage, isAutomatic: isAutomatic) }
             guard usage.mayBeSpread else { return command }

@@ -52,6 +52,23 @@ struct NameCheckTests {
         try (0..<count).filter { try shards[$0].hub.broker.topic(named: name) != nil }
     }
 
+    private func isReserved(_ name: ByteString, at hub: GatewayHub) -> Bool {
+        hub.shards?.nameChecks.tickets(of: [name]).isEmpty == false
+    }
+
+    private func query(_ names: [ByteString], term: UInt64 = 1, ticket: UInt64 = 1) -> NameQuery {
+        NameQuery(shard: 0, term: term, ticket: ticket, names: names)
+    }
+
+    /// An answer of a shard about one name that has no topic there.
+    private func answer(of shard: Int = 0, ticket: UInt64?, _ rig: ShardRig) throws -> Result<ByteSlice, ShardCallError>
+    {
+        var writer = ByteWriter()
+        let cluster = try rig[shard].hub.node.identity.cluster
+        writer.write(NameAnswer(shard: shard, cluster: cluster, states: [NameState(use: .free, ticket: ticket)]))
+        return .success(writer.finish())
+    }
+
     /// Shards whose statuses are lost from now on. They count as working for five more seconds.
     private func shardsWithOldStatuses(queryMilliseconds: Int = 0) throws -> ShardRig {
         let shards = try ShardRig()
@@ -89,7 +106,8 @@ struct NameCheckTests {
         if spreads { #expect(try shards[1].hub.broker.topic(named: "x")?.hasSpreadMark == true) }
     }
 
-    @Test func aTopicGetsNoFIFOWhileAnotherShardCreatesIt() throws {
+    /// The creation in shard 1 has raised the tickets of shard 0, so shard 1 goes first.
+    @Test func aTopicIsNotSpreadWhileItGetsFIFO() throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
         try shards[1].createTopic("x")
         shards.run()
@@ -98,11 +116,25 @@ struct NameCheckTests {
         let ordered = begin([change], at: try shards[1].hub)
         let spread = begin(.plain, ["x"], at: try shards[0].hub)
         shards.run(milliseconds: 1500)
-        #expect(spread.errors == [nil] && ordered.errors != nil)
-        #expect(try shards[1].hub.broker.topic(named: "x")?.settings.isFIFO == false)
+        #expect(ordered.errors == [nil] && spread.errors != nil)
+        #expect(try holders(of: "x", shards) == [1])
     }
 
-    /// Shard 1 has answers for its first names when shard 0 reserves all of them.
+    /// Overlapping requests keep the name reserved without a gap.
+    @Test(arguments: [0, 1]) func aStreamOfRequestsDoesNotStarveAnotherShard(busy: Int) throws {
+        let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
+        let hub = try shards[busy].hub
+        var pending: Pending?
+        for step in 0..<100 {
+            hub.shards?.nameChecks.check(["x"], deadline: hub.now) { _ in }
+            if step == 20 { pending = begin(.bySpool, ["x", "y"], at: try shards[1 - busy].hub) }
+            shards.run(milliseconds: 10)
+            if step < 25 { try #require(isReserved("x", at: hub)) }
+        }
+        #expect(pending?.errors == [nil, nil])
+    }
+
+    /// Shard 1 has answers for its first names when shard 0 reserves all of them. So shard 1 goes first.
     @Test func requestsWithManyNamesDoNotWaitForEachOther() throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 30)
         let names = (100..<170).map { ByteString("\($0)" + String(repeating: "n", count: 240)) }
@@ -110,7 +142,7 @@ struct NameCheckTests {
         shards.run(milliseconds: 100)
         let lower = begin(.bySpool, names, at: try shards[0].hub)
         shards.run(milliseconds: 2000)
-        #expect(lower.errors == names.map { _ in nil } && higher.errors?.contains(nil) == false)
+        #expect(higher.errors == names.map { _ in nil } && lower.errors?.contains(nil) == false)
     }
 
     /// Each shard has more names that the other has reserved than fit one query.
@@ -129,10 +161,32 @@ struct NameCheckTests {
         let hub = try shards[1].hub
         let name = SubscriptionSettings.messageTypeName
         try shards[1].createTopic("x", [name: "fifo"])
-        for (type, reserved) in [("fifo", []), ("normal", []), ("fifo", ["x"])] as [(ByteString, Set<ByteString>)] {
+        for (type, reserved) in [("fifo", false), ("normal", false), ("fifo", true)] as [(ByteString, Bool)] {
             begin([try hub.topics.planConfigs(of: "x", [ConfigChange(name: name, value: type)])], at: hub)
-            #expect(hub.shards?.nameChecks.reserved == reserved)
+            #expect(isReserved("x", at: hub) == reserved)
         }
+    }
+
+    @Test func aCreationThatWouldBeRefusedReservesNoName() throws {
+        let shards = try ShardRig()
+        try shards[0].createTopic("a_b")
+        #expect(begin(.byKafkaUse, ["a.b"], at: try shards[0].hub).errors?.contains(nil) == false)
+    }
+
+    @Test func oneAnswerCompletesOnlySomeOfManyRequests() throws {
+        let shards = try ShardRig()
+        let hub = try shards[1].hub
+        var completed = 0
+        shards.heldQueries = []
+        for _ in 0..<500 { hub.shards?.nameChecks.check(["x"], deadline: hub.now) { _ in completed += 1 } }
+        // The first queries were sent for the first request alone.
+        for position in [0, 3] {
+            let queries = try #require(shards.heldQueries)
+            queries[position](try answer(ticket: nil, shards))
+        }
+        #expect((2..<250).contains(completed))
+        shards.run()
+        #expect(completed == 500)
     }
 
     @Test func aCreationOutlastsItsClientsTimeout() throws {
@@ -159,9 +213,9 @@ struct NameCheckTests {
         let hub = try shards[1].hub
         var answer: Result<ByteSlice, ShardCallError>?
         begin(.plain, ["x"], at: hub)
-        while hub.shards?.nameChecks.reserved.isEmpty == false { shards.run(milliseconds: 10) }
+        while isReserved("x", at: hub) { shards.run(milliseconds: 10) }
         try #require(hub.broker.topic(named: "x") == nil)
-        hub.shards?.answer(.names(NameQuery(["x", "y"]))) { answer = $0 }
+        hub.shards?.answer(.names(query(["x", "y"]))) { answer = $0 }
         // Messages travel, and the disks stand still. So a read barrier passes before the creation is committed.
         for _ in 0..<100 {
             for member in shards[1].nodes.members { member.endTurn() }
@@ -169,25 +223,38 @@ struct NameCheckTests {
         }
         #expect(answer == nil)
         shards.run()
-        let uses = try NameAnswer.uses(in: try #require(answer).get(), count: 2, of: hub.shards?.reporter.status)
-        #expect(uses == [.topic(isFIFO: false, deduplicates: false), .free])
+        let states = try NameAnswer.states(in: try #require(answer).get(), count: 2, of: hub.shards?.reporter.status)
+        #expect(states.map(\.use) == [.topic(isFIFO: false, deduplicates: false), .free])
     }
 
-    /// Shard 0 may have created the topic while shard 1 had no reservation.
-    @Test func anAnswerFromBeforeAReservationWasGivenUpDoesNotCount() throws {
-        let shards = try ShardRig()
-        let cluster = try shards[0].hub.node.identity.cluster
+    /// The new leader of shard 0 may have an earlier ticket, and go first. Shard 2 keeps the request waiting.
+    @Test(arguments: [false, true]) func aNewLeadersQueryVoidsItsShardsAnswers(isAnswerLate: Bool) throws {
+        let shards = try ShardRig(count: 3)
+        let hub = try shards[1].hub
+        _ = hub.shards?.nameChecks.onQuery(query([], term: 1))
         shards.heldQueries = []
-        let pending = begin(.bySpool, ["x"], at: try shards[1].hub)
+        let pending = begin(.bySpool, ["x"], at: hub)
         let queries = try #require(shards.heldQueries)
-        try #require(queries.count == 3)
-        for (done, use) in zip(queries, [NameUse.reserved, .free, .free]) {
-            var writer = ByteWriter()
-            writer.write(NameAnswer(shard: 0, cluster: cluster, uses: [use]))
-            done(.success(writer.finish()))
-        }
+        try #require(queries.count == 6)
+        if !isAnswerLate { queries[0](try answer(ticket: nil, shards)) }
+        #expect(hub.shards?.nameChecks.onQuery(query(["x"], term: 2)) == ["x": 2])
+        if isAnswerLate { queries[0](try answer(ticket: nil, shards)) }
+        queries[3](try answer(of: 2, ticket: nil, shards))
         shards.run()
-        #expect(try pending.errors == nil && holders(of: "x", shards) == [])
+        #expect(try pending.errors == nil && holders(of: "x", shards, count: 3) == [])
+    }
+
+    @Test(arguments: [(1, 1, false), (1, 2, false), (1, 3, true), (.max, .max, false)] as [(UInt64, UInt64, Bool)])
+    func aRequestPassesOnlyALaterReservation(heard: UInt64, reserved: UInt64, passes: Bool) throws {
+        let shards = try ShardRig()
+        let hub = try shards[1].hub
+        _ = hub.shards?.nameChecks.onQuery(query([], ticket: heard))
+        shards.heldQueries = []
+        let pending = begin(.bySpool, ["x"], at: hub)
+        let queries = try #require(shards.heldQueries)
+        queries[0](try answer(ticket: reserved, shards))
+        shards.run()
+        #expect(pending.errors == (passes ? [nil] : nil))
     }
 
     @Test func aReservationEndsWithItsTerm() throws {
@@ -197,7 +264,7 @@ struct NameCheckTests {
         let pending = begin(.plain, ["x"], at: hub)
         shards[0].isolate(shards[0].leader)
         shards.run(milliseconds: 1400)
-        #expect(pending.errors == [.notLeader] && hub.shards?.nameChecks.reserved == [])
+        #expect(pending.errors == [.notLeader] && !isReserved("x", at: hub))
     }
 
     @Test func aLeaderThatIsCutOffDoesNotAnswer() throws {
@@ -205,7 +272,7 @@ struct NameCheckTests {
         let old = try shards[1].hub
         var answer: Result<ByteSlice, ShardCallError>?
         shards[1].isolate(shards[1].leader)
-        old.shards?.answer(.names(NameQuery(["x"]))) { answer = $0 }
+        old.shards?.answer(.names(query(["x"]))) { answer = $0 }
         shards.run(milliseconds: 2500)
         #expect(answer == .failure(.unreachable("no leader answers")))
     }

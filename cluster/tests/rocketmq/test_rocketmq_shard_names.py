@@ -1,0 +1,44 @@
+"""Several masters: clients and strangers cannot harm a leader through its checks of topic names."""
+
+import resource
+import struct
+from contextlib import ExitStack
+
+import pytest
+
+from clusters import neighbour
+from commands import holdfast
+from keys import key_file
+from shards import spread_topic
+from test_rocketmq_shards import new_shards  # noqa: F401
+from wire import NO_ERROR, Connection, string
+
+pytestmark = pytest.mark.slow
+INCREMENTAL_ALTER_CONFIGS, TOPIC_RESOURCE = 44, 2
+
+
+def test_a_query_about_names_needs_a_shards_token_although_reads_are_open(new_shards):  # noqa: F811
+    cluster = new_shards(1, 1)[0]
+    node, query = cluster.nodes[0], "/shard/names?shard=1&term=1&ticket=1&names=a"
+    shard, reader = (holdfast(cluster, "token", *scope, "--key-file", key_file(cluster)).strip()
+                     for scope in (("--scope", "shard"), ("--read-only",)))
+    codes = [node.get(query, Authorization=value)[0] for value in ("", f"Bearer {reader}", f"Bearer {shard}")]
+    assert codes == [401, 401, 200]
+    assert node.get("/shard/names?shard=1&term=1&ticket=-1", Authorization=f"Bearer {shard}")[0] == 400
+
+
+@pytest.mark.long
+def test_thousands_of_waiting_changes_do_not_depose_the_leader(new_shards):  # noqa: F811
+    """Each request sets a deduplication window, so it waits for the other shard."""
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 1 << 20), most))
+    shards = new_shards(3, 1)
+    spread_topic(shards, "other", 1)
+    with neighbour(shards[0], "other") as port, ExitStack() as stack:
+        links = [stack.enter_context(Connection(port, seconds=60)) for _ in range(3000)]
+        links[-1].create_topic("orders", 1)
+        for number, link in enumerate(links):
+            change = string("holdfast.dedup.window.ms") + b"\0" + string(str(60000 + number))
+            body = struct.pack(">ib", 1, TOPIC_RESOURCE) + string("orders") + struct.pack(">i", 1) + change + b"\0"
+            link.send(link.frame(INCREMENTAL_ALTER_CONFIGS, 0, body))
+        assert {link.receive().take("iih")[2] for link in links} == {NO_ERROR}
