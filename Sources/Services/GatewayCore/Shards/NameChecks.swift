@@ -105,7 +105,7 @@ package final class NameChecks {
         for position in peers.indices { ask(position, now: now) }
     }
 
-    /// Takes note of another leader's query. Returns the result of `tickets(of:)` for its names.
+    /// Raises the ticket of new requests above the query's. Returns the earliest ticket of each name that is reserved.
     func onQuery(_ query: NameQuery) -> [ByteString: UInt64] {
         ticket = max(ticket, min(query.ticket, .max - 1) + 1)
         if let position = shards.others.firstIndex(where: { $0.shard == query.shard }),

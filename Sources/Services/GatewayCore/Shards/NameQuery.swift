@@ -90,7 +90,7 @@ extension NameUse: BinaryCodable {
     }
 }
 
-/// What a leader answers about one name.
+/// State of one topic name in a shard: its use, and any reservation.
 struct NameState: Equatable, Sendable {
     let use: NameUse
     /// The earliest ticket with which the leader has reserved the name; nil if it has not reserved it.

@@ -123,7 +123,7 @@ package final class SpreadTopics: CommandRules {
         switch command {
         case .topics(.create(let name, let id, let count, let configs, let isAutomatic)):
             guard shards.reporter.lists(name) else { return command }
-            // A hopeless command reserves no name. It must fail here, or an unapplied deletion could let it pass.
+            // An invalid creation reserves no name. It must fail here, or an unapplied deletion could let it pass.
             if case .refused(let error) = replica.broker.preview(command) { throw error }
             let usage = usage(name)
             if isAutomatic || configs.contains(.notSpread) { try requireUnused(name, usage, isAutomatic: isAutomatic) }
