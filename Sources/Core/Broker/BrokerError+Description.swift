@@ -64,7 +64,7 @@ extension BrokerError: CustomStringConvertible {
         case .levelTooLow(let needed, let current):
             "this needs cluster level \(needed), but the cluster is at level \(current); see 'holdfast cluster upgrade'"
         case .queueFull: "the queue has reached its length limit; try again"
-        case .shardSilent(let shard, let name): "shard \(shard) does not answer, and may have topic '\(name)'"
+        case .shardSilent(let id, let name): "shard \(id) does not answer, and may have topic '\(name)'; try later"
         case .originalInTransaction: "an open transaction has a message with the same id; try again"
         case .tooManyIDs(let limit): "the batch has more than \(limit) message ids; send smaller batches"
         case .entryFull: "the node is busy with a full entry; try again"

@@ -79,8 +79,8 @@ extension AdminHandler {
         (hub.shards?.spreadTopics.conflicts ?? []).map {
             Alarm(
                 code: .spreadTopicConflict, level: .red, subject: .init(kind: .topic, name: $0.topic),
-                text: "Topic '\($0.topic)' is in shard \($0.shard), too, but \($0.setting) needs a topic in one shard.",
-                advice: "Keys may lose their order, and repeats may be stored. "
+                text: "Topic \($0.text).",
+                advice: "RocketMQ's sends to it are refused, so that keys keep their order and no repeat is stored. "
                     + "Delete the topic in all shards but one when its messages there are read, or remove the setting.")
         }
     }

@@ -136,7 +136,7 @@ final class AdminPort: HTTPPortMetrics {
             return respond(AdminError(401, "no-token", advice).response)
         }
         guard let query = NameQuery(parameters: request.query) else {
-            return respond(AdminError(400, "bad-request", "shard, term and ticket must be numbers").response)
+            return respond(AdminError(400, "bad-request", "shard and ticket must be numbers").response)
         }
         answerShard(.names(query), respond)
     }

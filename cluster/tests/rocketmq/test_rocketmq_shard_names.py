@@ -19,12 +19,12 @@ INCREMENTAL_ALTER_CONFIGS, TOPIC_RESOURCE = 44, 2
 
 def test_a_query_about_names_needs_a_shards_token_although_reads_are_open(new_shards):  # noqa: F811
     cluster = new_shards(1, 1)[0]
-    node, query = cluster.nodes[0], "/shard/names?shard=1&term=1&ticket=1&names=a"
+    node, query = cluster.nodes[0], "/shard/names?shard=1&ticket=1&names=a"
     shard, reader = (holdfast(cluster, "token", *scope, "--key-file", key_file(cluster)).strip()
                      for scope in (("--scope", "shard"), ("--read-only",)))
     codes = [node.get(query, Authorization=value)[0] for value in ("", f"Bearer {reader}", f"Bearer {shard}")]
     assert codes == [401, 401, 200]
-    assert node.get("/shard/names?shard=1&term=1&ticket=-1", Authorization=f"Bearer {shard}")[0] == 400
+    assert node.get("/shard/names?shard=1&ticket=-1", Authorization=f"Bearer {shard}")[0] == 400
 
 
 @pytest.mark.long

@@ -269,18 +269,19 @@ def test_only_shard_0_creates_a_topic_on_a_send_and_only_after_a_status_from_eac
     wait_names([first, second], "new", "holdfast-0")
 
 
-@pytest.mark.slow(seconds=6)
-def test_a_send_does_not_spread_a_topic_that_is_newer_than_the_last_status(pair):
+def test_no_command_spreads_the_fifo_topic_of_a_shard_that_is_down(pair):
+    """Shard 0 restarts, so it has no status that lists the topic."""
     first, second = first_nodes(pair)
-    with connect(first.rocketmq_broker) as link:
-        first.signal(signal.SIGSTOP)
-        # This creation waits 1.5 s for shard 0. Meanwhile, shard 1 answers that shard's last request for a status.
-        update_topic(second.rocketmq_broker, "earlier", 1).ok()
-        update_topic(second.rocketmq_broker, TOPIC, 1).ok()
-        second.signal(signal.SIGSTOP)
-        first.signal(signal.SIGCONT)
-        assert link.send(TOPIC, b"at the wrong shard").code == NOT_AVAILABLE
-        second.signal(signal.SIGCONT)
+    update_topic(second.rocketmq_broker, TOPIC, 1, attributes="+message.type=FIFO").ok()
+    for node in (second, first):
+        node.kill()
+    first.start()
+    pair[0].wait_ready()
+    assert update_topic(first.rocketmq_broker, TOPIC, 1).code == NOT_AVAILABLE
+    refusal = holdfast(pair[0], "topic", "create", TOPIC, "--bootstrap", pair[0].bootstrap, code=1)
+    assert "shard 1 does not answer" in refusal
+    second.start()
+    wait_joined(pair)
     wait_names([first, second], TOPIC, "holdfast-1")
 
 

@@ -1,7 +1,5 @@
 """A spool with topics that its cluster does not take: another shard has or may have them, or they are full queues."""
 
-import signal
-
 import pytest
 from confluent_kafka import Producer
 
@@ -47,19 +45,14 @@ def test_a_spool_does_not_spread_a_topic(pair):
 
 
 @pytest.mark.slow(seconds=8)
-@pytest.mark.parametrize("last_status", ["none", "old"])
-def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair, last_status):
-    """Shard 0 creates the topic while shard 1 cannot hear of it. The spool has never delivered before."""
+def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair):
+    """Shard 1 restarts, so it does not know that shard 0 has the topic. The spool has never delivered before."""
     first, second = (shard.nodes[0] for shard in pair)
     update_topic(second.rocketmq_broker, "known", 1).ok()
-    second.signal(signal.SIGSTOP)
-    wait_until(lambda: states(first) == ["up", "silent"], SECONDS, "shard 1 to be silent")
     update_topic(first.rocketmq_broker, TOPIC, 1).ok()
-    first.kill()
-    if last_status == "none":
-        second.kill()
-        second.start()
-    second.signal(signal.SIGCONT)
+    for node in (first, second):
+        node.kill()
+    second.start()
     wait_until(lambda: states(second) == ["silent", "up"], SECONDS, "shard 0 to be silent")
     spool, values = Spool(pair[1], "--max-bytes", 128 << 20), [b"first", b"second"]
 

@@ -22,7 +22,7 @@ package struct QueueName: Hashable, Comparable, Sendable {
     }
 
     /// Whether a spool keeps its messages or its progress in this queue.
-    package var belongsToSpool: Bool { name.hasPrefix("holdfast.spool.") }
+    package var belongsToSpool: Bool { name.hasPrefix(TopicName.spoolPrefix) }
 
     /// Returns `name` in the same virtual host as this name.
     package func sibling(_ name: ByteString) -> QueueName { QueueName(host: host, name: name) }

@@ -4,7 +4,7 @@ import HoldfastBytes
 extension ConfigEntry {
     /// The setting with which a shard logs that another shard has, had or may have a topic with the same name.
     package static let spreadMark = ConfigEntry(name: "holdfast.spread", value: "true")
-    /// A new topic with this setting is refused if another shard uses its name, or is silent. It is not stored.
+    /// A new topic with this setting is refused if another shard uses its name. It is not stored.
     package static let notSpread = ConfigEntry(name: spreadMark.name, value: "false")
 }
 

@@ -96,8 +96,7 @@ extension TopicSender {
             return nil
         }
         // If another shard has the topic, a second copy would change the key mapping for all other producers.
-        // The progress topic has no other producers, and all deliveries need it.
-        let maySpread = name == self.name || settings.contains { $0.name == ConfigEntry.notSpread.name }
+        let maySpread = settings.contains { $0.name == ConfigEntry.notSpread.name }
         let settings = maySpread ? settings : settings + [.notSpread]
         if let refusal = try create(name, partitions: partitions, settings, validateOnly: false) { return refusal }
         logger.info("topic created in the cluster", ["topic": name, "partitions": partitions])

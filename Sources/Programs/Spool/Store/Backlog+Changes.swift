@@ -81,7 +81,7 @@ extension Backlog {
         let fifo = SubscriptionSettings.fifoTopic
         var commands: [Command] = []
         for (name, partitions) in topics
-        where !name.hasPrefix("holdfast.spool.") && TopicName.invalidReason(of: name) == nil {
+        where !name.hasPrefix(TopicName.spoolPrefix) && TopicName.invalidReason(of: name) == nil {
             if let number = broker.topicNumber(named: name) {
                 let wasFIFO = broker.settings(ofTopic: number).isFIFO
                 let wantsFIFO = isFIFO[name] ?? wasFIFO

@@ -1,3 +1,4 @@
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastNode
@@ -83,7 +84,7 @@ package final class SpoolFile: Sendable {
 
     /// Gives the route a name that the cluster has never seen, and returns it.
     func rename(_ route: Route, random: () -> UInt64) throws -> String {
-        let name = "holdfast.spool.\(ClusterID(high: random(), low: random()))"
+        let name = "\(TopicName.spoolPrefix)\(ClusterID(high: random(), low: random()))"
         try set("\(route)", name)
         return name
     }

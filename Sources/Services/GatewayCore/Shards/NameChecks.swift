@@ -6,39 +6,56 @@ import HoldfastPorts
 /// Asks the other shards about the names of topics that this leader wants to create or change. Statuses are too late
 /// for that: another shard may have created the topic since its last one.
 ///
-/// A request reserves its names until the leader proposes its commands. Each request has a ticket, and waits while
-/// another shard has reserved one of its names with an earlier ticket. Of equal tickets, the lower shard's is earlier.
-/// A query carries the leader's newest ticket, and the other leader then gives out only later ones. So no two shards
-/// hold one name, and a stream of new requests cannot starve an old one. This is the mutual exclusion of Ricart and
-/// Agrawala (CACM 24(1), 1981), for each name.
+/// A leader works in rounds. A round reserves the names of all requests that wait at its start, until the leader has
+/// proposed their commands. It has a ticket, and waits while an earlier round of another shard has reserved one of its
+/// names. A query carries the ticket, and the other leader then takes only later ones. So a round waits for at most one
+/// round of each shard, however many requests these get. This is the mutual exclusion of Ricart and Agrawala
+/// (CACM 24(1), 1981), for each name.
 ///
-/// Reservations are in memory, and end with the term. A leader answers only after a read barrier, so no earlier leader
-/// can still add a topic. A new leader does not know which tickets its predecessor has let pass. So its first query
-/// voids the answers that the other leader has from its shard.
+/// Tickets and reservations are in memory, so a new leader may take an earlier ticket than its predecessor has seen.
+/// Therefore the query of an earlier round voids the answers that the other leader has about the same names. With that
+/// rule, no two shards hold one name, whatever their tickets are. A leader answers only after a read barrier, so no
+/// earlier leader can still add a topic.
 package final class NameChecks {
     /// Uses of the names, by the number of the shard that has answered.
     typealias Uses = [Int: [ByteString: NameUse]]
     typealias Completion = (Result<Uses, OperationError>) -> Void
 
     /// The names of one batch of commands.
-    private final class Request {
+    private struct Request {
         let names: [ByteString]
-        let ticket: UInt64
         let term: UInt64
         let deadline: Instant
-        /// Nil once it was called. The names are reserved until then.
-        var completion: Completion?
+        let completion: Completion
+    }
+
+    /// Requests that reserve their names together.
+    private final class Round {
+        let ticket: UInt64
+        let reserved: Set<ByteString>
+        /// The reserved names, ascending.
+        private let names: [ByteString]
+        /// The requests that are not completed yet, in the order of arrival.
+        var requests: [Request]
         var uses = Uses()
 
-        init(_ names: [ByteString], ticket: UInt64, term: UInt64, deadline: Instant, completion: @escaping Completion) {
-            self.names = names
+        init(_ requests: [Request], ticket: UInt64) {
+            self.requests = requests
             self.ticket = ticket
-            self.term = term
-            self.deadline = deadline
-            self.completion = completion
+            reserved = Set(requests.flatMap(\.names))
+            names = reserved.sorted()
         }
 
-        func awaits(_ shard: Int) -> Bool { completion != nil && uses[shard]?.count ?? 0 < names.count }
+        func awaits(_ shard: Int) -> Bool { uses[shard]?.count ?? 0 < names.count }
+
+        /// As many names without an answer from `shard` as fit a query.
+        func namesToAsk(of shard: Int) -> [ByteString] {
+            var bytes = 0
+            return names.filter { uses[shard]?[$0] == nil }.prefix { name in
+                bytes += name.count + 1
+                return bytes <= NameQuery.maximumBytes
+            }
+        }
     }
 
     /// State of the queries to one other shard. All its nodes are asked at once, so a node that hangs delays nothing.
@@ -48,9 +65,7 @@ package final class NameChecks {
         /// Time for which the leader has waited for any answer; nil if it waits for none. It asks until it gets one.
         var waited: Duration?
         var failure: String?
-        /// Term in the last query from that shard.
-        var term: UInt64?
-        /// Number of times that `term` has changed. An answer counts only in the epoch of its query.
+        /// Grows when the queries that are under way become void. An answer counts only in the epoch of its query.
         var epoch = 0
     }
 
@@ -60,15 +75,17 @@ package final class NameChecks {
     private static let minimumTime = Duration.seconds(5)
     /// Maximum time that one tick adds to a wait. After a pause of this process, the answer may wait in a socket.
     private static let maximumTickTime = Duration.milliseconds(250)
-    /// Pause after a query that has failed, or has brought no request further.
+    /// Pause after a query that has failed, or has met only reservations.
     private static let retryPause = Duration.milliseconds(40)
     /// Maximum number of requests that one answer or tick completes. Each proposes commands in that turn of the loop.
     private static let maximumCompletions = 100
 
-    /// In the order of arrival, and so of their tickets.
-    private var requests: [Request] = []
-    /// Ticket of a new request. It is above all that the queries of other shards have carried.
-    private var ticket: UInt64 = 1
+    /// Nil if no request waits.
+    private var round: Round?
+    /// Requests for the next round, in the order of arrival.
+    private var queued: [Request] = []
+    /// Ticket of the next round. It is above all that the queries of other shards have carried.
+    private var nextTicket: UInt64 = 1
     /// One for each of `Shards.others`.
     private var peers: [Peer]
     private var lastTick: Instant
@@ -91,39 +108,34 @@ package final class NameChecks {
         zip(shards.others, peers).filter { $1.waited ?? .zero >= ShardWatch.silence }.map { ($0.shard, $1.failure) }
     }
 
-    /// Reserves `names`, which must be distinct. Calls `completion` when each other shard has answered, is silent, or
-    /// has taken too long. The caller must propose its commands during that call. The error is `notLeader` if the term
-    /// has ended, and `timedOut` if other shards have kept a name reserved beyond `deadline`.
+    /// Reserves `names`. Calls `completion` when each other shard has answered, is silent, or has taken too long. The
+    /// caller must propose its commands during that call. The error is `notLeader` if the term has ended, and
+    /// `timedOut` if other shards have kept a name reserved beyond `deadline`.
     func check(_ names: [ByteString], deadline: Instant, _ completion: @escaping Completion) {
         guard let term = replica.leader?.term else { return completion(.failure(.notLeader)) }
-        let now = clock.now
-        let deadline = max(deadline, now + Self.minimumTime)
-        let request = Request(names, ticket: ticket, term: term, deadline: deadline, completion: completion)
-        // Thousands of requests can arrive in one turn, so this does not visit those that wait.
-        if let result = result(of: request, now: now) { return completion(result) }
-        requests.append(request)
-        for position in peers.indices { ask(position, now: now) }
+        let deadline = max(deadline, clock.now + Self.minimumTime)
+        queued.append(Request(names: names, term: term, deadline: deadline, completion: completion))
+        // Thousands of requests can arrive in one turn, so only the first one visits those that wait.
+        if round == nil { proceed() }
     }
 
-    /// Raises the ticket of new requests above the query's. Returns the earliest ticket of each name that is reserved.
+    /// Takes note of another leader's query. Returns the ticket of each of its names that this leader has reserved.
     func onQuery(_ query: NameQuery) -> [ByteString: UInt64] {
-        ticket = max(ticket, min(query.ticket, .max - 1) + 1)
-        if let position = shards.others.firstIndex(where: { $0.shard == query.shard }),
-            peers[position].term != query.term
+        nextTicket = max(nextTicket, min(query.ticket, .max - 1) + 1)
+        let tickets = tickets(of: query.names)
+        if let round, !tickets.isEmpty, !precedes(round, query.ticket, of: query.shard),
+            let position = shards.others.firstIndex(where: { $0.shard == query.shard })
         {
-            peers[position].term = query.term
             peers[position].epoch += 1
-            for request in requests { request.uses[query.shard] = nil }
+            for name in query.names { round.uses[query.shard]?[name] = nil }
         }
-        return tickets(of: Set(query.names))
+        return tickets
     }
 
-    /// The earliest ticket of each of `names` that this leader has reserved.
-    func tickets(of names: Set<ByteString>) -> [ByteString: UInt64] {
+    /// The ticket of each of `names` that this leader has reserved.
+    func tickets(of names: [ByteString]) -> [ByteString: UInt64] {
         var tickets: [ByteString: UInt64] = [:]
-        for request in requests.reversed() where request.completion != nil {
-            for name in request.names where names.contains(name) { tickets[name] = request.ticket }
-        }
+        for name in names where round?.reserved.contains(name) == true { tickets[name] = round?.ticket }
         return tickets
     }
 
@@ -135,105 +147,108 @@ package final class NameChecks {
     }
 
     func abandon() {
-        for request in requests { request.completion = nil }
-        requests = []
+        round = nil
+        queued = []
     }
 
     private func proceed() {
         let now = clock.now
-        var completions = 0
-        for request in requests where completions < Self.maximumCompletions {
-            guard let result = result(of: request, now: now) else { continue }
-            completions += 1
-            request.completion.take()?(result)
+        startRound()
+        var finished: [(completion: Completion, result: Result<Uses, OperationError>)] = []
+        let term = replica.leader?.term
+        let takeFinished = { (requests: inout [Request], uses: Uses?) in
+            requests.removeAll { request in
+                guard finished.count < Self.maximumCompletions,
+                    let result = Self.result(of: request, uses: uses, term: term, now: now)
+                else { return false }
+                finished.append((request.completion, result))
+                return true
+            }
         }
-        requests.removeAll { $0.completion == nil }
+        if let round { takeFinished(&round.requests, waits(round, now: now) ? nil : round.uses) }
+        takeFinished(&queued, nil)
+        if round?.requests.isEmpty == true { round = nil }
+        startRound()
         for position in peers.indices { ask(position, now: now) }
+        // A completion may begin another check, so the state is updated first.
+        for (completion, result) in finished { completion(result) }
     }
 
-    /// Nil while the request waits.
-    private func result(of request: Request, now: Instant) -> Result<Uses, OperationError>? {
-        guard request.term == replica.leader?.term else { return .failure(.notLeader) }
-        let waits = zip(shards.others, peers).contains { watch, peer in
-            watch.works(now: now) && peer.waited ?? .zero < Self.patience && request.awaits(watch.shard)
+    private func startRound() {
+        guard round == nil, !queued.isEmpty else { return }
+        round = Round(queued, ticket: nextTicket)
+        queued = []
+    }
+
+    /// Whether the round needs an answer from a shard that may still give it.
+    private func waits(_ round: Round, now: Instant) -> Bool {
+        zip(shards.others, peers).contains { watch, peer in
+            watch.works(now: now) && peer.waited ?? .zero < Self.patience && round.awaits(watch.shard)
         }
-        return !waits ? .success(request.uses) : now >= request.deadline ? .failure(.timedOut) : nil
+    }
+
+    /// Nil while the request waits. `uses` is nil until its round has all answers that it can get.
+    private static func result(
+        of request: Request, uses: Uses?, term: UInt64?, now: Instant
+    ) -> Result<Uses, OperationError>? {
+        guard request.term == term else { return .failure(.notLeader) }
+        return uses.map { .success($0) } ?? (now >= request.deadline ? .failure(.timedOut) : nil)
     }
 
     private func ask(_ position: Int, now: Instant) {
         let watch = shards.others[position]
-        guard watch.works(now: now), let term = replica.leader?.term else {
+        guard watch.works(now: now), replica.leader != nil else {
             peers[position].waited = nil
             return
         }
-        guard peers[position].waited != nil || requests.reversed().contains(where: { $0.awaits(watch.shard) })
-        else { return }
+        guard peers[position].waited != nil || round?.awaits(watch.shard) == true else { return }
         peers[position].waited = peers[position].waited ?? .zero
         let due = watch.addresses.indices.filter { peers[position].nextQuery[$0] ?? .distantFuture <= now }
         if due.isEmpty { return }
-        let askers = requests.filter { $0.awaits(watch.shard) }
         let query = NameQuery(
-            shard: shards.settings.own, term: term, ticket: askers.last?.ticket ?? 0,
-            names: Self.namesToAsk(of: watch.shard, for: askers))
+            shard: shards.settings.own, ticket: round?.ticket ?? 0, names: round?.namesToAsk(of: watch.shard) ?? [])
         let epoch = peers[position].epoch
         for target in due {
             peers[position].nextQuery[target] = nil
-            calls.ask(watch.addresses[target], ofShard: watch.shard, .names(query)) { [weak self] in
+            calls.ask(watch.addresses[target], ofShard: watch.shard, .names(query)) { [weak self, weak round] in
                 guard let self else { return }
-                onAnswer($0, to: query, for: epoch == peers[position].epoch ? askers : [], from: target, of: position)
+                onAnswer($0, to: query, for: epoch == peers[position].epoch ? round : nil, from: target, of: position)
             }
         }
     }
 
-    /// As many unanswered names as fit a query, from the oldest request on. Nothing holds up the oldest of all shards.
-    private static func namesToAsk(of shard: Int, for askers: [Request]) -> [ByteString] {
-        var chosen: Set<ByteString> = []
-        var bytes = 0
-        for request in askers {
-            for name in request.names where request.uses[shard]?[name] == nil && !chosen.contains(name) {
-                bytes += name.count + 1
-                if bytes > NameQuery.maximumBytes { return chosen.sorted() }
-                chosen.insert(name)
-            }
-        }
-        return chosen.sorted()
-    }
-
+    /// `asker` is the round that has sent the query; nil if the answer is of no use.
     private func onAnswer(
-        _ result: Result<ByteSlice, ShardCallError>, to query: NameQuery, for askers: [Request], from target: Int,
+        _ result: Result<ByteSlice, ShardCallError>, to query: NameQuery, for asker: Round?, from target: Int,
         of position: Int
     ) {
         let watch = shards.others[position]
         peers[position].nextQuery[target] = clock.now + Self.retryPause
-        let states: [ByteString: NameState]
+        let states: [NameState]
         do throws(ShardCallError) {
-            let listed = try NameAnswer.states(in: try result.get(), count: query.names.count, of: watch.status)
-            states = Dictionary(uniqueKeysWithValues: zip(query.names, listed))
+            states = try NameAnswer.states(in: try result.get(), count: query.names.count, of: watch.status)
         } catch {
             peers[position].failure = "\(watch.addresses[target]): \(error.reason)"
             return
         }
         peers[position].waited = nil
         peers[position].failure = nil
-        var isBlocked = false
-        var hasProgress = false
-        for request in askers where request.awaits(watch.shard) {
-            for name in request.names {
-                guard let state = states[name], request.uses[watch.shard]?[name] == nil else { continue }
-                if let other = state.ticket, !precedes(request, other, of: watch.shard) {
-                    isBlocked = true
+        var blocked = 0
+        if let asker {
+            for (name, state) in zip(query.names, states) where asker.uses[watch.shard]?[name] == nil {
+                if let other = state.ticket, !precedes(asker, other, of: watch.shard) {
+                    blocked += 1
                 } else {
-                    request.uses[watch.shard, default: [:]][name] = state.use
-                    hasProgress = true
+                    asker.uses[watch.shard, default: [:]][name] = state.use
                 }
             }
         }
-        if hasProgress || !isBlocked { peers[position].nextQuery[target] = .zero }
+        if blocked == 0 || blocked < states.count { peers[position].nextQuery[target] = .zero }
         proceed()
     }
 
-    /// The highest ticket precedes none, because no later one can follow it.
-    private func precedes(_ request: Request, _ ticket: UInt64, of shard: Int) -> Bool {
-        request.ticket < .max && (request.ticket, shards.settings.own) < (ticket, shard)
+    /// Whether this leader's round is earlier than the one with `ticket`. Of equal tickets, the lower shard's is.
+    private func precedes(_ round: Round, _ ticket: UInt64, of shard: Int) -> Bool {
+        (round.ticket, shards.settings.own) < (ticket, shard)
     }
 }

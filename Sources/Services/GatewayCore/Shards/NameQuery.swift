@@ -12,18 +12,15 @@ package struct NameQuery: Equatable, Sendable {
     /// Maximum size of the names with their separators, in bytes. The head of a request may have 8 KiB.
     static let maximumBytes = 6_000
 
-    /// Shard and term of the leader that asks.
+    /// Shard and ticket of the round that asks.
     let shard: Int
-    let term: UInt64
-    /// The latest ticket of the requests that wait for the answer.
     let ticket: UInt64
     /// Legal names of topics. They need no escaping in a URL.
     let names: [ByteString]
 
     /// Path and query of the HTTP request.
     var target: String {
-        "\(Self.path)?shard=\(shard)&term=\(term)&ticket=\(ticket)&names="
-            + names.map(\.description).joined(separator: ",")
+        "\(Self.path)?shard=\(shard)&ticket=\(ticket)&names=" + names.map(\.description).joined(separator: ",")
     }
 }
 
@@ -34,18 +31,15 @@ extension NameQuery: LeaderCall {
     /// Reads the parameters of `target`. Nil if a number is missing or malformed.
     package init?(parameters: (ByteString) -> ByteString?) {
         guard let shard = parameters("shard").flatMap({ UInt8($0) }),
-            let term = parameters("term").flatMap({ UInt64($0) }),
             let ticket = parameters("ticket").flatMap({ UInt64($0) })
         else { return nil }
-        self.init(
-            shard: Int(shard), term: term, ticket: ticket, names: parameters("names")?.split(separator: ",") ?? [])
+        self.init(shard: Int(shard), ticket: ticket, names: parameters("names")?.split(separator: ",") ?? [])
     }
 
-    package func encode(into writer: inout ByteWriter) { writer.write(UInt8(shard), term, ticket, names) }
+    package func encode(into writer: inout ByteWriter) { writer.write(UInt8(shard), ticket, names) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         shard = Int(try reader.uint8())
-        term = try reader.read()
         ticket = try reader.read()
         names = try reader.read()
     }
@@ -93,7 +87,7 @@ extension NameUse: BinaryCodable {
 /// State of one topic name in a shard: its use, and any reservation.
 struct NameState: Equatable, Sendable {
     let use: NameUse
-    /// The earliest ticket with which the leader has reserved the name; nil if it has not reserved it.
+    /// The ticket with which the leader has reserved the name; nil if it has not reserved it.
     let ticket: UInt64?
 }
 

@@ -9,17 +9,23 @@ import HoldfastQueues
 ///
 /// - Order by key and deduplication need a topic in one shard, and only a user's command spreads a topic. The leader
 ///   asks the other shards first (`NameChecks`), and refuses each command that would or might break these rules.
-/// - A user can create a topic while another shard is silent. If that shard has it with FIFO or deduplication,
-///   that is a `Conflict`.
+/// - A silent shard may have any name, so no topic is created meanwhile. The exceptions are the topics that each shard
+///   has for itself (`TopicName.isPerShard`). They never get FIFO or deduplication.
+/// - A shard can come with topics that were never checked, as after a restore. A broken rule is then a `Conflict`.
 /// - The leader logs `ConfigEntry.spreadMark` for each spread topic. Statuses are lost at a restart, and the mark must
 ///   outlast the topic in the other shard.
 package final class SpreadTopics: CommandRules {
-    /// A spread topic that needs to be in one shard.
+    /// A spread topic that needs to be in one shard. RocketMQ's sends to it are refused.
     package struct Conflict: Equatable {
         package let topic: ByteString
         package let setting: ByteString
         /// Another shard that has the topic.
         package let shard: Int
+
+        /// Explanation for users. It follows the word "topic".
+        package var text: String {
+            "'\(topic)' is in shard \(shard), too, but \(setting) needs a topic in one shard"
+        }
     }
 
     /// Use of one name in the other shards.
@@ -68,15 +74,26 @@ package final class SpreadTopics: CommandRules {
     package func prepare(
         _ commands: [Command], deadline: Instant, _ completion: @escaping (Result<Review, OperationError>) -> Void
     ) {
-        let proceed = { [unowned self] (answers: Result<NameChecks.Uses, OperationError>) in
-            completion(answers.map(review))
-            for case .topics(.configure(let number, _, _)) in commands {
-                lastChanges[number] = replica.leader?.tailIndex
+        prepare(commands, checked: [], answers: [:], deadline: deadline, completion)
+    }
+
+    /// Checks until `answers` cover the commands. Other commands can make them depend on more names during the wait.
+    private func prepare(
+        _ commands: [Command], checked: Set<ByteString>, answers: NameChecks.Uses, deadline: Instant,
+        _ completion: @escaping (Result<Review, OperationError>) -> Void
+    ) {
+        let names = checked.union(commands.compactMap(nameToCheck))
+        guard names == checked else {
+            return shards.nameChecks.check(names.sorted(), deadline: deadline) { [unowned self] result in
+                switch result {
+                case .success(let answers):
+                    prepare(commands, checked: names, answers: answers, deadline: deadline, completion)
+                case .failure(let error): completion(.failure(error))
+                }
             }
         }
-        let names = Set(commands.compactMap(nameToCheck))
-        if names.isEmpty { return proceed(.success([:])) }
-        shards.nameChecks.check(names.sorted(), deadline: deadline, proceed)
+        completion(.success(review(with: answers)))
+        for case .topics(.configure(let number, _, _)) in commands { lastChanges[number] = replica.leader?.tailIndex }
     }
 
     private func review(with answers: NameChecks.Uses) -> Review {
@@ -99,9 +116,9 @@ package final class SpreadTopics: CommandRules {
         return needed.flatMap { Self.needsCheck($0) ? $0 : nil }
     }
 
-    /// Each shard has its own topics for a group, and `apply` refuses an illegal name.
+    /// No other shard can keep this one from its own topics, and `apply` refuses an illegal name.
     private static func needsCheck(_ name: ByteString) -> Bool {
-        !TopicName.isOfGroup(name) && TopicName.invalidReason(of: name) == nil
+        !TopicName.isPerShard(name) && TopicName.invalidReason(of: name) == nil
     }
 
     /// Takes the use in each shard from `answers`. A shard without an answer counts as silent.
@@ -126,13 +143,14 @@ package final class SpreadTopics: CommandRules {
             // An invalid creation reserves no name. It must fail here, or an unapplied deletion could let it pass.
             if case .refused(let error) = replica.broker.preview(command) { throw error }
             let usage = usage(name)
-            if isAutomatic || configs.contains(.notSpread) { try requireUnused(name, usage, isAutomatic: isAutomatic) }
-            guard usage.mayBeSpread else { return command }
-            for (shard, use) in usage.holders {
-                guard let setting = use.singleShardSetting else { continue }
-                throw wrongShard(shard, has: "topic '\(name)' with \(setting), which needs a topic in one shard")
+            if !TopicName.isPerShard(name) {
+                if isAutomatic || configs.contains(.notSpread) {
+                    try requireUnused(name, usage, isAutomatic: isAutomatic)
+                }
+                try requireNoSingleShardSetting(name, usage)
             }
             for entry in configs { try check(entry, of: name, usage) }
+            guard usage.mayBeSpread else { return command }
             let marked = configs.filter { $0.name != mark.name } + [mark]
             return .topics(
                 .create(name: name, id: id, partitionCount: count, configs: marked, isAutomatic: isAutomatic))
@@ -166,11 +184,18 @@ package final class SpreadTopics: CommandRules {
             expected: "\(other), because shard \(other) has \(thing)")
     }
 
-    /// Throws if another shard has or may have a topic or a queue with this name. A second topic would move the keys of
-    /// RocketMQ's producers, or take those producers away from the queue.
+    /// Throws if another shard has a topic or a queue with this name. A second topic would move the keys of RocketMQ's
+    /// producers, or take those producers away from the queue.
     private func requireUnused(_ name: ByteString, _ usage: Usage, isAutomatic: Bool) throws(BrokerError) {
-        if let other = usage.holders.first ?? usage.users.first {
-            throw isAutomatic ? .unknownTopic : wrongShard(other.shard, has: "a topic or queue '\(name)'")
+        guard let other = usage.holders.first ?? usage.users.first else { return }
+        throw isAutomatic ? .unknownTopic : wrongShard(other.shard, has: "a topic or queue '\(name)'")
+    }
+
+    /// Throws if another shard has or may have the topic with FIFO or deduplication.
+    private func requireNoSingleShardSetting(_ name: ByteString, _ usage: Usage) throws(BrokerError) {
+        for (shard, use) in usage.holders {
+            guard let setting = use.singleShardSetting else { continue }
+            throw wrongShard(shard, has: "topic '\(name)' with \(setting), which needs a topic in one shard")
         }
         if let shard = usage.silentShard { throw .shardSilent(shard, topic: name) }
     }
@@ -180,7 +205,13 @@ package final class SpreadTopics: CommandRules {
     {
         let isFIFO = entry == SubscriptionSettings.fifoTopic
         guard isFIFO || entry.name == DedupSettings.windowName && Int64(entry.value) != 0 else { return }
-        try requireOneShard(for: entry, of: name, usage(), otherwise: isFIFO ? "normal" : "0")
+        let allowed: ByteString = isFIFO ? "normal" : "0"
+        if TopicName.isPerShard(name) {
+            throw .invalidConfig(
+                name: entry.name, value: entry.value,
+                expected: "\(allowed), because each shard can have its own topic '\(name)'")
+        }
+        try requireOneShard(for: entry, of: name, usage(), otherwise: allowed)
     }
 
     /// Throws if the topic may be spread. `allowed` is the value that the setting may have then.
@@ -196,6 +227,14 @@ package final class SpreadTopics: CommandRules {
     }
 
     // MARK: Marks and conflicts
+
+    /// The conflict of this shard's topic with this stored name, by the last statuses; nil if it has none.
+    package func conflict(of name: ByteString) -> Conflict? {
+        let holders = shards.holders(of: name)
+        guard let first = holders.first, let own = shards.reporter.topics[name] else { return nil }
+        let setting = holders.reduce(NameUse(own).singleShardSetting) { $0 ?? NameUse($1.topic).singleShardSetting }
+        return setting.map { Conflict(topic: name, setting: $0, shard: first.watch.shard) }
+    }
 
     func onTopicsChanged() { scanned = [] }
 
@@ -221,15 +260,12 @@ package final class SpreadTopics: CommandRules {
         conflicts = []
         unmarked = []
         for own in shards.reporter.topics.all {
-            let holders = shards.holders(of: own.name)
-            guard let first = holders.first, let topic = replica.broker.topic(named: own.name), topic.queue == nil
+            guard !shards.holders(of: own.name).isEmpty, let topic = replica.broker.topic(named: own.name),
+                topic.queue == nil
             else { continue }
             count += 1
             if !topic.hasSpreadMark { unmarked.append(topic.number) }
-            let setting = ([own] + holders.map(\.topic)).compactMap { NameUse($0).singleShardSetting }.first
-            if let setting, conflicts.count < Self.maximumConflicts {
-                conflicts.append(Conflict(topic: own.name, setting: setting, shard: first.watch.shard))
-            }
+            if conflicts.count < Self.maximumConflicts, let found = conflict(of: own.name) { conflicts.append(found) }
         }
     }
 }

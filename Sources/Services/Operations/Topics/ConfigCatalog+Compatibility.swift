@@ -11,7 +11,7 @@ extension ConfigCatalog {
     private static let spread = ConfigDefinition(
         name: ConfigEntry.spreadMark.name, type: .string, defaultValue: "false", rule: .oneOf(["false", "true"]),
         documentation: "Whether new RocketMQ groups begin at the oldest message. A shard sets it when another shard "
-            + "has the topic, or may have it.")
+            + "has the topic.")
 
     /// Defines a setting that is accepted and stored, but has no effect. `reason` tells users why.
     package static func unused(

@@ -56,8 +56,8 @@ struct NameCheckTests {
         hub.shards?.nameChecks.tickets(of: [name]).isEmpty == false
     }
 
-    private func query(_ names: [ByteString], term: UInt64 = 1, ticket: UInt64 = 1) -> NameQuery {
-        NameQuery(shard: 0, term: term, ticket: ticket, names: names)
+    private func query(_ names: [ByteString], ticket: UInt64 = 1) -> NameQuery {
+        NameQuery(shard: 0, ticket: ticket, names: names)
     }
 
     /// An answer of a shard about one name that has no topic there.
@@ -134,6 +134,23 @@ struct NameCheckTests {
         #expect(pending?.errors == [nil, nil])
     }
 
+    /// The requests of the other shards create nothing, like those over a quota. Each shard gets 100 in a second.
+    @Test(arguments: [0, 3]) func streamsInSeveralShardsDelayARequestOnlyBriefly(victim: Int) throws {
+        let shards = try ShardRig(count: 4)
+        let hubs = try (0..<4).map { try shards[$0].hub }
+        var links = SimulationRandom(seed: 1)
+        shards.delay = { _, _ in links.below(30) }
+        var pending: Pending?
+        for step in 0..<950 {
+            for (shard, hub) in hubs.enumerated() where shard != victim {
+                hub.shards?.nameChecks.check(["x"], deadline: hub.now + .seconds(30)) { _ in }
+            }
+            if step == 800 { pending = begin(.bySpool, ["x"], at: hubs[victim]) }
+            shards.run(milliseconds: 10)
+        }
+        #expect(pending?.errors == [nil])
+    }
+
     /// Shard 1 has answers for its first names when shard 0 reserves all of them. So shard 1 goes first.
     @Test func requestsWithManyNamesDoNotWaitForEachOther() throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 30)
@@ -165,6 +182,21 @@ struct NameCheckTests {
             begin([try hub.topics.planConfigs(of: "x", [ConfigChange(name: name, value: type)])], at: hub)
             #expect(isReserved("x", at: hub) == reserved)
         }
+    }
+
+    /// The batch waits for the name "y". Its setting is a repeat at first, and no longer when the answer comes.
+    @Test func aSettingIsCheckedIfItsRemovalOvertakesIt() throws {
+        let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
+        let hub = try shards[1].hub
+        let name = SubscriptionSettings.messageTypeName
+        begin(.fifo, ["x"], at: hub)
+        shards.run()
+        let change = { try hub.topics.planConfigs(of: "x", [ConfigChange(name: name, value: $0)]) }
+        let creation = try hub.topics.planCreation("y", partitions: 1, configs: []).command
+        let pending = begin([creation, try change("fifo")], at: hub)
+        begin([try change("normal")], at: hub)
+        shards.run(milliseconds: 1000)
+        #expect(pending.errors == [nil, nil])
     }
 
     @Test func aCreationThatWouldBeRefusedReservesNoName() throws {
@@ -227,34 +259,45 @@ struct NameCheckTests {
         #expect(states.map(\.use) == [.topic(isFIFO: false, deduplicates: false), .free])
     }
 
-    /// The new leader of shard 0 may have an earlier ticket, and go first. Shard 2 keeps the request waiting.
-    @Test(arguments: [false, true]) func aNewLeadersQueryVoidsItsShardsAnswers(isAnswerLate: Bool) throws {
+    /// A new leader of shard 0 may take an earlier ticket than it has answered. Shard 2 keeps the round waiting.
+    @Test(arguments: [false, true], [1, 9] as [UInt64])
+    func anEarlierRoundsQueryVoidsItsShardsAnswers(isAnswerLate: Bool, ticket: UInt64) throws {
         let shards = try ShardRig(count: 3)
         let hub = try shards[1].hub
-        _ = hub.shards?.nameChecks.onQuery(query([], term: 1))
+        _ = hub.shards?.nameChecks.onQuery(query([], ticket: 4))
         shards.heldQueries = []
         let pending = begin(.bySpool, ["x"], at: hub)
         let queries = try #require(shards.heldQueries)
         try #require(queries.count == 6)
         if !isAnswerLate { queries[0](try answer(ticket: nil, shards)) }
-        #expect(hub.shards?.nameChecks.onQuery(query(["x"], term: 2)) == ["x": 2])
+        #expect(hub.shards?.nameChecks.onQuery(query(["x"], ticket: ticket)) == ["x": 5])
         if isAnswerLate { queries[0](try answer(ticket: nil, shards)) }
         queries[3](try answer(of: 2, ticket: nil, shards))
         shards.run()
-        #expect(try pending.errors == nil && holders(of: "x", shards, count: 3) == [])
+        #expect(try holders(of: "x", shards, count: 3) == (ticket < 5 ? [] : [1]))
+        #expect(pending.errors == (ticket < 5 ? nil : [nil]))
     }
 
-    @Test(arguments: [(1, 1, false), (1, 2, false), (1, 3, true), (.max, .max, false)] as [(UInt64, UInt64, Bool)])
-    func aRequestPassesOnlyALaterReservation(heard: UInt64, reserved: UInt64, passes: Bool) throws {
+    @Test(arguments: [(1, false), (2, false), (3, true)] as [(UInt64, Bool)])
+    func aRoundPassesOnlyALaterReservation(reserved: UInt64, passes: Bool) throws {
         let shards = try ShardRig()
         let hub = try shards[1].hub
-        _ = hub.shards?.nameChecks.onQuery(query([], ticket: heard))
+        _ = hub.shards?.nameChecks.onQuery(query([], ticket: 1))
         shards.heldQueries = []
         let pending = begin(.bySpool, ["x"], at: hub)
         let queries = try #require(shards.heldQueries)
         queries[0](try answer(ticket: reserved, shards))
         shards.run()
         #expect(pending.errors == (passes ? [nil] : nil))
+    }
+
+    @Test func racesStillEndAfterAQueryWithTheHighestTicket() throws {
+        let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
+        let hubs = try (0...1).map { try shards[$0].hub }
+        for hub in hubs { _ = hub.shards?.nameChecks.onQuery(query([], ticket: .max)) }
+        let pending = hubs.map { begin(.bySpool, ["x"], at: $0) }
+        shards.run(milliseconds: 1000)
+        #expect(try pending.allSatisfy { $0.errors != nil } && holders(of: "x", shards) == [0])
     }
 
     @Test func aReservationEndsWithItsTerm() throws {
@@ -292,9 +335,7 @@ struct NameCheckTests {
         let first = begin(.byKafkaUse, ["x"], at: hub)
         shards.run(milliseconds: 1600)
         #expect(first.errors == [.refused(.shardSilent(1, topic: "x"))])
-        #expect(begin(.byKafkaUse, ["x"], at: hub).errors == first.errors)
-        try shards[0].createTopic("by-command")
-        #expect(hub.broker.topic(named: "by-command")?.hasSpreadMark == true)
+        for kind in Creation.allCases { #expect(begin(kind, ["x"], at: hub).errors == first.errors) }
         shards.run(milliseconds: 3500)
         #expect(hub.shards?.nameChecks.unanswering.map(\.shard) == [1])
         shards.delay = { _, _ in 0 }
@@ -304,7 +345,8 @@ struct NameCheckTests {
         #expect(last.errors == [nil] && hub.shards?.nameChecks.unanswering.isEmpty == true)
     }
 
-    /// Three shards want the same names, while calls are late or lost, and leaders are cut off.
+    /// Three shards want the same names, while calls are late or lost, and leaders are cut off. With an even seed, all
+    /// rounds have the highest ticket.
     @Test(arguments: 1...6 as ClosedRange<UInt64>) func noScheduleSpreadsATopicUnasked(seed: UInt64) throws {
         let shards = try ShardRig(count: 3)
         var random = SimulationRandom(seed: seed)
@@ -317,6 +359,7 @@ struct NameCheckTests {
             let cluster = shards[random.below(3)]
             // A leader that was cut off still takes requests for a while.
             for hub in cluster.nodes.members.compactMap(\.gateways) where hub.isActiveLeader {
+                if seed % 2 == 0 { _ = hub.shards?.nameChecks.onQuery(query([], ticket: .max)) }
                 let wanted = Set((0...random.below(3)).map { _ in names[step / 8 + random.below(3)] })
                 begin(random.pick(kinds), wanted.sorted(), at: hub)
             }

@@ -239,6 +239,14 @@ struct ShardTests {
         for shard in 0...1 { #expect(try names("one", at: shards[shard]) == ["holdfast-1"]) }
     }
 
+    /// Shard 0 has had no status, and the producers mean the topic in shard 1.
+    @Test func aQueueHasNoRouteBeforeAStatusFromEachShard() throws {
+        let shards = try ShardRig(unreachable: [1])
+        try shards[1].createTopic("one")
+        try shards[0].declareQueue("one")
+        #expect(try shards[0].connect().code(.route("one")) == .serviceNotAvailable)
+    }
+
     /// Schedule 2, and the same for order by key.
     @Test(arguments: [fifo, window]) func orderAndDeduplicationNeedATopicInOneShard(setting: ConfigChange) throws {
         let shards = try ShardRig()
@@ -267,19 +275,50 @@ struct ShardTests {
         #expect(try second.code(update("f", isFIFO: true)) == .systemError && second.code(update("f")) == .systemError)
     }
 
-    @Test func aCreationDuringACutIsAConflictUntilTheSettingIsRemoved() throws {
-        let shards = try ShardRig()
-        shards.unreachable = [0]
+    /// Shard 1 has had no status from shard 0, as after a restart.
+    @Test(arguments: [[], [.spreadMark]] as [[ConfigEntry]])
+    func noCommandCreatesATopicThatASilentShardMayHaveWithFIFO(configs: [ConfigEntry]) throws {
+        let shards = try ShardRig(unreachable: [0])
         try shards[0].createTopic("r", [Self.fifo.name: "fifo"])
+        let id = try shards[1].hub.topics.makeID()
+        let creation = Command.topics(.create(name: "r", id: id, partitionCount: 1, configs: configs))
+        #expect(try refusal(of: creation, at: shards[1])?.hasPrefix("shard 0 does not answer") == true)
+        #expect(try shards[1].connect().code(update("r")) == .serviceNotAvailable)
+        #expect(try shards[1].connect().code(update("t")) == .success)
+    }
+
+    @Test(arguments: [".RETRY.g", ".DLQ.g", "TRANS_CHECK_MAX_TIME_TOPIC", "holdfast.spool.1"] as [ByteString])
+    func aShardsOwnTopicNeedsNoOtherShardAndGetsNoFIFO(name: ByteString) throws {
+        let shards = try ShardRig(unreachable: [0])
+        for shard in 0...1 {
+            let topics = try shards[shard].hub.topics
+            let creation = Command.topics(
+                .create(name: name, id: topics.makeID(), partitionCount: 1, configs: [.notSpread]))
+            #expect(try refusal(of: creation, at: shards[shard]) == nil)
+            let reason = try refusal(of: topics.planConfigs(of: name, [Self.fifo]), at: shards[shard])
+            #expect(reason?.contains("each shard can have its own topic") == true)
+        }
+    }
+
+    /// Shard 1 gets the topic without a check, as from a backup.
+    @Test func anUncheckedTopicRefusesSendsUntilTheSettingIsRemoved() throws {
+        let shards = try ShardRig()
+        try shards[0].createTopic("r", [Self.fifo.name: "fifo"])
+        let proposer = try shards[1].hub.proposer
+        let rules = proposer.rules.take()
         try shards[1].createTopic("r")
+        proposer.rules = rules
         shards.run(milliseconds: 2000)
-        shards.unreachable = []
-        shards.run(milliseconds: 2000)
-        for shard in 0...1 { #expect(try shards[shard].hub.shards?.spreadTopics.conflicts.map(\.topic) == ["r"]) }
+        for shard in 0...1 {
+            #expect(try shards[shard].hub.shards?.spreadTopics.conflicts.map(\.topic) == ["r"])
+            let refused = try shards[shard].connect().call(.send("m", to: "r"))
+            #expect(refused.responseCode == .serviceNotAvailable && refused.remark.hasSuffix("a topic in one shard"))
+        }
         try shards[0].apply(try shards[0].hub.topics.planConfigs(of: "r", [], replacesAll: true))
         shards.run()
         for shard in 0...1 {
             #expect(try shards[shard].hub.shards?.spreadTopics.conflicts == [] && hasMark("r", shards[shard]))
+            #expect(try shards[shard].connect().code(.send("m", to: "r")) == .success)
         }
     }
 
@@ -299,11 +338,16 @@ struct ShardTests {
         #expect(try pop(client).map(\.body.text) == ["a", "b"])
     }
 
-    /// Schedule 3, while the first shard is down.
-    @Test func aTopicThatMayBeSpreadIsMarkedAtItsCreation() throws {
-        let shards = try ShardRig(unreachable: [0])
+    /// Schedule 3: the mark comes with the creation, and stays while the other shard may have the topic.
+    @Test func aSpreadTopicIsMarkedAtItsCreation() throws {
+        let shards = try ShardRig()
+        shards.delay = { request, _ in if case .status = request { nil } else { 0 } }
+        try shards[0].createTopic("x")
         #expect(try shards[1].connect().code(update("x")) == .success && hasMark("x", shards[1]))
-        #expect(try shards[1].connect().code(update("f", isFIFO: true)) == .serviceNotAvailable)
+        try shards[0].apply(.topics(.delete(try #require(try shards[0].hub.broker.topicNumber(named: "x")))))
+        shards.unreachable = [0]
+        shards.delay = { _, _ in 0 }
+        shards.run(milliseconds: 5000)
         let removal = try shards[1].hub.topics.planConfigs(of: "x", [.init(name: "holdfast.spread", value: nil)])
         #expect(try refusal(of: removal, at: shards[1]) != nil)
         shards.unreachable = []

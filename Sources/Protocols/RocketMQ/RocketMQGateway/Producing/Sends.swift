@@ -99,6 +99,9 @@ final class Sends {
             return try lookUp(topic, header, request)
         }
         if replica.leaderID == nil { try refuseIfSpread(topic, request) }
+        if let conflict = gateway.hub.shards?.spreadTopics.conflict(of: topic.storedName), !topic.belongsToGroup {
+            throw .unavailable("topic \(conflict.text)")
+        }
         if isFIFO, !target.isFIFO { return try lookUp(topic, header, request, refusal: .notFIFO(topic)) }
         // A oneway send may be stored late, because no client repeats it. A FIFO topic refuses it to keep its order.
         let mayBeLate = request.responder.isOneway && !target.isFIFO

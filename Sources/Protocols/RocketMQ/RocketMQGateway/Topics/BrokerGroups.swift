@@ -72,7 +72,9 @@ struct BrokerGroups {
 
     /// The first shard that has an AMQP queue with this name, if there is one. All name servers must give the same
     /// route, because a client asks any of them. So a queue counts only if no shard has a topic with its name.
+    /// A node knows that only after a status from each shard.
     private func withQueue(_ topic: RocketMQTopic, isLocal: Bool) -> [BrokerGroup] {
+        if let shards, shards.others.contains(where: { $0.status == nil }) { return [] }
         let local = own(partitions: 1)
         guard let other = holder(ofQueue: topic), !isLocal || other.shard < local.shard else {
             return isLocal ? [local] : []
