@@ -113,10 +113,10 @@ def test_a_waiting_topic_does_not_end_write_through_for_the_others(pair, obstacl
         send(TOPIC)
         wait_until(are_stored_when_acknowledged, SECONDS, "acknowledgements by the cluster")
         assert "for the partitions that wait" in spool.command()[1]
-        if obstacle == "silent shard":
-            update_topic(second.rocketmq_broker, TOPIC, 1).ok()
-        else:
-            with Client(second.amqp_port) as client:
+        with Client(second.amqp_port) as client:
+            if obstacle == "silent shard":
+                client.channel.queue_declare(TOPIC, durable=True)
+            else:
                 client.channel.queue_purge(TOPIC)
         assert spool.wait_empty()["refused"]["records"] == 0
         spool.wait_for(lambda figures: figures["acknowledgedBy"] == "cluster", "the cluster to acknowledge all topics")
