@@ -40,17 +40,17 @@ extension KafkaSession {
         completion: @escaping ([ApiError?]) -> Void
     ) {
         let repeated = Self.repeated(alterations.map(\.resource))
-        let plans = AdminItems(alterations, limit: gateway.settings.maximumItemsPerRequest) {
-            alteration -> Result<Command, ApiError> in
+        planItems(alterations) { [self] alteration -> Result<Command, ApiError> in
             let resource = alteration.resource
             if let refusal = rights.error(.alterConfigs, ofConfigs: resource.type, resource.name) {
                 return .failure(refusal)
             }
             if repeated.contains(resource) { return .failure(.repeatedResource) }
             return Result { () throws(ApiError) in try alteration.plan(gateway, view) }
-        }
-        submitOrValidate(plans.commands { $0 }, validateOnly: validateOnly, for: call) { outcomes in
-            completion(plans.errors(from: outcomes))
+        } then: { [self] plans in
+            submitOrValidate(plans.commands { $0 }, validateOnly: validateOnly, for: call) { outcomes in
+                completion(plans.errors(from: outcomes))
+            }
         }
     }
 }

@@ -15,8 +15,7 @@ extension KafkaSession {
 
     private func alter(_ request: AlterClientQuotasRequest, for call: DispatchedRequest) {
         let repeated = Self.repeated(request.entries.map { Self.sorted($0.entity) })
-        let plans = AdminItems(request.entries, limit: gateway.settings.maximumItemsPerRequest) {
-            entry -> Result<Command, ApiError> in
+        planItems(request.entries) { [self] entry -> Result<Command, ApiError> in
             if repeated.contains(Self.sorted(entry.entity)) {
                 return .failure(ApiError(.invalidRequest, "the request names this entity twice"))
             }
@@ -27,10 +26,11 @@ extension KafkaSession {
                 }
                 return try QuotaAlteration(entry: entry).plan(table)
             }
-        }
-        submitOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
-            let errors = plans.errors(from: outcomes)
-            call.respond(request.response { errors[$0] })
+        } then: { [self] plans in
+            submitOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
+                let errors = plans.errors(from: outcomes)
+                call.respond(request.response { errors[$0] })
+            }
         }
     }
 

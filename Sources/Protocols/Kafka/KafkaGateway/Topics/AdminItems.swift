@@ -1,13 +1,11 @@
 import HoldfastBroker
+import HoldfastGatewayCore
+import HoldfastNode
 import HoldfastOperations
 
 /// Items of an administrative request. Each item is refused at once or becomes one command.
 struct AdminItems<Plan> {
-    private let plans: [Result<Plan, ApiError>]
-
-    init<Item>(_ items: [Item], limit: Int, _ plan: (Item) -> Result<Plan, ApiError>) {
-        plans = items.enumerated().map { $0 < limit ? plan($1) : .failure(.tooManyItems) }
-    }
+    fileprivate let plans: [Result<Plan, ApiError>]
 
     /// Commands for the items that are not refused, in request order.
     func commands(_ command: (Plan) -> Command) -> [Command] {
@@ -30,5 +28,22 @@ struct AdminItems<Plan> {
     /// Error for every item, in request order; nil for an item that has succeeded.
     func errors(from outcomes: [CommandBatch.Outcome]) -> [ApiError?] {
         results(from: outcomes).map { if case .failure(let error) = $0 { error } else { nil } }
+    }
+}
+
+extension KafkaSession {
+    /// Plans the items, in several turns if they are many. `proceed` is not called if the connection closes first.
+    func planItems<Item, Plan>(
+        _ items: [Item], _ plan: @escaping (Item) -> Result<Plan, ApiError>,
+        then proceed: @escaping (AdminItems<Plan>) -> Void
+    ) {
+        var plans: [Result<Plan, ApiError>] = []
+        scans.run(for: link, items.prefix(gateway.settings.maximumItemsPerRequest)) { [self] item in
+            scans.charge(Steps.command)
+            plans.append(plan(item))
+        } then: { isComplete in
+            guard isComplete else { return }
+            proceed(AdminItems(plans: plans + repeatElement(.failure(.tooManyItems), count: items.count - plans.count)))
+        }
     }
 }

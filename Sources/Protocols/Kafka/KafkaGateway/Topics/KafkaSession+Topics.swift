@@ -19,20 +19,31 @@ extension KafkaSession {
 
     private func createTopics(_ request: CreateTopicsRequest, for call: DispatchedRequest) {
         let repeated = Self.repeated(request.topics.map(\.name))
-        let plans = AdminItems(request.topics, limit: gateway.settings.maximumItemsPerRequest) {
-            topic -> Result<TopicPlan, ApiError> in
+        planItems(request.topics) { [self] topic -> Result<TopicPlan, ApiError> in
             if let refusal = rights.creationError(topic.name) { return .failure(refusal) }
             return repeated.contains(topic.name) ? .failure(.repeatedTopic) : TopicPlan.make(topic, gateway)
-        }
-        submitOrValidate(plans.commands(\.command), validateOnly: request.validateOnly, for: call) {
-            [gateway, view] outcomes in
-            let topics = zip(request.topics, plans.results(from: outcomes)).map { topic, result in
-                switch result {
-                case .failure(let refusal): Self.refused(topic.name, refusal)
-                case .success(let plan): plan.created(validated: request.validateOnly, gateway, view)
-                }
+        } then: { [self] plans in
+            submitOrValidate(plans.commands(\.command), validateOnly: request.validateOnly, for: call) {
+                [self] outcomes in
+                respond(to: request, call, with: plans.results(from: outcomes))
             }
-            call.respond(CreateTopicsResponse.with { $0.topics = topics })
+        }
+    }
+
+    /// The response has all settings of each new topic, so it may take several turns.
+    private func respond(
+        to request: CreateTopicsRequest, _ call: DispatchedRequest, with results: [Result<TopicPlan, ApiError>]
+    ) {
+        var topics: [CreateTopicsResponse.Topic] = []
+        scans.run(for: link, zip(request.topics, results)) { [self] topic, result in
+            switch result {
+            case .failure(let refusal): topics.append(Self.refused(topic.name, refusal))
+            case .success(let plan):
+                scans.charge(2 * Steps.command)
+                topics.append(plan.created(validated: request.validateOnly, gateway, view))
+            }
+        } then: { isComplete in
+            if isComplete { call.respond(CreateTopicsResponse.with { $0.topics = topics }) }
         }
     }
 
@@ -75,23 +86,24 @@ extension KafkaSession {
 
     private func deleteTopics(_ request: DeleteTopicsRequest, for call: DispatchedRequest) {
         var numbers: Set<UInt32> = []
-        let plans = AdminItems(request.topics, limit: gateway.settings.maximumItemsPerRequest) { requested in
+        planItems(request.topics) { [self] requested in
             findDeletable(requested).flatMap {
                 numbers.insert($0.number).inserted ? .success($0) : .failure(.repeatedTopic)
             }
-        }
-        submit(plans.commands { .topics(.delete($0.number)) }, for: call) { outcomes in
-            let responses = zip(request.topics, plans.results(from: outcomes)).map { requested, result in
-                switch result {
-                case .failure(let refusal): Self.refused(requested, refusal)
-                case .success(let topic):
-                    DeleteTopicsResponse.Topic.with {
-                        $0.name = topic.name
-                        $0.topicId = KafkaUUID(topic.id)
+        } then: { [self] plans in
+            submit(plans.commands { .topics(.delete($0.number)) }, for: call) { outcomes in
+                let responses = zip(request.topics, plans.results(from: outcomes)).map { requested, result in
+                    switch result {
+                    case .failure(let refusal): Self.refused(requested, refusal)
+                    case .success(let topic):
+                        DeleteTopicsResponse.Topic.with {
+                            $0.name = topic.name
+                            $0.topicId = KafkaUUID(topic.id)
+                        }
                     }
                 }
+                call.respond(DeleteTopicsResponse.with { $0.responses = responses })
             }
-            call.respond(DeleteTopicsResponse.with { $0.responses = responses })
         }
     }
 
@@ -153,12 +165,13 @@ extension KafkaSession {
 
     private func createPartitions(_ request: CreatePartitionsRequest, for call: DispatchedRequest) {
         let repeated = Self.repeated(request.topics.map(\.name))
-        let plans = AdminItems(request.topics, limit: gateway.settings.maximumItemsPerRequest) { topic in
+        planItems(request.topics) { [self] topic in
             repeated.contains(topic.name) ? .failure(.repeatedTopic) : plan(topic)
-        }
-        submitOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
-            let results = zip(request.topics, plans.errors(from: outcomes)).map { KafkaNamedResult($0.name, $1) }
-            call.respond(CreatePartitionsResponse.with { $0.results = results })
+        } then: { [self] plans in
+            submitOrValidate(plans.commands { $0 }, validateOnly: request.validateOnly, for: call) { outcomes in
+                let results = zip(request.topics, plans.errors(from: outcomes)).map { KafkaNamedResult($0.name, $1) }
+                call.respond(CreatePartitionsResponse.with { $0.results = results })
+            }
         }
     }
 
