@@ -78,9 +78,9 @@ extension AdminHandler {
     var spreadTopicAlarms: [Alarm] {
         (hub.shards?.spreadTopics.conflicts ?? []).map {
             Alarm(
-                code: .spreadTopicConflict, level: .red, subject: .init(kind: .topic, name: $0.topic),
-                text: "Topic \($0.text).",
-                advice: "RocketMQ's sends to it are refused, so that keys keep their order and no repeat is stored. "
+                code: .spreadTopicConflict, level: .red, subject: .init(kind: .topic, name: $0),
+                text: "Topic '\($0)' is in several shards, and has FIFO or deduplication in one of them.",
+                advice: "These settings need a topic in one shard, so RocketMQ's sends to it are refused. "
                     + "Delete the topic in all shards but one when its messages there are read, or remove the setting.")
         }
     }

@@ -22,7 +22,7 @@ struct TopicStatus {
     ) async throws {
         func isOn(_ setting: String) -> Bool { configs.contains { $0.name == setting && $0.value == "true" } }
         isTiered = isOn("remote.storage.enable")
-        mayBeSpread = isOn("holdfast.spread")
+        mayBeSpread = configs.contains { $0.name == "holdfast.spread" && $0.value != "false" }
         var mayHaveAny = isTiered || mayBeSpread || isOn("holdfast.retention.keep.unread")
         for (number, range) in ranges.enumerated() where !mayHaveAny && range.start < range.end {
             let key = TopicPartition(topic: name, partition: Int32(number))

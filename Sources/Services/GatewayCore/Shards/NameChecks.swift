@@ -10,7 +10,7 @@ import HoldfastPorts
 /// proposed their commands. It has a ticket, and waits while an earlier round of another shard has reserved one of its
 /// names. A query carries the ticket, and the other leader then takes only later ones. So a round waits for at most one
 /// round of each shard, however many requests these get. This is the mutual exclusion of Ricart and Agrawala
-/// (CACM 24(1), 1981), for each name.
+/// (CACM 24(1), 1981), for each name. `PartBudget` limits the size of a round, and shares it between the users.
 ///
 /// Tickets and reservations are in memory, so a new leader may take an earlier ticket than its predecessor has seen.
 /// Therefore the query of an earlier round voids the answers that the other leader has about the same names. With that
@@ -50,11 +50,14 @@ package final class NameChecks {
 
         /// As many names without an answer from `shard` as fit a query.
         func namesToAsk(of shard: Int) -> [ByteString] {
+            var chosen: [ByteString] = []
             var bytes = 0
-            return names.filter { uses[shard]?[$0] == nil }.prefix { name in
+            for name in names where uses[shard]?[name] == nil {
                 bytes += name.count + 1
-                return bytes <= NameQuery.maximumBytes
+                if bytes > NameQuery.maximumBytes { break }
+                chosen.append(name)
             }
+            return chosen
         }
     }
 
@@ -121,7 +124,9 @@ package final class NameChecks {
 
     /// Takes note of another leader's query. Returns the ticket of each of its names that this leader has reserved.
     func onQuery(_ query: NameQuery) -> [ByteString: UInt64] {
-        nextTicket = max(nextTicket, min(query.ticket, .max - 1) + 1)
+        // Real tickets grow far more slowly than this limit. It keeps a wrong query from using up the tickets for ever.
+        let limit = UInt64(clamping: clock.wallMilliseconds) << 10
+        nextTicket = max(nextTicket, min(query.ticket, limit) + 1)
         let tickets = tickets(of: query.names)
         if let round, !tickets.isEmpty, !precedes(round, query.ticket, of: query.shard),
             let position = shards.others.firstIndex(where: { $0.shard == query.shard })

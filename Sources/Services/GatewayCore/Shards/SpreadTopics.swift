@@ -11,23 +11,11 @@ import HoldfastQueues
 ///   asks the other shards first (`NameChecks`), and refuses each command that would or might break these rules.
 /// - A silent shard may have any name, so no topic is created meanwhile. The exceptions are the topics that each shard
 ///   has for itself (`TopicName.isPerShard`). They never get FIFO or deduplication.
-/// - A shard can come with topics that were never checked, as after a restore. A broken rule is then a `Conflict`.
 /// - The leader logs `ConfigEntry.spreadMark` for each spread topic. Statuses are lost at a restart, and the mark must
 ///   outlast the topic in the other shard.
+/// - A shard can bring topics that were never checked, as after a restore. If one breaks the first rule, the leader
+///   logs `ConfigEntry.conflictMark` until the statuses of all shards show that the conflict has ended.
 package final class SpreadTopics: CommandRules {
-    /// A spread topic that needs to be in one shard. RocketMQ's sends to it are refused.
-    package struct Conflict: Equatable {
-        package let topic: ByteString
-        package let setting: ByteString
-        /// Another shard that has the topic.
-        package let shard: Int
-
-        /// Explanation for users. It follows the word "topic".
-        package var text: String {
-            "'\(topic)' is in shard \(shard), too, but \(setting) needs a topic in one shard"
-        }
-    }
-
     /// Use of one name in the other shards.
     private struct Usage {
         /// The shards that have a topic or a queue with the name, ascending.
@@ -49,11 +37,12 @@ package final class SpreadTopics: CommandRules {
     private unowned let proposer: Proposer
     /// Number of this shard's topics that another shard has, too.
     package private(set) var count = 0
-    package private(set) var conflicts: [Conflict] = []
-    /// Numbers of the spread topics without a mark.
-    private var unmarked: [UInt32] = []
-    /// Digests of all shards' topics at the last scan; empty if this shard's settings may have changed since.
-    private var scanned: [UInt64] = []
+    /// Names of the first topics that have `ConfigEntry.conflictMark`.
+    package private(set) var conflicts: [ByteString] = []
+    /// Commands for the first topics whose mark is missing or outdated.
+    private var markings: [Command] = []
+    /// Digests of the working shards' topics at the last scan; empty if this shard's settings may have changed since.
+    private var scanned: [UInt64?] = []
     private var nextScan = Instant.zero
     private var nextMark = Instant.zero
     /// Log index of each topic's last proposed change of settings, until it is applied.
@@ -70,6 +59,8 @@ package final class SpreadTopics: CommandRules {
     package func reviewed(_ command: Command) throws(BrokerError) -> Command {
         try reviewed(command) { usage(of: $0, answers: nil) }
     }
+
+    package func mustWait(_ command: Command) -> Bool { nameToCheck(for: command) != nil }
 
     package func prepare(
         _ commands: [Command], deadline: Instant, _ completion: @escaping (Result<Review, OperationError>) -> Void
@@ -156,26 +147,24 @@ package final class SpreadTopics: CommandRules {
                 .create(name: name, id: id, partitionCount: count, configs: marked, isAutomatic: isAutomatic))
         case .topics(.configure(let number, let changes, let replacesAll)):
             guard let topic = replica.broker.topic(number: number), topic.queue == nil else { return command }
-            let isChanging = lastChanges[number] ?? 0 > replica.appliedIndex
+            // A topic with FIFO or deduplication is in one shard already. An unapplied change may be removing both.
+            let isInOneShard =
+                lastChanges[number] ?? 0 <= replica.appliedIndex
+                && shards.reporter.use(of: topic.name).singleShardSetting != nil
             for change in changes {
-                if change.name == mark.name, change.value != mark.value, topic.hasSpreadMark {
+                let entry = change.value.map { ConfigEntry(name: change.name, value: $0) }
+                if change.name == mark.name, entry == nil || entry == .notSpread, topic.hasSpreadMark {
                     try requireOneShard(for: .notSpread, of: topic.name, usage(topic.name), otherwise: mark.value)
                 }
-                // Tools repeat the settings that a topic has already. An unapplied change may be removing them.
-                guard let entry = change.value.map({ ConfigEntry(name: change.name, value: $0) }),
-                    isChanging || !topic.overrides.contains(entry)
-                else { continue }
-                try check(entry, of: topic.name, usage(topic.name))
+                if let entry, !isInOneShard { try check(entry, of: topic.name, usage(topic.name)) }
             }
-            guard replacesAll, topic.hasSpreadMark, !changes.contains(Self.marking), usage(topic.name).mayBeSpread
+            guard replacesAll, let kept = topic.spreadMark, !changes.contains(where: { $0.name == mark.name }),
+                usage(topic.name).mayBeSpread
             else { return command }
-            return .topics(.configure(topic: number, changes: changes + [Self.marking], replacesAll: true))
+            let keeping = ConfigChange(name: kept.name, value: kept.value)
+            return .topics(.configure(topic: number, changes: changes + [keeping], replacesAll: true))
         default: return command
         }
-    }
-
-    private static var marking: ConfigChange {
-        ConfigChange(name: ConfigEntry.spreadMark.name, value: ConfigEntry.spreadMark.value)
     }
 
     private func wrongShard(_ other: Int, has thing: String) -> BrokerError {
@@ -228,44 +217,44 @@ package final class SpreadTopics: CommandRules {
 
     // MARK: Marks and conflicts
 
-    /// The conflict of this shard's topic with this stored name, by the last statuses; nil if it has none.
-    package func conflict(of name: ByteString) -> Conflict? {
-        let holders = shards.holders(of: name)
-        guard let first = holders.first, let own = shards.reporter.topics[name] else { return nil }
-        let setting = holders.reduce(NameUse(own).singleShardSetting) { $0 ?? NameUse($1.topic).singleShardSetting }
-        return setting.map { Conflict(topic: name, setting: $0, shard: first.watch.shard) }
-    }
-
     func onTopicsChanged() { scanned = [] }
 
     func tick(now: Instant) {
         lastChanges = lastChanges.filter { $0.value > replica.appliedIndex }
-        let digests = [shards.reporter.topics.digest] + shards.others.map(\.topics.digest)
+        let digests =
+            [shards.reporter.topics.digest] + shards.others.map { $0.works(now: now) ? $0.topics.digest : nil }
         if digests != scanned, now >= nextScan {
             scanned = digests
             nextScan = now + ShardReporter.pausePerTopic * shards.reporter.topics.all.count
-            scan()
+            scan(now: now)
         }
-        guard replica.leader != nil, !unmarked.isEmpty, now >= nextMark else { return }
+        guard replica.leader != nil, !markings.isEmpty, now >= nextMark else { return }
         // The marks change the topics, so the next scan finds those that are left or were refused.
         nextMark = now + Self.retryPause
-        let commands = unmarked.prefix(Self.maximumMarks).map {
-            Command.topics(.configure(topic: $0, changes: [Self.marking], replacesAll: false))
-        }
-        proposer.propose(commands) { _ in }
+        proposer.propose(markings) { _ in }
     }
 
-    private func scan() {
+    private func scan(now: Instant) {
         count = 0
         conflicts = []
-        unmarked = []
+        markings = []
         for own in shards.reporter.topics.all {
-            guard !shards.holders(of: own.name).isEmpty, let topic = replica.broker.topic(named: own.name),
-                topic.queue == nil
-            else { continue }
-            count += 1
-            if !topic.hasSpreadMark { unmarked.append(topic.number) }
-            if conflicts.count < Self.maximumConflicts, let found = conflict(of: own.name) { conflicts.append(found) }
+            guard let topic = replica.broker.topic(named: own.name), topic.queue == nil else { continue }
+            let holders = shards.holders(of: own.name)
+            if !holders.isEmpty { count += 1 }
+            let mark = topic.spreadMark
+            if mark == .conflictMark, conflicts.count < Self.maximumConflicts { conflicts.append(own.name) }
+            guard mark != nil || !holders.isEmpty, markings.count < Self.maximumMarks else { continue }
+            // The status of a silent shard is too old to begin a conflict, or to end one.
+            let current = holders.filter { $0.watch.works(now: now) }.map(\.topic)
+            let hasConflict =
+                !current.isEmpty && !TopicName.isPerShard(own.name)
+                && (current + [own]).contains { NameUse($0).singleShardSetting != nil }
+            let wanted: ConfigEntry =
+                hasConflict || mark == .conflictMark && shards.unheard != nil ? .conflictMark : .spreadMark
+            if mark == wanted { continue }
+            let change = ConfigChange(name: wanted.name, value: wanted.value)
+            markings.append(.topics(.configure(topic: topic.number, changes: [change], replacesAll: false)))
         }
     }
 }

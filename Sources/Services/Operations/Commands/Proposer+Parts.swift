@@ -53,7 +53,7 @@ extension Proposer {
         _ commands: [Command], for rights: Rights, by author: Principal? = nil, deadline: Instant?,
         willPropose: @escaping (Command) -> Void = { _ in }, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
-        if commands.count == 1, replica.broker.reach(of: commands[0]) == 0 {
+        if commands.count == 1, replica.broker.reach(of: commands[0]) == 0, rules?.mustWait(commands[0]) != true {
             willPropose(commands[0])
             return submit(commands, for: rights, by: author, deadline: deadline, completion: completion)
         }

@@ -12,6 +12,9 @@ package protocol CommandRules: AnyObject {
     /// Reviews a command by what this node knows now. A refusal is final, but an approval may be outdated.
     func reviewed(_ command: Command) throws(BrokerError) -> Command
 
+    /// Whether `prepare` would have to wait for facts about this command.
+    func mustWait(_ command: Command) -> Bool
+
     /// Gathers the facts that `commands` depend on. `completion` runs once, perhaps a few seconds after `deadline`. The
     /// review holds only during that call. The error is `notLeader` or `timedOut`.
     func prepare(

@@ -9,9 +9,10 @@ extension ConfigCatalog {
 
     /// The state machine only stores this setting, so it is not in `ofTopics`.
     private static let spread = ConfigDefinition(
-        name: ConfigEntry.spreadMark.name, type: .string, defaultValue: "false", rule: .oneOf(["false", "true"]),
+        name: ConfigEntry.spreadMark.name, type: .string, defaultValue: "false",
+        rule: .oneOf(["false", ConfigEntry.spreadMark.value, ConfigEntry.conflictMark.value]),
         documentation: "Whether new RocketMQ groups begin at the oldest message. A shard sets it when another shard "
-            + "has the topic.")
+            + "has the topic. It sets 'conflict' if that breaks FIFO or deduplication.")
 
     /// Defines a setting that is accepted and stored, but has no effect. `reason` tells users why.
     package static func unused(

@@ -135,9 +135,12 @@ struct NameCheckTests {
     }
 
     /// The requests of the other shards create nothing, like those over a quota. Each shard gets 100 in a second.
-    @Test(arguments: [0, 3]) func streamsInSeveralShardsDelayARequestOnlyBriefly(victim: Int) throws {
+    /// A wrong query may have brought the highest ticket before.
+    @Test(arguments: [(0, 0), (3, 0), (3, .max)] as [(Int, UInt64)])
+    func streamsInSeveralShardsDelayARequestOnlyBriefly(victim: Int, ticket: UInt64) throws {
         let shards = try ShardRig(count: 4)
         let hubs = try (0..<4).map { try shards[$0].hub }
+        _ = hubs[1].shards?.nameChecks.onQuery(query([], ticket: ticket))
         var links = SimulationRandom(seed: 1)
         shards.delay = { _, _ in links.below(30) }
         var pending: Pending?
@@ -149,6 +152,22 @@ struct NameCheckTests {
             shards.run(milliseconds: 10)
         }
         #expect(pending?.errors == [nil])
+    }
+
+    @Test func oneUsersChangesDoNotMakeARoundLarge() throws {
+        let shards = try ShardRig()
+        let hub = try shards[0].hub
+        try shards[0].createTopic("x")
+        let change = try hub.topics.planConfigs(of: "x", [ConfigChange(name: DedupSettings.windowName, value: "60000")])
+        var begun: [ByteString] = []
+        shards.heldQueries = []
+        for user in Array(repeating: "a", count: 5000) + ["b"] as [ByteString] {
+            hub.proposer.submitInParts(
+                [change], for: try shards[0].rights(of: user), deadline: nil, willPropose: { _ in begun.append(user) },
+                completion: { _ in })
+        }
+        shards.run()
+        #expect(begun.count < 2000 && begun.contains("b"))
     }
 
     /// Shard 1 has answers for its first names when shard 0 reserves all of them. So shard 1 goes first.
@@ -345,8 +364,8 @@ struct NameCheckTests {
         #expect(last.errors == [nil] && hub.shards?.nameChecks.unanswering.isEmpty == true)
     }
 
-    /// Three shards want the same names, while calls are late or lost, and leaders are cut off. With an even seed, all
-    /// rounds have the highest ticket.
+    /// Three shards want the same names, while calls are late or lost, and leaders are cut off. With an even seed,
+    /// wrong queries raise the tickets all the time.
     @Test(arguments: 1...6 as ClosedRange<UInt64>) func noScheduleSpreadsATopicUnasked(seed: UInt64) throws {
         let shards = try ShardRig(count: 3)
         var random = SimulationRandom(seed: seed)

@@ -211,7 +211,9 @@ struct ShardTests {
         for command in commands {
             #expect(try refusal(of: command, at: shards[0])?.hasPrefix("shard 1 does not answer") == true)
         }
-        #expect(try refusal(of: topics.planConfigs(of: "ordered", [Self.fifo]), at: shards[0]) == nil)
+        for setting in [Self.fifo, Self.window] {
+            #expect(try refusal(of: topics.planConfigs(of: "ordered", [setting]), at: shards[0]) == nil)
+        }
         shards.unreachable = []
         shards.run(milliseconds: 1000)
         #expect(try names("one", at: shards[0]) == ["holdfast-1"] && client.code(.send("m", to: "new")) == .success)
@@ -300,8 +302,8 @@ struct ShardTests {
         }
     }
 
-    /// Shard 1 gets the topic without a check, as from a backup.
-    @Test func anUncheckedTopicRefusesSendsUntilTheSettingIsRemoved() throws {
+    /// Shard 0 has the FIFO topic "r". Shard 1 gets it without a check, as from a backup.
+    private func shardsWithAConflict() throws -> ShardRig {
         let shards = try ShardRig()
         try shards[0].createTopic("r", [Self.fifo.name: "fifo"])
         let proposer = try shards[1].hub.proposer
@@ -309,17 +311,49 @@ struct ShardTests {
         try shards[1].createTopic("r")
         proposer.rules = rules
         shards.run(milliseconds: 2000)
+        return shards
+    }
+
+    @Test func anUncheckedTopicRefusesSendsUntilTheSettingIsRemoved() throws {
+        let shards = try shardsWithAConflict()
         for shard in 0...1 {
-            #expect(try shards[shard].hub.shards?.spreadTopics.conflicts.map(\.topic) == ["r"])
+            #expect(try shards[shard].hub.shards?.spreadTopics.conflicts == ["r"])
             let refused = try shards[shard].connect().call(.send("m", to: "r"))
-            #expect(refused.responseCode == .serviceNotAvailable && refused.remark.hasSuffix("a topic in one shard"))
+            #expect(refused.responseCode == .serviceNotAvailable && refused.remark.hasPrefix("topic r is in several"))
         }
         try shards[0].apply(try shards[0].hub.topics.planConfigs(of: "r", [], replacesAll: true))
-        shards.run()
+        shards.run(milliseconds: 1500)
         for shard in 0...1 {
             #expect(try shards[shard].hub.shards?.spreadTopics.conflicts == [] && hasMark("r", shards[shard]))
             #expect(try shards[shard].connect().code(.send("m", to: "r")) == .success)
         }
+    }
+
+    @Test func aConflictOutlastsTheStatusesUntilAUserEndsIt() throws {
+        let shards = try shardsWithAConflict()
+        shards.unreachable = [0]
+        shards.forgetStatuses(in: 1)
+        try shards[1].apply(try shards[1].hub.topics.planConfigs(of: "r", [], replacesAll: true))
+        shards.run(milliseconds: 2000)
+        #expect(try shards[1].connect().code(.send("m", to: "r")) == .serviceNotAvailable)
+        try shards[1].apply(
+            try shards[1].hub.topics.planConfigs(of: "r", [.init(name: "holdfast.spread", value: "true")]))
+        shards.run(milliseconds: 2000)
+        #expect(try shards[1].connect().code(.send("m", to: "r")) == .success)
+    }
+
+    /// The last status of shard 1 still lists "t". The topic has got FIFO after its deletion there.
+    @Test func theStatusOfASilentShardBeginsNoConflict() throws {
+        let shards = try ShardRig()
+        shards.unreachable = [1]
+        shards.run(milliseconds: 5000)
+        let hub = try shards[0].hub
+        let change = try hub.topics.planConfigs(of: "t", [Self.fifo])
+        let rules = hub.proposer.rules.take()
+        try shards[0].apply(change)
+        hub.proposer.rules = rules
+        shards.run(milliseconds: 2000)
+        #expect(try hub.shards?.spreadTopics.conflicts == [] && shards[0].connect().code(.send("m")) == .success)
     }
 
     /// Schedule 3. Both shards have created "t" before they knew of each other. Its partition is not young, so a new

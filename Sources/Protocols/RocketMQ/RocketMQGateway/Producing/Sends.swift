@@ -33,6 +33,8 @@ struct SendState {
 private struct Target {
     let shape: TopicShape
     let isFIFO: Bool
+    /// Whether the topic has `ConfigEntry.conflictMark`.
+    let hasConflict: Bool
     /// Limits for the times of producers; nil if the topic does not keep those times.
     let timestampLimits: TimestampLimits?
 }
@@ -99,8 +101,8 @@ final class Sends {
             return try lookUp(topic, header, request)
         }
         if replica.leaderID == nil { try refuseIfSpread(topic, request) }
-        if let conflict = gateway.hub.shards?.spreadTopics.conflict(of: topic.storedName), !topic.belongsToGroup {
-            throw .unavailable("topic \(conflict.text)")
+        if target.hasConflict {
+            throw .unavailable("topic \(topic.name) is in several shards, and has FIFO or deduplication in one of them")
         }
         if isFIFO, !target.isFIFO { return try lookUp(topic, header, request, refusal: .notFIFO(topic)) }
         // A oneway send may be stored late, because no client repeats it. A FIFO topic refuses it to keep its order.
@@ -195,7 +197,9 @@ final class Sends {
             let settings = rights.view.settings(ofTopic: found.number)
         else { return nil }
         let limits = settings.usesLogAppendTime ? nil : settings.timestampLimits
-        recent = Target(shape: found, isFIFO: settings.isFIFO, timestampLimits: limits)
+        let mark = gateway.hub.shards == nil ? nil : rights.view.topic(number: found.number)?.spreadMark
+        recent = Target(
+            shape: found, isFIFO: settings.isFIFO, hasConflict: mark == .conflictMark, timestampLimits: limits)
         recentName = topic.name
         // A client that knows only the template's route takes a group's topic to have several partitions.
         if topic.belongsToGroup { return found.key(partition) ?? found.key(0) }

@@ -56,6 +56,11 @@ final class ShardRig {
         }
     }
 
+    /// Gives each node of the shard the knowledge that it has after a restart.
+    func forgetStatuses(in shard: Int) {
+        for member in clusters[shard].nodes.members { join(member, to: shard) }
+    }
+
     private func join(_ member: Machine, to shard: Int) {
         let others = clusters.indices.filter { $0 != shard }.map {
             ShardSettings.Other(shard: $0, addresses: ["1", "2", "3"])
