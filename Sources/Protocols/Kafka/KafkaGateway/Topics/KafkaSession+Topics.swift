@@ -24,26 +24,16 @@ extension KafkaSession {
             return repeated.contains(topic.name) ? .failure(.repeatedTopic) : TopicPlan.make(topic, gateway)
         } then: { [self] plans in
             submitOrValidate(plans.commands(\.command), validateOnly: request.validateOnly, for: call) {
-                [self] outcomes in
-                respond(to: request, call, with: plans.results(from: outcomes))
+                [gateway, view] outcomes in
+                let defaults = TopicPlan.defaultConfigs(view)
+                let topics = zip(request.topics, plans.results(from: outcomes)).map { topic, result in
+                    switch result {
+                    case .failure(let refusal): Self.refused(topic.name, refusal)
+                    case .success(let plan): plan.created(validated: request.validateOnly, gateway, defaults: defaults)
+                    }
+                }
+                call.respond(CreateTopicsResponse.with { $0.topics = topics })
             }
-        }
-    }
-
-    /// The response has all settings of each new topic, so it may take several turns.
-    private func respond(
-        to request: CreateTopicsRequest, _ call: DispatchedRequest, with results: [Result<TopicPlan, ApiError>]
-    ) {
-        var topics: [CreateTopicsResponse.Topic] = []
-        scans.run(for: link, zip(request.topics, results)) { [self] topic, result in
-            switch result {
-            case .failure(let refusal): topics.append(Self.refused(topic.name, refusal))
-            case .success(let plan):
-                scans.charge(2 * Steps.command)
-                topics.append(plan.created(validated: request.validateOnly, gateway, view))
-            }
-        } then: { isComplete in
-            if isComplete { call.respond(CreateTopicsResponse.with { $0.topics = topics }) }
         }
     }
 

@@ -44,20 +44,34 @@ extension TopicPlan {
         return gateway.refusal(ofReplicas: topic.assignments.map(\.brokerIds))
     }
 
+    /// Settings of a topic that has none of its own, in the order of `ConfigCatalog.all`.
+    static func defaultConfigs(_ view: BrokerView) -> [CreateTopicsResponse.Config] {
+        TopicConfig.all(overrides: [], brokers: view.brokerConfigs).map { config in
+            .with {
+                $0.name = config.definition.name
+                $0.value = config.definition.type.javaText(config.value)
+                $0.configSource = config.source.rawValue
+            }
+        }
+    }
+
     /// Response for the new topic. `validated`: the request was only checked, and no topic was created.
-    func created(validated: Bool, _ gateway: KafkaGateway, _ view: BrokerView) -> CreateTopicsResponse.Topic {
-        .with {
+    /// `defaults` come from `defaultConfigs`, which is too slow to call for each of thousands of topics.
+    func created(
+        validated: Bool, _ gateway: KafkaGateway, defaults: [CreateTopicsResponse.Config]
+    ) -> CreateTopicsResponse.Topic {
+        var all = defaults
+        for entry in configs {
+            guard let position = ConfigCatalog.all.firstIndex(where: { $0.name == entry.name }) else { continue }
+            all[position].value = ConfigCatalog.all[position].type.javaText(entry.value)
+            all[position].configSource = ConfigSource.topic.rawValue
+        }
+        return .with {
             $0.name = name
             $0.topicId = validated ? .zero : KafkaUUID(id)
             $0.numPartitions = Int32(clamping: partitionCount)
             $0.replicationFactor = Int16(clamping: gateway.voters.count)
-            $0.configs = TopicConfig.all(overrides: configs, brokers: view.brokerConfigs).map { config in
-                .with {
-                    $0.name = config.definition.name
-                    $0.value = config.definition.type.javaText(config.value)
-                    $0.configSource = config.source.rawValue
-                }
-            }
+            $0.configs = all
         }
     }
 }

@@ -203,9 +203,8 @@ struct BoundedWorkTests {
         #expect(Set(requests.compactMap(\.turn)).count == 5)
     }
 
-    /// The plans take about 10 turns, and the response 20.
-    @Test func manyCreationsArePlannedAndAnsweredInSeveralTurns() throws {
-        #expect(try Self.cluster(topics: 2_000).gateways[0].hub.scans.exhaustedTurns >= 25)
+    @Test func manyCreationsArePlannedInSeveralTurns() throws {
+        #expect(try Self.cluster(topics: 2_000).gateways[0].hub.scans.exhaustedTurns >= 8)
     }
 
     @Test func allTopicsAreDescribedInSeveralTurns() throws {
