@@ -76,12 +76,18 @@ extension AdminHandler {
     }
 
     var spreadTopicAlarms: [Alarm] {
-        (hub.shards?.spreadTopics.conflicts ?? []).map {
-            Alarm(
-                code: .spreadTopicConflict, level: .red, subject: .init(kind: .topic, name: $0),
-                text: "Topic '\($0)' is in several shards, and has FIFO or deduplication in one of them.",
-                advice: "These settings need a topic in one shard, so RocketMQ's sends to it are refused. "
-                    + "Delete the topic in all shards but one when its messages there are read, or remove the setting.")
+        guard let shards = hub.shards else { return [] }
+        let silence = shards.unheard.map {
+            " While shard \($0) is silent, sends go on only if you also set holdfast.spread=true."
+        }
+        return shards.spreadTopics.conflicts.map { name in
+            let other = shards.holders(of: name).first.map { "shard \($0.watch.shard)" } ?? "another shard"
+            return Alarm(
+                code: .spreadTopicConflict, level: .red, subject: .init(kind: .topic, name: name),
+                text: "RocketMQ's sends to topic '\(name)' are refused. It was found in \(other), too, "
+                    + "but FIFO and deduplication need a topic in one shard.",
+                advice: "Delete the topic in all shards but one when its messages there are read. "
+                    + "Or turn off FIFO and deduplication in each shard.\(silence ?? "")")
         }
     }
 

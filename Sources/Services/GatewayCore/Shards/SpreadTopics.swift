@@ -39,7 +39,7 @@ package final class SpreadTopics: CommandRules {
     package private(set) var count = 0
     /// Names of the first topics that have `ConfigEntry.conflictMark`.
     package private(set) var conflicts: [ByteString] = []
-    /// Commands for the first topics whose mark is missing or outdated.
+    /// Commands for the first topics whose mark is missing or outdated. New conflicts come first.
     private var markings: [Command] = []
     /// Digests of the working shards' topics at the last scan; empty if this shard's settings may have changed since.
     private var scanned: [UInt64?] = []
@@ -151,6 +151,7 @@ package final class SpreadTopics: CommandRules {
             let isInOneShard =
                 lastChanges[number] ?? 0 <= replica.appliedIndex
                 && shards.reporter.use(of: topic.name).singleShardSetting != nil
+                && topic.spreadMark != .conflictMark && !TopicName.isPerShard(topic.name)
             for change in changes {
                 let entry = change.value.map { ConfigEntry(name: change.name, value: $0) }
                 if change.name == mark.name, entry == nil || entry == .notSpread, topic.hasSpreadMark {
@@ -229,22 +230,28 @@ package final class SpreadTopics: CommandRules {
             scan(now: now)
         }
         guard replica.leader != nil, !markings.isEmpty, now >= nextMark else { return }
-        // The marks change the topics, so the next scan finds those that are left or were refused.
         nextMark = now + Self.retryPause
-        proposer.propose(markings) { _ in }
+        let commands = markings
+        markings = []
+        proposer.propose(commands) { [weak self] outcomes in
+            // The next scan finds the topics that are left, and those whose mark was refused.
+            self?.scanned = []
+            if outcomes.allSatisfy({ OperationError($0) == nil }) { self?.nextMark = .zero }
+        }
     }
 
     private func scan(now: Instant) {
         count = 0
         conflicts = []
         markings = []
+        var lessUrgent: [Command] = []
         for own in shards.reporter.topics.all {
             guard let topic = replica.broker.topic(named: own.name), topic.queue == nil else { continue }
             let holders = shards.holders(of: own.name)
             if !holders.isEmpty { count += 1 }
             let mark = topic.spreadMark
             if mark == .conflictMark, conflicts.count < Self.maximumConflicts { conflicts.append(own.name) }
-            guard mark != nil || !holders.isEmpty, markings.count < Self.maximumMarks else { continue }
+            guard mark != nil || !holders.isEmpty else { continue }
             // The status of a silent shard is too old to begin a conflict, or to end one.
             let current = holders.filter { $0.watch.works(now: now) }.map(\.topic)
             let hasConflict =
@@ -254,7 +261,9 @@ package final class SpreadTopics: CommandRules {
                 hasConflict || mark == .conflictMark && shards.unheard != nil ? .conflictMark : .spreadMark
             if mark == wanted { continue }
             let change = ConfigChange(name: wanted.name, value: wanted.value)
-            markings.append(.topics(.configure(topic: topic.number, changes: [change], replacesAll: false)))
+            let command = Command.topics(.configure(topic: topic.number, changes: [change], replacesAll: false))
+            if hasConflict { markings.append(command) } else { lessUrgent.append(command) }
         }
+        markings = Array((markings + lessUrgent).prefix(Self.maximumMarks))
     }
 }

@@ -116,11 +116,12 @@ package final class CommandBatch: CommitWaiter {
 
 extension Command {
     /// The command without `ConfigEntry.notSpread`, which is a condition of a creation and no setting of the topic.
+    /// A copy of a topic does not inherit its `conflictMark` either.
     fileprivate var withoutConditions: Command {
         guard case .topics(.create(let name, let id, let count, let configs, let isAutomatic)) = self else {
             return self
         }
-        let settings = configs.filter { $0 != .notSpread }
+        let settings = configs.filter { $0 != .notSpread && $0 != .conflictMark }
         return .topics(.create(name: name, id: id, partitionCount: count, configs: settings, isAutomatic: isAutomatic))
     }
 }

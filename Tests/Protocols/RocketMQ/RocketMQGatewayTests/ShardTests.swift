@@ -321,12 +321,38 @@ struct ShardTests {
             let refused = try shards[shard].connect().call(.send("m", to: "r"))
             #expect(refused.responseCode == .serviceNotAvailable && refused.remark.hasPrefix("topic r is in several"))
         }
+        #expect(try refusal(of: shards[0].hub.topics.planConfigs(of: "r", [Self.window]), at: shards[0]) != nil)
+        try shards[0].createTopic("copy", ["holdfast.spread": "conflict"])
+        #expect(try !hasMark("copy", shards[0]))
         try shards[0].apply(try shards[0].hub.topics.planConfigs(of: "r", [], replacesAll: true))
         shards.run(milliseconds: 1500)
         for shard in 0...1 {
             #expect(try shards[shard].hub.shards?.spreadTopics.conflicts == [] && hasMark("r", shards[shard]))
             #expect(try shards[shard].connect().code(.send("m", to: "r")) == .success)
         }
+    }
+
+    /// Shard 1 gets many topics without a check. The last one has FIFO in shard 0.
+    @Test func aConflictIsLoggedBeforeOtherMarks() throws {
+        let shards = try ShardRig()
+        let names = (100..<600).map { ByteString("n\($0)") } + ["z"]
+        let hubs = try (0...1).map { try shards[$0].hub }
+        for (shard, hub) in hubs.enumerated() {
+            let rules = hub.proposer.rules.take()
+            let commands = try names.map {
+                try hub.topics.planCreation($0, partitions: 1, configs: $0 == "z" && shard == 0 ? [Self.fifo] : [])
+                    .command
+            }
+            hub.proposer.propose(commands) { _ in }
+            hub.proposer.rules = rules
+        }
+        for _ in 0..<200 where try !hasMark("n599", shards[1]) {
+            shards.run(milliseconds: 10)
+            if try hasMark("n300", shards[1]) {
+                try #require(hubs[1].broker.topic(named: "z")?.spreadMark == .conflictMark)
+            }
+        }
+        #expect(try hasMark("n599", shards[1]))
     }
 
     @Test func aConflictOutlastsTheStatusesUntilAUserEndsIt() throws {

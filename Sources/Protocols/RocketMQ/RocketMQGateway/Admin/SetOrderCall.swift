@@ -37,7 +37,7 @@ extension SetOrderCall {
             let command: Command =
                 call.topic.map { .topics(.configure(topic: $0, changes: [call.change], replacesAll: false)) }
                 ?? .configuration(.set(.group(call.name), changes: [call.change], replacesAll: false))
-            proposer.submit([command], for: rights) {
+            proposer.submitInParts([command], for: rights, deadline: nil) {
                 respond(OperationError($0[0]).map { .failure($0) } ?? .success(EmptyResponse()))
             }
         }
