@@ -218,6 +218,14 @@ package final class SpreadTopics: CommandRules {
 
     // MARK: Marks and conflicts
 
+    /// Whether a working shard has this shard's topic, too, and one of them has it with FIFO or deduplication.
+    /// The status of a silent shard is too old to begin a conflict, or to end one.
+    package func statusesShowConflict(of name: ByteString, now: Instant) -> Bool {
+        let others = shards.others.compactMap { $0.works(now: now) ? $0.topics[name] : nil }
+        guard !others.isEmpty, !TopicName.isPerShard(name), let own = shards.reporter.topics[name] else { return false }
+        return (others + [own]).contains { NameUse($0).singleShardSetting != nil }
+    }
+
     func onTopicsChanged() { scanned = [] }
 
     func tick(now: Instant) {
@@ -252,11 +260,7 @@ package final class SpreadTopics: CommandRules {
             let mark = topic.spreadMark
             if mark == .conflictMark, conflicts.count < Self.maximumConflicts { conflicts.append(own.name) }
             guard mark != nil || !holders.isEmpty else { continue }
-            // The status of a silent shard is too old to begin a conflict, or to end one.
-            let current = holders.filter { $0.watch.works(now: now) }.map(\.topic)
-            let hasConflict =
-                !current.isEmpty && !TopicName.isPerShard(own.name)
-                && (current + [own]).contains { NameUse($0).singleShardSetting != nil }
+            let hasConflict = statusesShowConflict(of: own.name, now: now)
             let wanted: ConfigEntry =
                 hasConflict || mark == .conflictMark && shards.unheard != nil ? .conflictMark : .spreadMark
             if mark == wanted { continue }

@@ -332,6 +332,19 @@ struct ShardTests {
         }
     }
 
+    @Test func sendsAreRefusedFromTheFirstStatusThatShowsAConflict() throws {
+        let shards = try ShardRig()
+        try shards[0].createTopic("r", [Self.fifo.name: "fifo"])
+        let (hub, other) = (try shards[0].hub, try shards[1].hub)
+        let client = try shards[0].connect(to: shards[0].leader)
+        other.proposer.rules = nil
+        other.proposer.propose([try other.topics.planCreation("r", partitions: 1, configs: []).command]) { _ in }
+        for _ in 0..<200 where hub.shards?.holders(of: "r").isEmpty == true { shards.run(milliseconds: 10) }
+        try #require(try !hasMark("r", shards[0]))
+        let response = try client.response(to: client.post(.send("m", to: "r")), withinMilliseconds: 0)
+        #expect(response.responseCode == .serviceNotAvailable)
+    }
+
     /// Shard 1 gets many topics without a check. The last one has FIFO in shard 0.
     @Test func aConflictIsLoggedBeforeOtherMarks() throws {
         let shards = try ShardRig()

@@ -33,7 +33,7 @@ struct SendState {
 private struct Target {
     let shape: TopicShape
     let isFIFO: Bool
-    /// Whether the topic has `ConfigEntry.conflictMark`.
+    /// Whether the topic has `ConfigEntry.conflictMark`, or is about to get it.
     let hasConflict: Bool
     /// Limits for the times of producers; nil if the topic does not keep those times.
     let timestampLimits: TimestampLimits?
@@ -197,9 +197,12 @@ final class Sends {
             let settings = rights.view.settings(ofTopic: found.number)
         else { return nil }
         let limits = settings.usesLogAppendTime ? nil : settings.timestampLimits
-        let mark = gateway.hub.shards == nil ? nil : rights.view.topic(number: found.number)?.spreadMark
+        let hasConflict = gateway.hub.shards.map {
+            rights.view.topic(number: found.number)?.spreadMark == .conflictMark
+                || $0.spreadTopics.statusesShowConflict(of: topic.storedName, now: clock.now)
+        }
         recent = Target(
-            shape: found, isFIFO: settings.isFIFO, hasConflict: mark == .conflictMark, timestampLimits: limits)
+            shape: found, isFIFO: settings.isFIFO, hasConflict: hasConflict == true, timestampLimits: limits)
         recentName = topic.name
         // A client that knows only the template's route takes a group's topic to have several partitions.
         if topic.belongsToGroup { return found.key(partition) ?? found.key(0) }
