@@ -91,7 +91,7 @@ package final class StatusReporter: AdminHandler {
         let process: Document = [
             "connections": hub.connectionCount, "resident": ProcessMetrics.residentBytes ?? 0,
             "uptimeMilliseconds": (context.loop.now - context.started.monotonic).wholeMilliseconds,
-            "listeners": context.listeners.documents, "links": links,
+            "listeners": context.listeners.documents, "links": links, "build": Version.build,
         ]
         return state + Document(addresses.sorted { $0.0 < $1.0 }) + process
     }

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 extension Command {
     static let bench = Command.awaiting(
         "bench", "measure throughput and latency of a cluster", flags: BenchPlan.flags,
@@ -13,6 +15,25 @@ extension Command {
     ) { arguments in
         let result = try await BenchRun(plan: try BenchPlan(arguments)).run()
         try Output.printAll(result)
+        if nodesRunDevelopmentBuild(arguments) {
+            Console.error(
+                "note: the nodes run a development build, which is slow; for the fast one: "
+                    + "cluster/down; cluster/up --release")
+        }
         return 0
+    }
+
+    /// Whether any node reports a development build. False if no admin port responds, as with Apache Kafka.
+    private static func nodesRunDevelopmentBuild(_ arguments: Arguments) -> Bool {
+        let nodes: AdminNodes
+        do throws(CommandError) {
+            nodes = try AdminNodes(arguments, isOptional: true)
+        } catch {
+            return false
+        }
+        return nodes.addresses.contains { address in
+            let report = ClusterStatus.query(address, "/status", nodes.token, nodes.connectMilliseconds)
+            return report.document?["build"]?.text == "development"
+        }
     }
 }
