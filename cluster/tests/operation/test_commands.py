@@ -177,6 +177,9 @@ def test_commands_create_write_read_and_delete_a_topic(cluster):
     assert code == 0 and sorted(out.split()) == ["one", "three", "two"], err
     code, out, err = run("bench", *bootstrap, "--mode", "consume", "--topic", "by-hand", "--records", "100")
     assert code == 0 and out.startswith("3 records consumed"), out + err
+    build = cluster.node(1).status()["build"]
+    assert f"{build} build" in run("version")[1].splitlines()
+    assert ("cluster/up --release" in err) == (build == "development")
     assert run("topic", "delete", *bootstrap, "--topic", "by-hand")[0] == 0
     assert "by-hand" not in run("topic", "list", *bootstrap)[1]
     assert run("topic", "describe", *bootstrap, "--topic", "by-hand")[0] != 0

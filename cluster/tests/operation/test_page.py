@@ -95,6 +95,14 @@ def topic_names(node):
     return [topic["name"] for topic in node.status()["topics"]]
 
 
+def test_the_overview_names_a_development_build(cluster, tab):
+    tab.open(cluster.node(1))
+    nodes = tab.page.get_by_role("region", name="Nodes", exact=True)
+    expect(nodes).to_contain_text("Node 3")
+    is_development = cluster.node(1).status()["build"] == "development"
+    expect(nodes.get_by_text("cluster/up --release")).to_have_count(int(is_development))
+
+
 def test_each_view_shows_real_data_and_fits_a_phone(cluster, tab):
     leader = cluster.leader()
     with Connection(leader.kafka_port) as connection:

@@ -167,9 +167,9 @@ function nodes({ nodes, leader }) {
   const versions = [...new Set(nodes.map((node) => node.version).filter(Boolean))];
   const rule = `Writes are confirmed once they are on ${majorityOf(nodes)} of ${plural(voterCount(nodes), "disk")}`;
   return card("Nodes", h("span.muted.wide-only", rule, versions.length === 1 && ` · version ${versions[0]}`),
-    nodes.some((node) => node.build === "development") && h("p.part.muted",
+    nodes.some((node) => node.build === "development") && h("div.part", h("span.muted",
       "The nodes run a development build, which is slow. For the fast one: ",
-      h("code", "cluster/down; cluster/up --release")),
+      h("code", "cluster/down; cluster/up --release"))),
     h("div.wide-only", table([
       { title: "Node", cell: (node) => [h("strong", `Node ${node.id}`), " ", address(node)] },
       { title: "State", cell: condition },
