@@ -18,7 +18,7 @@ COMMANDS = sorted(path for pattern in ("cluster/*", "cluster/dev/*") for path in
 @pytest.mark.slow
 def test_scripts_refuse_wrong_arguments_by_name():
     for script in ("up", "down", "status", "kill", "start", "demo", "bench", "test", "cut", "heal", "faults",
-                   "dev/screenshots", "dev/fuzz", "dev/planted", "dev/check-incremental"):
+                   "holdfast", "dev/screenshots", "dev/fuzz", "dev/planted", "dev/check-incremental"):
         command = str(REPOSITORY / "cluster" / script)
         node = ["1"] if script in ("kill", "start", "cut") else []
         done = subprocess.run([command, *node, "--no-such-flag"], capture_output=True, text=True, timeout=60)
@@ -87,7 +87,8 @@ def test_up_down_kill_and_start_can_be_repeated(scratch):
         for _ in range(2):
             done = script("up")
             assert done.returncode == 0, done.stderr
-            assert all(f"127.0.0.1:{ports.of(kind, 3)}" in done.stdout for kind in KINDS) and "kcat" in done.stdout
+            assert all(f"127.0.0.1:{ports.of(kind, 3)}" in done.stdout for kind in KINDS)
+            assert "cluster/holdfast --name mine produce" in done.stdout
         assert not any(port_is_free(port) for _, _, port in ports.all(3))
         assert script("status").returncode == 0
         assert "not between" not in script("kill", "leader").stdout
@@ -135,6 +136,8 @@ def test_a_cluster_gets_a_second_shard_and_the_commands_reach_each(scratch):
         assert f"127.0.0.1:{ports.of('rocketmq', 1)};127.0.0.1:{ports.of('rocketmq', 11)}" in check(
             0, "up", "--shards", "2")
         assert "all 2 nodes run already" in check(0, "up")
+        check(0, "holdfast", "--shard", "1", "topic", "create", "second")
+        assert "second" not in check(0, "holdfast", "topic", "list")
         assert "cannot remove" in check(1, "up", "--shards", "1")
         assert "leave out --shard" in check(2, "down", "--shard", "1", "--delete")
         for kill, start in ((["all"], ["up"]), (["1"], ["start", "1"])):

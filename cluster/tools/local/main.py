@@ -11,6 +11,7 @@ from dataclasses import replace
 from arguments import whole
 from keys import key_file
 from link_cuts import allow_cuts, cut_file, describe, directions, present_cuts, set_cuts
+from local.launch import check_running_nodes, current_program, print_build_note, record_program, up_command
 from nodes import (Cluster, ClusterError, Ports, Shape, default_root, lock, name_flag,
                    port_is_free, require_binary, wait_until)
 from ports import KINDS, SHARD_PERIOD, SHARD_PORTS
@@ -35,13 +36,17 @@ def plain_name(text):
     return text
 
 
+def add_cluster_arguments(parser, default_shard):
+    parser.add_argument("--name", type=plain_name, default=os.environ.get("CLUSTER_NAME") or "main",
+                        help="name of the cluster; its files are in .cluster/NAME (default CLUSTER_NAME, or main)")
+    parser.add_argument("--shard", type=whole, metavar="N",
+                        help=f"the shard, in a cluster with several (default: {default_shard})")
+
+
 def parser_for(command):
     parser = argparse.ArgumentParser(prog=f"cluster/{command}", description=DESCRIPTIONS[command],
                                      allow_abbrev=False)
-    parser.add_argument("--name", type=plain_name, default=os.environ.get("CLUSTER_NAME") or "main",
-                        help="name of the cluster; its files are in .cluster/NAME (default CLUSTER_NAME, or main)")
-    parser.add_argument("--shard", type=whole, metavar="N", help="the shard, in a cluster with several "
-                        f"(default: {'all' if command in FOR_ALL_SHARDS else 0})")
+    add_cluster_arguments(parser, default_shard="all" if command in FOR_ALL_SHARDS else 0)
     if command == "up":
         add_up_arguments(parser)
     if command == "down":
@@ -70,6 +75,9 @@ def parser_for(command):
 
 
 def add_up_arguments(parser):
+    parser.add_argument("--release", action="store_true",
+                        help="use the optimised build, which takes longer to compile. To switch builds, run "
+                             "cluster/down first; the data is kept")
     parser.add_argument("--nodes", type=whole, choices=range(1, 10), metavar="NODES",
                         help="how many nodes, 1 to 9 (default 3)")
     parser.add_argument("--shards", type=whole, choices=range(1, 10), metavar="SHARDS",
@@ -143,6 +151,7 @@ def check_unchanged(arguments, shape, ports):
 
 
 def up(arguments, directory):
+    check_running_nodes(arguments, default_root() / arguments.name)
     if arguments.shard is None:
         create_shards(arguments, directory)
         shards = [find(one) for one in shard_directories(directory)]
@@ -154,6 +163,7 @@ def up(arguments, directory):
             set_cuts(cluster, set())
             print("healed the links that were cut")
         report_used_ports(cluster)
+    record_program(directory, require_binary())
     nodes = [node for cluster in shards for node in cluster.nodes]
     if all(node.pid for node in nodes):
         print(f"all {len(nodes)} nodes run already")
@@ -166,6 +176,7 @@ def up(arguments, directory):
     else:
         wait_joined(shards, arguments.wait)
         print_shards(shards, leaders)
+    print_build_note(shards[0])
     return 0
 
 
@@ -253,12 +264,11 @@ def print_shards(shards, leaders):
         print(f"RocketMQ's brokers: {' '.join(node.rocketmq_broker for node in cluster.nodes)} (named in routes)")
     first, name = shards[0], name_flag(shards[0].directory)
     print(f"\nRocketMQ's clients see all shards at any node. Kafka and AMQP clients see separate clusters.\n"
-          f"The program holdfast: {first.binary}\n"
-          f"Token for changes:    {first.binary} token --key-file {key_file(first)}\n\nTry next:\n"
+          f"Token for changes:    cluster/holdfast{name} token --key-file {key_file(first)}\n\nTry next:\n"
           f"  export NAMESRV_ADDR='{';'.join(node.rocketmq for cluster in shards for node in cluster.nodes)}'")
     for cluster in shards:
-        print(f"  {first.binary} topic create events --bootstrap {cluster.nodes[0].bootstrap}")
-    print(f"  cluster/kill{name} --shard 1 all; cluster/status{name}; cluster/up{name}\n"
+        print(f"  cluster/holdfast{name_flag(cluster.directory)} topic create events")
+    print(f"  cluster/kill{name} --shard 1 all; cluster/status{name}; {up_command(first.directory)}\n"
           f"  cluster/down{name}")
 
 
@@ -267,11 +277,10 @@ def print_endpoints(cluster):
     print(f"\nPage for the browser: http://{cluster.nodes[0].admin}/ (every node serves it)\n"
           f"RabbitMQ's HTTP API:  {' '.join(f'http://127.0.0.1:{node.management_port}' for node in cluster.nodes)}\n"
           f"RocketMQ's brokers:   {' '.join(node.rocketmq_broker for node in cluster.nodes)} (named in routes)\n"
-          f"The program holdfast: {cluster.binary}\n"
-          f"Token for changes:    {cluster.binary} token --key-file {key_file(cluster)}\n"
+          f"Token for changes:    cluster/holdfast{name} token --key-file {key_file(cluster)}\n"
           f"Logs and data:        {cluster.directory}\n\nTry next:\n"
-          f"  echo hello | kcat -P -b {cluster.nodes[0].bootstrap} -t greetings -X acks=all\n"
-          f"  kcat -C -b {cluster.nodes[0].bootstrap} -t greetings -o beginning -e\n"
+          f"  echo hello | cluster/holdfast{name} produce greetings\n"
+          f"  cluster/holdfast{name} consume greetings\n"
           f"  cluster/cut{name} leader; cluster/status{name}; cluster/heal{name}\n"
           f"  cluster/kill{name} leader; cluster/status{name}\n"
           f"  cluster/down{name}")
@@ -316,15 +325,18 @@ def down(arguments, directory):
         delete(directory)
         print(f"deleted {directory}")
     else:
-        print(f"data kept in {directory}; start the nodes again with: cluster/up{name_flag(directory)}")
+        print(f"data kept in {directory}; start the nodes again with: {up_command(directory)}")
     return 0
 
 
 def status(arguments, directory):
     cluster = find(directory)
-    binary = os.environ.get("CLUSTER_HOLDFAST", "")
     sys.stdout.flush()
-    if binary and os.access(binary, os.X_OK):
+    try:
+        binary = current_program(directory)
+    except ClusterError as error:
+        print(f"cluster/status: {error}", file=sys.stderr)
+    else:
         os.spawnv(os.P_WAIT, binary, [binary, "status", "--admin", cluster.admin]
                   + (["--json"] if arguments.json else []))
     if not arguments.json:
@@ -342,7 +354,7 @@ def kill(arguments, directory):
     if arguments.node == "all":
         count = len(cluster.running())
         cluster.kill_all()
-        print(f"killed {count} nodes with SIGKILL; start them again with: cluster/up{name_flag(directory)}")
+        print(f"killed {count} nodes with SIGKILL; start them again with: {up_command(directory)}")
         return 0
     node = node_named(cluster, arguments.node)
     pid = node.pid
@@ -356,7 +368,7 @@ def kill(arguments, directory):
 
 def start(arguments, directory):
     cluster = find(directory)
-    cluster.binary = require_binary()
+    cluster.binary = current_program(directory)
     node = cluster.node(arguments.node)
     if node.number not in cluster.shape.formatted:
         raise ClusterError(f"node {node.number} has never been formatted; use: cluster/up{name_flag(directory)}")
@@ -393,7 +405,7 @@ def has_cuts(cluster):
 def cut(arguments, directory):
     cluster = find(directory)
     if not cluster.running():
-        raise ClusterError(f"no node of {directory.name} runs; start them with: cluster/up{name_flag(directory)}")
+        raise ClusterError(f"no node of {directory.name} runs; start them with: {up_command(directory)}")
     node, leader = node_named(cluster, arguments.node), cluster.leader()
     others = [node_named(cluster, arguments.other)] if arguments.other else cluster.nodes
     if not (added := directions(node, others, arguments.one_way)):
@@ -449,9 +461,9 @@ def node_named(cluster, word):
 
 def running_cluster(directory):
     cluster = find(directory)
-    cluster.binary = require_binary()
+    cluster.binary = current_program(directory)
     if not cluster.running():
-        raise ClusterError(f"no node of {directory.name} runs; start them with: cluster/up{name_flag(directory)}")
+        raise ClusterError(f"no node of {directory.name} runs; start them with: {up_command(directory)}")
     return cluster
 
 
@@ -530,10 +542,12 @@ def main():
         return 2
     command = sys.argv[1]
     arguments = parse(command, sys.argv[2:])
-    if os.environ.get("CLUSTER_ONLY_CHECK"):
-        return 0
     directory = default_root() / arguments.name
     try:
+        if os.environ.get("CLUSTER_ONLY_CHECK"):
+            if command == "up":
+                check_running_nodes(arguments, directory)
+            return 0
         if command == "status":
             return run_on_shards(command, status, arguments, directory)
         with lock(directory):

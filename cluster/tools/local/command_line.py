@@ -1,0 +1,47 @@
+"""cluster/holdfast: replaces itself with the local cluster's program, and passes the addresses in the environment."""
+
+import argparse
+import os
+import sys
+
+from local.launch import current_program
+from local.main import add_cluster_arguments, find, run_on_shards
+from nodes import ClusterError, default_root, name_flag, port_is_free
+
+
+def parse(words):
+    parser = argparse.ArgumentParser(
+        prog="cluster/holdfast", allow_abbrev=False,
+        description="Runs a command of holdfast against the local cluster, with its build, ports and key.")
+    add_cluster_arguments(parser, default_shard=0)
+    parser.add_argument("--version", action="store_true", help="the same as the command 'version'")
+    parser.add_argument("words", nargs=argparse.REMAINDER, metavar="COMMAND ...",
+                        help="'cluster/holdfast help' lists the commands")
+    return parser.parse_args(words)
+
+
+def execute(arguments, directory):
+    cluster = find(directory)
+    if not cluster.running() and not all(port_is_free(node.kafka_port) for node in cluster.nodes):
+        raise ClusterError(f"the cluster {directory.name} is stopped, and another program has its ports. Stop that "
+                           f"program, then run: cluster/up{name_flag(directory)}")
+    # Addresses in the environment override a saved context. The program finds the key below CLUSTER_ROOT;
+    # HOLDFAST_KEY_FILE would override --login.
+    environment = {**os.environ, "HOLDFAST_BOOTSTRAP": cluster.bootstrap, "HOLDFAST_ADMIN": cluster.admin,
+                   "CLUSTER_ROOT": str(default_root())}
+    for name in ("HOLDFAST_CONTEXT", "HOLDFAST_AMQP"):
+        environment.pop(name, None)
+    program = current_program(directory)
+    os.execve(program, [program, *(["version"] if arguments.version else arguments.words)], environment)
+
+
+def main():
+    arguments = parse(sys.argv[1:])
+    try:
+        run_on_shards("holdfast", execute, arguments, default_root() / arguments.name)
+    except ClusterError as error:
+        sys.exit(f"cluster/holdfast: {error}")
+
+
+if __name__ == "__main__":
+    main()
