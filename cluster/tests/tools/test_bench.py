@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from collections import defaultdict
 
 import pytest
 
@@ -10,9 +11,9 @@ from bench.comparison import compare
 from bench.leader_cost import read_profile
 from bench.link_order import FILE as LINK_ORDER
 from bench.main import Bench, parse
-from bench.readme import README, replace_rows, table_rows
+from bench.readme import Readme
 from bench.sections import AGAINST, PLAIN, needed_gigabytes
-from nodes import ClusterError, require_binary
+from nodes import REPOSITORY, require_binary
 
 
 def names_of_methods(owner, prefix):
@@ -74,15 +75,13 @@ def test_a_profile_counts_the_costs_of_a_called_function_once():
     assert read_profile(line + "\n" for line in lines) == (37, {"send": 2})
 
 
-def test_readme_gets_new_rows_for_holdfast_and_keeps_those_of_other_brokers():
-    before, rows = README.read_text(), list(table_rows(lambda *_: 1234, "today"))
-    changed = [(old, new) for old, new in zip(before.split("\n"), replace_rows(before, rows).split("\n"), strict=True)
-               if old != new]
-    assert [new.split(" | ")[0] for _, new in changed] == [
-        "| Holdfast, Kafka port", "| Holdfast, AMQP port", "| Holdfast, RocketMQ port", "| the floor"]
-    assert all(old.count("|") == new.count("|") and "| 1,234 µs |" in new for old, new in changed)
-    with pytest.raises(ClusterError, match="needs one row for 'Holdfast, Kafka port'"):
-        replace_rows("", rows)
+def test_figures_of_a_new_run_are_printed_and_stay_out_of_readme(capsys):
+    before, bench = (REPOSITORY / "README.md").read_text(), Readme()
+    bench.arguments, bench.measure_for_readme = parse(["--readme", "--runs", "1"]), lambda: None
+    bench.raw = defaultdict(lambda: [defaultdict(lambda: 1234)])
+    bench.print_main_figures()
+    assert capsys.readouterr().out.count("1,234 µs") == 7
+    assert (REPOSITORY / "README.md").read_text() == before
 
 
 def test_the_link_order_names_functions_of_this_build():

@@ -396,7 +396,7 @@ def parse(arguments):
                        help=f"compare with other brokers: {CHOICES}; or 'nothing'. Those with an address must run "
                             "already; the others are installed into .build/ and started")
     other.add_argument("--readme", action="store_true",
-                       help="measure the table of README.md in 5 runs, and rewrite it; --quick only prints it")
+                       help="measure Holdfast under the main loads of README's table in 5 runs, and print the medians")
     other.add_argument("--link-order", action="store_true",
                        help="rewrite .link-order, the functions that the linker stores side by side")
     parser.add_argument("--logins", action="store_true",
@@ -463,7 +463,7 @@ def main():
             print_beside(arguments, bench.binary)
             return 0
         if arguments.readme:
-            bench.write_readme()
+            bench.print_main_figures()
         elif arguments.link_order:
             bench.write_link_order()
         elif arguments.against:

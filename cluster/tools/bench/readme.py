@@ -1,4 +1,7 @@
-"""cluster/bench --readme: measures this build, and rewrites Holdfast's rows in the table of README.md."""
+"""cluster/bench --readme: measures Holdfast under the main loads of README's table, and prints the figures.
+
+It does not edit README. That table compares systems from one run, and a machine's speed changes from day to day.
+"""
 
 import datetime
 import os
@@ -6,33 +9,21 @@ import statistics
 import subprocess
 
 from bench.peers.brokers import PROTOCOLS
-from nodes import REPOSITORY, ClusterError
+from nodes import REPOSITORY
 
-README = REPOSITORY / "README.md"
-FLOOR = "the floor"
-
-
-def replace_rows(text, rows):
-    """Replaces the table rows of `text` that have the same first cell as one of `rows`."""
-    lines = text.split("\n")
-    for row in rows:
-        places = [place for place, line in enumerate(lines) if line.startswith(f"| {row[0]} |")]
-        if len(places) != 1:
-            raise ClusterError(f"README.md needs one row for '{row[0]}', but has {len(places)}")
-        lines[places[0]] = "|" + "".join(f" {cell} |" if cell else " |" for cell in row)
-    return "\n".join(lines)
+TITLES = ("", "one in flight: median", "200 connections", "bulk write", "bulk read", "to a consumer: median")
 
 
-def table_rows(median, measured):
-    """Rows of README's table. `median(series, key)` is a figure, and `measured` names date and commit."""
+def table_rows(median):
+    """Rows below `TITLES`. `median(series, key)` is a figure."""
     for protocol, title in PROTOCOLS.items():
-        batches = (f"{median('producer', 'mb_per_s'):,.0f}; {median('consumer', 'mb_per_s'):,.0f} MB/s"
-                   if protocol == "kafka" else "")
-        yield (f"Holdfast, {title} port", "yes", f"{median(f'one-{protocol}', 'median_us'):,.0f} µs",
-               f"{round(median(f'connections-{protocol}', 'records_per_s'), -2):,.0f}/s", batches,
-               f"{median(f'end-to-end-{protocol}', 'median_us'):,.0f} µs", measured)
-    yield (FLOOR, "yes", f"{median('floor-ack', 'median_us'):,.0f} µs", "",
-           f"{median('floor-bulk', 'mb_per_s'):,.0f} MB/s", "", measured)
+        bulk = [f"{median(series, 'mb_per_s'):,.0f} MB/s" if protocol == "kafka" else ""
+                for series in ("producer", "consumer")]
+        yield (f"Holdfast, {title} port", f"{median(f'one-{protocol}', 'median_us'):,.0f} µs",
+               f"{round(median(f'connections-{protocol}', 'records_per_s'), -2):,.0f}/s", *bulk,
+               f"{median(f'end-to-end-{protocol}', 'median_us'):,.0f} µs")
+    yield ("baseline", f"{median('floor-ack', 'median_us'):,.0f} µs", "",
+           f"{median('floor-bulk', 'mb_per_s'):,.0f} MB/s", "", "")
 
 
 class Readme:
@@ -55,16 +46,14 @@ class Readme:
             self.keep("producer", self.fill_topic(records))
             self.record("consumer", "consumer", self.bootstrap, topic, records)
 
-    def write_readme(self):
+    def print_main_figures(self):
         commit = subprocess.run(["git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*"], cwd=REPOSITORY,
                                 capture_output=True, text=True).stdout.strip() or "no commit"
         self.section = "readme"
         for _ in range(self.arguments.runs):
             os.sync()
             self.measure_for_readme()
-        rows = list(table_rows(lambda series, key: statistics.median(result[key] for result in self.raw[series]),
-                               f"{datetime.date.today()}, `{commit}`"))
-        print("", *(" | ".join(row) for row in rows), sep="\n")
-        if not self.quick:
-            README.write_text(replace_rows(README.read_text(), rows))
-            print(f"\nThese rows are now in {README}.")
+        rows = [TITLES, *table_rows(lambda series, key: statistics.median(result[key] for result in self.raw[series]))]
+        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+        print("", *("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows), sep="\n")
+        print(f"\nMeasured on {datetime.date.today()} at {commit}. To compare brokers in one run, use --against.")
