@@ -18,6 +18,11 @@ fail() {
     exit 1
 }
 
+# Everything up to here must also work in bash 3.2, which macOS has.
+[ "$(uname -s)" = Linux ] || fail "Holdfast needs Linux, and this system is $(uname -s).
+  Use a Linux virtual machine (on Windows: WSL 2), or start three nodes in containers:
+  cd docker && docker compose up -d"
+
 # Reports a wrong argument and exits with code 2.
 refuse() {
     say "$command_name: $*"
@@ -38,18 +43,46 @@ can_be_root() {
     [ "$(id -u)" -eq 0 ] || { command -v sudo >/dev/null && sudo -n true 2>/dev/null; }
 }
 
+# Succeeds if the C compiler finds the header $1. The Swift toolchain includes clang.
+have_header() {
+    local compiler
+    compiler="$(command -v gcc || command -v clang)" || return 1
+    printf '#if !__has_include(<%s>)\n#error\n#endif\n' "$1" | "$compiler" -E -x c - >/dev/null 2>&1
+}
+
+# Succeeds if a system without apt-get has the equivalent of the Debian package $1, or if there is no probe for it.
+have_equivalent() {
+    case "$1" in
+        libssl-dev) have_header openssl/ssl.h ;;
+        libpcre2-dev) have_header pcre2.h ;;
+        zlib1g-dev) have_header zlib.h ;;
+        liblz4-dev) have_header lz4frame.h ;;
+        libzstd-dev) have_header zstd.h ;;
+        libsnappy-dev) have_header snappy-c.h ;;
+        libnghttp2-dev) have_header nghttp2/nghttp2.h ;;
+        libcurl4-openssl-dev) have_header curl/curl.h ;;
+        libfuse3-dev) have_header fuse3/fuse.h ;;
+        nftables) command -v nft ;;
+        iproute2) command -v ip ;;
+        e2fsprogs) command -v mkfs.ext4 ;;
+        strace | valgrind | zsh | fish) command -v "$1" ;;
+    esac >/dev/null
+}
+
 # Succeeds if the content of the Debian package $1 is there, also if it was not installed as a package.
 have_package() {
     case "$1" in
         python3) command -v python3 >/dev/null ;;
         python3-venv) python3 -c 'import ensurepip, venv' 2>/dev/null ;;
         kcat | curl | gcc | g++ | git | shellcheck | openssl | chromium) command -v "$1" >/dev/null ;;
-        libc6-dev) printf '#include <stdio.h>\n' | gcc -E -x c - >/dev/null 2>&1 ;;
-        librdkafka-dev) printf '#include <librdkafka/rdkafka.h>\n' | gcc -E -x c - >/dev/null 2>&1 ;;
-        # Without dpkg-query nothing can be asked about libraries; the build then names those it lacks.
+        libc6-dev) have_header stdio.h ;;
+        librdkafka-dev) have_header librdkafka/rdkafka.h ;;
         *)
-            ! command -v dpkg-query >/dev/null ||
+            if command -v apt-get >/dev/null && command -v dpkg-query >/dev/null; then
                 dpkg-query -W -f '${Status}' "$1" 2>/dev/null | grep -q 'ok installed'
+            else
+                have_equivalent "$1"
+            fi
             ;;
     esac
 }
@@ -67,7 +100,7 @@ can_install() { [ "${installs:-}" != no ] && command -v apt-get >/dev/null && ca
 require_packages() {
     local missing=() name
     for name in "$@"; do
-        have_package "$name" || missing+=("$name")
+        [[ " ${missing[*]} " == *" $name "* ]] || have_package "$name" || missing+=("$name")
     done
     [ "${#missing[@]}" -eq 0 ] && return 0
     if [ "${installs:-}" = no ]; then
@@ -89,6 +122,15 @@ require_packages() {
         have_package "$name" || fail "apt-get installed $name, but its programs or headers are still not found"
     done
 }
+
+# require_python 3.MINOR: fails if python3 is older.
+require_python() {
+    require_packages python3
+    have_python "$1" ||
+        fail "Python $1 or later is needed, but python3 is $(python3 --version 2>&1); put a newer python3 first on PATH"
+}
+
+have_python() { [[ "$(python3 --version 2>&1)" =~ Python\ 3\.([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge "${1#3.}" ]; }
 
 # Tools that the fault suite needs to break a cluster. Only root can use all of them; other users run it without.
 fault_packages=(nftables iproute2 strace gcc libc6-dev libfuse3-dev e2fsprogs)
@@ -176,9 +218,9 @@ require_build_packages() {
     require_packages "$@" "${library_packages[@]}"
 }
 
-# Installs the libraries of a build and puts swift on PATH. Fails if there is no toolchain or an old one.
+# require_swift [NAME...]: puts swift on PATH, and fails if there is no toolchain or an old one. Then it installs the
+# libraries of a build and the packages NAME.
 require_swift() {
-    require_build_packages python3
     if ! command -v swift >/dev/null && [ -x /opt/swift/usr/bin/swift ]; then
         PATH="/opt/swift/usr/bin:$PATH"
         export PATH
@@ -191,7 +233,7 @@ require_swift() {
     fi
     # The programs of an unpacked toolchain need some shared libraries that are not part of it.
     if [[ "$(ldd "$(dirname "$(command -v swift)")"/swift{,-build} 2>/dev/null)" == *'not found'* ]]; then
-        require_packages libncurses-dev libxml2-dev
+        require_build_packages "$@" libncurses-dev libxml2-dev
     fi
     local version
     version="$(swift --version 2>&1)" || fail "swift --version failed: $version"
@@ -199,6 +241,13 @@ require_swift() {
         *"Swift version 6."[2-9]* | *"Swift version 6."[1-9][0-9]* | *"Swift version "[7-9]*) ;;
         *) fail "Swift 6.2 or later is needed (Holdfast is tested with 6.3); found: ${version%%$'\n'*}" ;;
     esac
+    require_build_packages python3 "$@"
+}
+
+# require_prerequisites NAME...: requires the packages NAME and all that require_holdfast will need. A command calls it
+# first, so that one message names all missing packages.
+require_prerequisites() {
+    if [ -n "${CLUSTER_HOLDFAST:-}" ]; then require_packages "$@"; else require_swift "$@"; fi
 }
 
 # Prints the RocketMQ clients for this machine. Their wheels contain a C++ library, and on Linux exist only for x86-64.
@@ -245,26 +294,43 @@ require_clients() {
     local folder="$repository/.build/venv" pins="$repository/cluster/lib/requirements.txt" mark
     python="$folder/bin/python3"
     mark="$folder/installed-$({ cat "$pins" && echo "$@"; } | cksum | tr ' ' -)"
-    [ ! -f "$mark" ] || ! "$python" -c '' 2>/dev/null || return 0
+    # An environment is reused only if an installation has succeeded in it, with this version of Python.
+    if [ "$(cat "$folder/python-version" 2>/dev/null)" != "$(python3 --version)" ] || ! "$python" -c '' 2>/dev/null
+    then
+        rm -rf "$folder"
+    fi
+    [ ! -f "$mark" ] || return 0
     require_packages python3 python3-venv
     say "installing Python packages into .build/venv/: $*"
+    rm -f "$folder/python-version"
     python3 -m venv "$folder" || fail "python3 -m venv failed"
-    quietly "$python" -m pip install --disable-pip-version-check --no-compile --constraint "$pins" "$@" ||
+    if ! have_python 3.11; then
+        # The pinned matplotlib and several indirect dependencies need Python 3.11, so only the clients stay pinned.
+        grep -E '^(confluent-kafka|pika|rocketmq-python-client)==' "$pins" >"$folder/pins"
+        pins="$folder/pins"
+    fi
+    if ! quietly "$python" -m pip install --disable-pip-version-check --no-compile --constraint "$pins" "$@"; then
+        rm -rf "$folder"
         fail "pip could not install: $*"
+    fi
+    python3 --version >"$folder/python-version"
     touch "$mark"
 }
 
 # build local|tests|packaged PROGRAM: builds a program and prints its path.
 build() { CLUSTER_COMMAND="$command_name" python3 "$repository/cluster/lib/builds.py" "$@"; }
 
-# Builds the local program and exports its path as CLUSTER_HOLDFAST. If that is set already, nothing is built.
+# require_holdfast [ARGUMENT...]: builds the program and exports its path as CLUSTER_HOLDFAST, unless that is set. It is
+# the release build if an argument is --release, and otherwise the development build.
 require_holdfast() {
+    local kind=development
+    [[ " $* " != *" --release "* ]] || kind=release
     if [ -n "${CLUSTER_HOLDFAST:-}" ]; then
         [ -x "$CLUSTER_HOLDFAST" ] || fail "CLUSTER_HOLDFAST=$CLUSTER_HOLDFAST is not an executable file"
         return 0
     fi
     require_swift
-    CLUSTER_HOLDFAST="$(build local holdfast)"
+    CLUSTER_HOLDFAST="$(build "$kind" holdfast)"
     export CLUSTER_HOLDFAST
 }
 
@@ -320,20 +386,13 @@ require_test_tools() {
     [ "${1:-}" != all ] || require_containers
 }
 
-# Exports the path of the program that an earlier command built, if there is one, so that nothing has to be built.
-find_holdfast() {
-    if [ -z "${CLUSTER_HOLDFAST:-}" ] && [ -x "$repository/.build/release/holdfast" ]; then
-        export CLUSTER_HOLDFAST="$repository/.build/release/holdfast"
-    fi
-}
-
 # check_arguments PROGRAM COMMAND ARGUMENT...: ends the script if the arguments are wrong or ask for help. It runs
 # first, so that nothing is built for a typing error.
 # PROGRAM is the Python file below cluster/tools that parses the arguments; COMMAND is its subcommand, or empty.
 check_arguments() {
     local program="$1" command="$2" argument
     shift 2
-    require_packages python3
+    if [ "$program" = local/main.py ]; then require_python 3.9; else require_python 3.10; fi
     CLUSTER_ONLY_CHECK=1 python3 "$tools/$program" ${command:+"$command"} "$@" || exit $?
     for argument in "$@"; do
         case "$argument" in -h | --help) exit 0 ;; esac

@@ -1,5 +1,7 @@
 """Ports of the nodes of a local cluster."""
 
+from __future__ import annotations
+
 import socket
 from dataclasses import dataclass, field, replace
 

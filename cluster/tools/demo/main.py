@@ -152,6 +152,7 @@ def parse(arguments):
     parser.add_argument("--rate", type=positive, default=25_000, help="records a second (default 25000)")
     parser.add_argument("--port-offset", type=whole, default=2000, help="first port offset to try (default 2000)")
     parser.add_argument("--keep", action="store_true", help="keep the cluster's data and logs in .cluster/demo.run")
+    parser.add_argument("--release", action="store_true", help="use the optimised build, which takes longer to compile")
     parsed = parser.parse_args(arguments)
     if parsed.records < (fewest := 100 * (parsed.kills + 1)):
         parser.error(f"--records {parsed.records} are too few to kill the leader {parsed.kills} times while they are "
