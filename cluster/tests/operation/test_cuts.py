@@ -196,14 +196,16 @@ def readme_commands(heading):
 
 
 def test_readmes_commands_for_a_cluster_and_for_acks_run_as_written(local):
-    """`holdfast` finds the cluster of the test by a variable, because that does not have the usual ports."""
+    """The copy is no Git repository, so a function stands in for `git log`."""
+    git = r"git() { printf 'commit %s\n\n    Subject\n' {1..2000}; }"
     lines = [line for line in readme_commands("Run") + readme_commands("Choose") if not line.startswith("cluster/demo")]
     assert len(lines) >= 6
-    output = local.shell("\n".join([f"export HOLDFAST_BOOTSTRAP={local.cluster.bootstrap}", "set +e",
+    output = local.shell("\n".join([git, "set +e",
                                     *(f"{line} || echo FAILED: {line.split()[0]}" for line in lines)]))
     # cluster/status reports a cut with its exit code.
     assert set(re.findall("FAILED: (.*)", output)) <= {"cluster/status"}, output
     assert "is broken" in output and "produced 1 record" in output and "note:" not in output
+    assert "produced 6000 records" in output and "identical" in output
 
 
 def test_the_demo_loses_only_records_with_leader_acks():
