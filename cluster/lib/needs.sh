@@ -220,6 +220,7 @@ require_build_packages() {
 
 # require_swift [NAME...]: puts swift on PATH, and fails if there is no toolchain or an old one. Then it installs the
 # libraries of a build and the packages NAME.
+# shellcheck disable=SC2120
 require_swift() {
     if ! command -v swift >/dev/null && [ -x /opt/swift/usr/bin/swift ]; then
         PATH="/opt/swift/usr/bin:$PATH"
@@ -322,6 +323,7 @@ build() { CLUSTER_COMMAND="$command_name" python3 "$repository/cluster/lib/build
 
 # require_holdfast [ARGUMENT...]: builds the program and exports its path as CLUSTER_HOLDFAST, unless that is set. It is
 # the release build if an argument is --release, and otherwise the development build.
+# shellcheck disable=SC2120
 require_holdfast() {
     local kind=development
     [[ " $* " != *" --release "* ]] || kind=release
