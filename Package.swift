@@ -93,6 +93,7 @@ let modules: KeyValuePairs<String, [Target]> = [
 
 let tests: [Target] = [
     .target(name: "TestSupport", dependencies: ["Records"], path: "Tests/TestSupport"),
+    .target(name: "TestTiers", path: "Tests/TestTiers"),
     .testTarget(name: "BytesTests", dependencies: ["TestSupport"]),
     .testTarget(name: "RaftTests", dependencies: ["Raft", "TestSupport"], exclude: ["Scripts"]),
     .testTarget(name: "RecordsTests", dependencies: ["TestSupport"]),
@@ -121,15 +122,6 @@ let tests: [Target] = [
     .testTarget(name: "TidyTests"),
 ]
 
-// The tests of Sources/Core/Raft are in Tests/Core/RaftTests.
-for (folder, targets) in modules {
-    let prefix = folder.isEmpty ? "" : folder + "/"
-    for target in targets {
-        target.path = "Sources/" + prefix + target.name
-        for test in tests where test.name == target.name + "Tests" { test.path = "Tests/" + prefix + test.name }
-    }
-}
-
 let package = Package(
     name: "Holdfast",
     platforms: [.macOS(.v15)],
@@ -149,32 +141,72 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
+// MARK: Folders
+
+// The tests of Sources/Core/Raft are in Tests/Core/RaftTests.
+for (folder, targets) in modules {
+    let prefix = folder.isEmpty ? "" : folder + "/"
+    for target in targets {
+        target.path = "Sources/" + prefix + target.name
+        for test in tests where test.name == target.name + "Tests" { test.path = "Tests/" + prefix + test.name }
+    }
+}
+
+// MARK: Settings
+
+let traitOfLibrary = ["COpenSSL": "TLS", "CZlib": "Gzip", "CLz4": "LZ4", "CSnappy": "Snappy", "CZstd": "Zstandard"]
+// These small modules work byte by byte. Without optimisation, the tests would take three times as long.
+let alwaysOptimised = ["Bytes", "Records", "SimulatedIO", "TidyTests"]
+// These modules are not on the path of a message.
+let optimisedForSize = [
+    "AdminCore", "Configuration", "Listeners", "Monitoring", "Definitions", "AdminAPI", "ManagementAPI", "Server",
+    "CLICore", "CLI", "holdfast", "ObjectStorage",
+]
+
+for target in package.targets where target.type != .system {
+    // A file sees the members of a type only if it imports their module. So the imports show all that a file uses.
+    var settings: [SwiftSetting] = [.enableUpcomingFeature("MemberImportVisibility")]
+    settings += traitOfLibrary.values.sorted().map { .define($0, .when(traits: ["AllLibraries"])) }
+    // The compiler verifies its own intermediate code after each stage, which takes a third of its time.
+    let noVerification = ["-Xfrontend", "-sil-verify-none", "-Xfrontend", "-disable-llvm-verify"]
+    settings.append(.unsafeFlags(noVerification, .when(platforms: [.linux])))
+    if alwaysOptimised.contains(target.name) {
+        settings.append(.unsafeFlags(["-O"], .when(platforms: [.linux])))
+    } else if optimisedForSize.contains(target.name) {
+        settings.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
+    } else if target.isTest {
+        // Tests take much longer to compile than to run, and no other module waits for their module files.
+        settings.append(.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"]))
+    }
+    target.swiftSettings = settings
+    // A program with its own copy of Swift's runtime starts faster.
+    if target.type == .executable { target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] }
+}
+
+// MARK: Dependencies
+
 func name(of dependency: Target.Dependency) -> String {
     guard case .byNameItem(let name, _) = dependency else { fatalError("\(dependency) is not the name of a target") }
     return name
 }
 
-/// Names of the targets that `target` depends on, directly or through others.
-func allDependencies(of target: Target, in package: Package) -> Set<String> {
-    var names: Set<String> = []
-    for name in target.dependencies.map(name(of:)) where !names.contains(name) {
-        guard let other = package.targets.first(where: { $0.name == name }) else { fatalError("no target \(name)") }
-        names.formUnion(allDependencies(of: other, in: package).union([name]))
+for test in tests where test.isTest { test.dependencies.append("TestTiers") }
+let nearest = Dictionary(uniqueKeysWithValues: package.targets.map { ($0.name, $0.dependencies.map(name(of:))) })
+
+/// `names`, and the names of all targets that those depend on, directly or through others.
+@MainActor func withDependencies(_ names: [String]) -> Set<String> {
+    var found: Set<String> = []
+    var pending = names
+    while let name = pending.popLast() {
+        if found.insert(name).inserted { pending += nearest[name, default: []] }
     }
-    return names
+    return found
 }
 
-/// The words of an environment variable.
-func words(of variable: String) -> [String] {
-    Context.environment[variable]?.split(separator: " ").map(String.init) ?? []
-}
-
-// CLUSTER_TARGETS names the targets that a script in cluster/ needs, with spaces between them. The package then has
-// only these and their dependencies. Without it, SwiftPM could not run the tests of one module without building all.
-let wanted = words(of: "CLUSTER_TARGETS")
-if !wanted.isEmpty {
-    let chosen = package.targets.filter { wanted.contains($0.name) }
-    let needed = Set(wanted + chosen.flatMap { allDependencies(of: $0, in: package) })
+// SwiftPM cannot run the tests of one module without building all others. So CLUSTER_TARGETS may name targets,
+// separated by spaces. The package then has only these and their dependencies.
+if let wanted = Context.environment["CLUSTER_TARGETS"]?.split(separator: " ").map(String.init), !wanted.isEmpty {
+    let needed = withDependencies(wanted)
     package.targets.removeAll { !needed.contains($0.name) }
     package.products.removeAll { !needed.contains($0.name) }
 }
@@ -182,77 +214,17 @@ if !wanted.isEmpty {
 // SwiftPM compiles a module again only if one of its direct dependencies has changed. That is not enough: a new stored
 // property of a type in A changes the size of the types in B that contain it, but not B's module file. A module that
 // uses only B would keep the old sizes. So each target lists all that it depends on; cluster/dev/check-incremental
-// tests it.
-// WebPage is the exception, because Swift code does not see its contents.
+// tests it. WebPage is the exception, because Swift code does not see its contents.
 for target in package.targets where target.name != "CPageAccess" && !target.dependencies.isEmpty {
-    let names = allDependencies(of: target, in: package).subtracting(["WebPage"])
+    let names = withDependencies([target.name]).subtracting([target.name, "WebPage"])
     target.dependencies = names.sorted().map { .byName(name: $0) }
 }
 
-// The scripts in cluster/ set CLUSTER_LOCAL_BUILD. Their release builds do not optimise tests and administration,
-// which compile four times as fast that way. A plain release build optimises everything, as packages do.
-let isLocalBuild = Context.environment["CLUSTER_LOCAL_BUILD"] != nil
-let administration = [
-    "AdminCore", "Configuration", "Listeners", "Monitoring", "Definitions", "AdminAPI", "ManagementAPI", "Server",
-    "CLICore", "CLI", "holdfast",
-]
-// `cluster/test --quick` names the edited modules. They and all modules above them are not optimised either.
-let edited = Set(words(of: "CLUSTER_EDITED"))
-// These small modules work byte by byte. Without optimisation, `swift test` would take three times as long.
-let alwaysOptimised = ["Bytes", "SimulatedIO", "TidyTests"]
-// Swift checks each access to a property for overlap, which takes a fifth of a node's instructions. Tests and simulator
-// run with these checks. Other release builds leave them out wherever messages pass.
-let isTestBuild = Context.environment["CLUSTER_TEST_BUILD"] != nil
-
-func compilerFlags(of target: Target) -> [String] {
-    // The compiler checks its own intermediate code after each stage. That takes a third of its time.
-    var flags = ["-Xfrontend", "-sil-verify-none", "-Xfrontend", "-disable-llvm-verify"]
-    // With a section for each function, the linker can drop unused functions and store equal ones once.
-    flags += ["-Xfrontend", "-function-sections"]
-    // A job of its own for the module file only helps the modules above, and a test has none.
-    if target.isTest { flags.append("-no-emit-module-separately-wmo") }
-    if alwaysOptimised.contains(target.name) { return flags + ["-O"] }
-    let isEdited = !edited.isDisjoint(with: target.dependencies.map(name(of:)) + [target.name])
-    return isLocalBuild && (target.isTest || administration.contains(target.name) || isEdited)
-        ? flags + ["-Onone"] : flags
-}
-
-let inLinuxReleases = BuildSettingCondition.when(platforms: [.linux], configuration: .release)
-// The linker stores the functions that each message passes side by side. `cluster/bench --link-order` lists them.
-let linkOrder =
-    ["-use-ld=lld"]
-    + [
-        "-znostart-stop-gc", "--symbol-ordering-file=\(Context.packageDirectory)/.link-order",
-        "--no-warn-symbol-ordering",
-    ]
-    .flatMap { ["-Xlinker", $0] }
-
-for target in package.targets where target.type != .system {
-    // A file sees the members of a type only if it imports their module. So the imports show all that a file uses.
-    target.swiftSettings = [
-        .enableUpcomingFeature("MemberImportVisibility"),
-        .unsafeFlags(compilerFlags(of: target), .when(platforms: [.linux])),
-    ]
-    if !isTestBuild, !target.isTest, !administration.contains(target.name), target.name != "HoldfastClient" {
-        target.swiftSettings?.append(.unsafeFlags(["-enforce-exclusivity=unchecked"], inLinuxReleases))
-    }
-    // No message passes administration, so packages optimise it for size.
-    if !isLocalBuild, administration.contains(target.name) || target.name == "ObjectStorage" {
-        target.swiftSettings?.append(.unsafeFlags(["-Osize"], inLinuxReleases))
-    }
-    // A program with its own copy of Swift's runtime starts faster. Tests cannot have one.
-    if isLocalBuild, target.type == .executable { target.linkerSettings = [.unsafeFlags(["-static-stdlib"])] }
-    if !isTestBuild, target.name == "holdfast" {
-        target.linkerSettings?.append(.unsafeFlags(linkOrder, inLinuxReleases))
-    }
-}
+// MARK: Module names
 
 // SwiftPM wants the names of all targets in an application's packages to differ, and swift-system has a CSystem, too.
-// So the module of the folder Raft is HoldfastRaft. The table above and CLUSTER_TARGETS use the folders' names.
+// So the module of the folder Raft is HoldfastRaft. Everything above uses the folders' names.
 func moduleName(ofFolder name: String) -> String { name.lowercased().hasPrefix("holdfast") ? name : "Holdfast" + name }
-
-let traitOfLibrary = ["COpenSSL": "TLS", "CZlib": "Gzip", "CLz4": "LZ4", "CSnappy": "Snappy", "CZstd": "Zstandard"]
-let allLibraries = traitOfLibrary.values.sorted().map { SwiftSetting.define($0, .when(traits: ["AllLibraries"])) }
 
 for target in package.targets {
     target.dependencies = target.dependencies.map(name(of:)).map { folder in
@@ -260,5 +232,4 @@ for target in package.targets {
         return .byName(name: moduleName(ofFolder: folder), condition: condition)
     }
     if !target.isTest { target.name = moduleName(ofFolder: target.name) }
-    target.swiftSettings? += allLibraries
 }

@@ -12,6 +12,7 @@ import select
 import subprocess
 import sys
 import time
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
@@ -21,16 +22,42 @@ from processes import session
 
 # The longest chain of modules begins with Broker, but SwiftPM starts modules in reverse alphabetical order. A first
 # build is a fifth shorter if it begins with Broker and, on the other core, with the other modules here.
-FIRST_TARGETS = ("Broker", "Compaction", "LogStore", "Raft", "KafkaWire")
+FIRST_TARGETS = ("Broker", "Compaction", "LogStore", "Raft", "HoldfastClient")
+# Functions on the path of a message, which the linker stores side by side. `cluster/bench --link-order` lists them.
+LINK_ORDER = REPOSITORY / "cluster" / "lib" / ".link-order"
+# Seconds between two lines of progress, if the output is not a terminal.
+PROGRESS_SECONDS = 20
+
+
+@dataclass(frozen=True)
+class Target:
+    """A target of Package.swift. `folder` is relative to the package, and `dependencies` includes the indirect ones."""
+    folder: Path
+    dependencies: frozenset
 
 
 @cache
+def package_targets():
+    """All targets, by the names of their folders, as SwiftPM gets them from Package.swift."""
+    done = subprocess.run(["swift", "package", "--package-path", REPOSITORY, "--scratch-path",
+                           REPOSITORY / ".build" / "manifest", "dump-package"],
+                          capture_output=True, text=True, env={**os.environ, "CLUSTER_TARGETS": ""})
+    if done.returncode != 0:
+        raise ClusterError(f"Package.swift cannot be read:\n{done.stderr}")
+    return {folder_name(target["name"]): Target(
+        Path(target.get("path") or f"Tests/{target['name']}"),
+        frozenset(folder_name(entry["byName"][0]) for entry in target["dependencies"]))
+        for target in json.loads(done.stdout)["targets"]}
+
+
+def with_dependencies(names):
+    """Set of the targets `names` and all that they depend on."""
+    return set(names).union(*(package_targets()[name].dependencies for name in names))
+
+
 def module_folders():
-    """Folder of each module, relative to the package, from the table in Package.swift."""
-    table = (REPOSITORY / "Package.swift").read_text().partition("\nlet tests")[0]
-    return {name: Path("Sources", layer, name)
-            for layer, rows in re.findall(r'^    "([\w/]*)": \[$(.*?)^    \]', table, re.MULTILINE | re.DOTALL)
-            for name in re.findall(r'name: "(.*?)"', rows)}
+    """Folder of each module in Sources, relative to the package."""
+    return {name: target.folder for name, target in package_targets().items() if target.folder.parts[0] == "Sources"}
 
 
 def tests_folder(module):
@@ -45,31 +72,31 @@ def module_name(folder):
 
 def folder_name(module):
     """Name of the folder that holds `module`."""
+    module = module.replace("_", "-")
     return module if module in ("HoldfastClient", "HoldfastClientTests") else module.removeprefix("Holdfast")
 
 
 @dataclass(frozen=True)
 class Build:
-    """A release build of the package in `package`, with its results below `folder`.
+    """A build of the package in `package`, with its results below `folder`.
 
-    Package.swift has the flags of each target, and says what `is_local` and `edited` change.
-    `options` apply to all targets.
+    `configuration` is SwiftPM's debug or release. `options` apply to all targets; Package.swift has those of each.
     """
+    name: str
     folder: Path
+    configuration: str
     options: tuple
-    is_local: bool = True
-    edited: tuple = ()
     package: Path = REPOSITORY
 
     @property
     def products(self):
         """Folder with the programs, modules and object files."""
-        return self.folder / "release"
+        return self.folder / self.configuration
 
     @property
     def log(self):
         """File with the output of the last build."""
-        return self.folder / "release.log"
+        return self.folder / "build.log"
 
     def of_copy(self, package):
         """The same build for a copy of the package."""
@@ -78,7 +105,7 @@ class Build:
     @property
     def command(self):
         return ["swift", "build", "--package-path", str(self.package), "--scratch-path", str(self.folder),
-                "-c", "release", *self.options, "-Xswiftc", f"-DUNTRACKED_{self.untracked_inputs()}"]
+                "-c", self.configuration, *self.options, "-Xswiftc", f"-DUNTRACKED_{self.untracked_inputs()}"]
 
     def untracked_inputs(self):
         """Hash of the inputs that SwiftPM does not watch. It is part of the options, so a change rebuilds all."""
@@ -88,32 +115,25 @@ class Build:
         headers += self.package.glob("Sources/**/include/**/*.h")
         return hashlib.sha256(b"".join(path.read_bytes() for path in sorted(headers))).hexdigest()[:16]
 
-    def run(self, *targets, title=None):
+    def run(self, *targets, progress=None, niceness=0):
         """Builds `targets` and their dependencies, or without any the whole package with its tests.
 
-        Shows one line of progress that begins with `title`, if there is one. Raises ClusterError with the compiler's
-        messages if the build fails. Returns the names of the Swift modules that were compiled.
+        Raises ClusterError with the compiler's messages if the build fails. Returns the names of the Swift modules that
+        were compiled.
         """
         has_tests = not targets or any(name.endswith("Tests") for name in targets)
         command = self.command + (["--build-tests", "--disable-xctest"] if has_tests else [])
-        with lock(self.folder / "release-build"), open(self.log, "wb") as log:
-            is_first = not any(self.products.glob("Modules/*.swiftmodule"))
-            progress = Progress(title and title + (" (some minutes the first time)" if is_first else ""))
-            try:
-                if is_first:
-                    self._run(self.command, FIRST_TARGETS, log, progress)
-                self._run(command, targets, log, progress)
-            finally:
-                progress.end()
-        return progress.modules
+        progress = progress or Progress()
+        with lock(self.folder / f"{self.name}-build"), open(self.log, "wb", 0) as log, progress.counting(targets):
+            if not any(self.products.glob("Modules/*.swiftmodule")):
+                self._run(self.command, FIRST_TARGETS, log, progress, niceness)
+            self._run(command, targets, log, progress, niceness)
+        return progress.compiled
 
-    def _run(self, command, targets, log, progress):
+    def _run(self, command, targets, log, progress, niceness):
         environment = {**os.environ, **fast_allocator(), "CLUSTER_TARGETS": " ".join(targets)}
-        if self.is_local:
-            environment |= {"CLUSTER_LOCAL_BUILD": "1", "CLUSTER_EDITED": " ".join(self.edited)}
-        if "-enable-testing" in self.options:
-            environment["CLUSTER_TEST_BUILD"] = "1"
-        with session(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0) as process:
+        with session(command, niceness, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                     bufsize=0) as process:
             while True:
                 if select.select([process.stdout], [], [], 1)[0]:
                     if not (line := process.stdout.readline()):
@@ -122,7 +142,6 @@ class Build:
                     progress.add(line.decode(errors="replace"))
                 progress.show()
             code = process.wait()
-        log.flush()
         if code != 0:
             raise ClusterError(f"the build failed (exit {code}):\n{self.messages()}\nfull output: {self.log}")
 
@@ -143,53 +162,74 @@ class Build:
                 found += [outputs.with_name(f"{source.name}.o") for source in sources]
         return found
 
-    def dependencies(self):
-        """Names of the dependencies of each target, as SwiftPM gets them from Package.swift."""
-        done = subprocess.run(["swift", "package", "--package-path", self.package, "--scratch-path",
-                               self.folder / "manifest", "dump-package"], capture_output=True, text=True)
-        if done.returncode != 0:
-            raise ClusterError(f"Package.swift cannot be read:\n{done.stderr}")
-        return {folder_name(target["name"]): {folder_name(entry["byName"][0]) for entry in target["dependencies"]}
-                for target in json.loads(done.stdout)["targets"]}
+
+def passed_to(tool, *flags):
+    """Options of SwiftPM that pass `flags` to `tool`: swiftc, cc or linker."""
+    return tuple(word for flag in flags for word in (f"-X{tool}", flag))
 
 
-# The build for clusters and benchmarks. Debug information takes time; `swift build` makes programs that have it.
-LOCAL = Build(REPOSITORY / ".build", ("-debug-info-format", "none"))
-# The build for all tests and for the simulator. Tests reach internal declarations, which makes it a tenth longer.
-TESTS = replace(LOCAL, folder=LOCAL.folder / "tests", options=(*LOCAL.options, "-Xswiftc", "-enable-testing"))
-# The build for docker/package.
-PACKAGED = replace(LOCAL, folder=LOCAL.folder / "packaged", is_local=False)
-BUILDS = {"local": LOCAL, "tests": TESTS, "packaged": PACKAGED}
+# Debug information takes time; `swift build` makes programs that have it. lld needs its flag to keep Swift's metadata.
+_LEAN = ("-debug-info-format", "none", *passed_to("swiftc", "-use-ld=lld"), *passed_to("linker", "-znostart-stop-gc"))
+# A debug build is much faster if it compiles each module as a whole. SwiftPM needs an index only to discover tests.
+_WHOLE_MODULES = passed_to("swiftc", "-whole-module-optimization", "-num-threads", "2", "-disable-batch-mode",
+                           "-index-ignore-system-modules")
+
+# The mostly unoptimised build that cluster/up, cluster/demo, cluster/faults and cluster/test share.
+DEVELOPMENT = Build("development", REPOSITORY / ".build" / "development", "debug", (*_LEAN, *_WHOLE_MODULES))
+# The build for --release, benchmarks and packages. With a section for each function, the linker can order them.
+RELEASE = Build("release", REPOSITORY / ".build", "release", (
+    *_LEAN, *passed_to("swiftc", "-Xfrontend", "-function-sections"),
+    *passed_to("linker", f"--symbol-ordering-file={LINK_ORDER}", "--no-warn-symbol-ordering")))
+# The release build with access to internal declarations, for cluster/test --release and the simulator.
+RELEASE_TESTS = replace(RELEASE, name="release-tests", folder=RELEASE.folder / "release-tests",
+                        options=(*RELEASE.options, *passed_to("swiftc", "-enable-testing")))
+BUILDS = {build.name: build for build in (DEVELOPMENT, RELEASE, RELEASE_TESTS)}
 
 
 class Progress:
-    """One line on standard error. On a terminal, it shows the time so far and the last module that was compiled."""
+    """Counts the Swift modules of a build that are done. With a `title`, shows that on standard error.
 
-    def __init__(self, title):
-        self.title, self.modules, self.began = title, [], time.monotonic()
-        self.is_live = bool(title) and sys.stderr.isatty()
-        if title and not self.is_live:
-            print(title, file=sys.stderr, flush=True)
+    `done` names targets that are known to be up to date.
+    """
+
+    def __init__(self, title=None, done=()):
+        self.title, self.compiled, self.wanted, self.done = title, [], set(), set(done)
+        self.began, self.next_line = time.monotonic(), 0
+
+    def __str__(self):
+        return f"{len(self.done)} of {len(self.wanted)} modules" if self.wanted else ""
+
+    @contextmanager
+    def counting(self, targets):
+        known = package_targets()
+        self.wanted = {name for name in with_dependencies(targets or known)
+                       if any((REPOSITORY / known[name].folder).rglob("*.swift"))}
+        self.done = with_dependencies(self.done) & self.wanted
+        try:
+            yield
+            self.done = self.wanted
+        finally:
+            self.show(is_last=True)
 
     def add(self, line):
         if compiled := re.match(r"\[\d+/\d+\] Compiling (\S+) .*\.swift$", line):
-            self.modules.append(folder_name(compiled[1]))
+            name = folder_name(compiled[1])
+            self.compiled.append(name)
+            # SwiftPM does not name the modules that are up to date, but those below a compiled one must be.
+            self.done |= with_dependencies({name} & self.wanted) & self.wanted
 
-    def show(self):
-        if self.is_live:
-            last = f", compiled {self.modules[-1]}" if self.modules else ""
-            self._replace_line(f"{self.title}: {minutes(time.monotonic() - self.began)}{last}")
-
-    def end(self):
-        if self.is_live:
-            self._replace_line(f"{self.title}: {minutes(time.monotonic() - self.began)}")
-            print(file=sys.stderr)
-
-    @staticmethod
-    def _replace_line(text):
-        # A line that continues on the next row could not be replaced.
-        columns = os.get_terminal_size(sys.stderr.fileno()).columns or 80
-        print(f"\r{text[:columns - 1]}\x1b[K", end="", file=sys.stderr, flush=True)
+    def show(self, is_last=False):
+        if not self.title:
+            return
+        seconds = time.monotonic() - self.began
+        text = f"{self.title}: {self}, {minutes(seconds)}"
+        if sys.stderr.isatty():
+            # A line that continues on the next row could not be replaced.
+            columns = os.get_terminal_size(sys.stderr.fileno()).columns or 80
+            print(f"\r{text[:columns - 1]}\x1b[K", end="\n" if is_last else "", file=sys.stderr, flush=True)
+        elif is_last or seconds >= self.next_line:
+            self.next_line = seconds + PROGRESS_SECONDS
+            print(text, file=sys.stderr, flush=True)
 
 
 def minutes(seconds):
@@ -214,8 +254,7 @@ def copy_package(folder, changed=None):
 
     Files that have their content already are not written, so that the next build of the copy is incremental.
     """
-    paths = [REPOSITORY / "Package.swift", REPOSITORY / ".link-order", *REPOSITORY.glob("Sources/**/*"),
-             *REPOSITORY.glob("Tests/**/*")]
+    paths = [REPOSITORY / "Package.swift", *REPOSITORY.glob("Sources/**/*"), *REPOSITORY.glob("Tests/**/*")]
     wanted = {folder / path.relative_to(REPOSITORY): path.read_bytes() for path in paths if path.is_file()}
     wanted |= {folder / name: text.encode() for name, text in (changed or {}).items()}
     for path in [*folder.glob("Sources/**/*"), *folder.glob("Tests/**/*")]:
@@ -230,5 +269,5 @@ def copy_package(folder, changed=None):
 if __name__ == "__main__":
     with running_as(os.environ["CLUSTER_COMMAND"]):
         chosen, program = BUILDS[sys.argv[1]], sys.argv[2]
-        chosen.run(program, title=f"building {program}")
+        chosen.run(program, progress=Progress(f"building {program} ({chosen.name})"))
         print(chosen.products / program)

@@ -9,10 +9,10 @@ import pytest
 from bench.against import Against
 from bench.comparison import compare
 from bench.leader_cost import read_profile
-from bench.link_order import FILE as LINK_ORDER
 from bench.main import Bench, parse
 from bench.readme import Readme
 from bench.sections import AGAINST, PLAIN, needed_gigabytes
+from builds import LINK_ORDER
 from nodes import REPOSITORY, require_binary
 
 
@@ -84,6 +84,7 @@ def test_figures_of_a_new_run_are_printed_and_stay_out_of_readme(capsys):
     assert (REPOSITORY / "README.md").read_text() == before
 
 
+@pytest.mark.optimised
 def test_the_link_order_names_functions_of_this_build():
     """The linker ignores a name that no longer exists, so an old list would lose its effect unnoticed."""
     listed = set(LINK_ORDER.read_text().splitlines()[1:])

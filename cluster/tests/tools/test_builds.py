@@ -1,10 +1,11 @@
-"""Conditions for correct incremental builds. cluster/dev/check-incremental tries real edits, and takes much longer."""
+"""Safety checks, progress, and conditions for incremental builds. cluster/dev/check-incremental tries real edits."""
 
 import shutil
+import subprocess
 
 import pytest
 
-from builds import LOCAL, copy_package
+from builds import BUILDS, DEVELOPMENT, RELEASE, RELEASE_TESTS, Progress, copy_package, package_targets
 from nodes import REPOSITORY
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("builds")]
@@ -12,7 +13,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("builds")]
 
 @pytest.fixture(scope="module")
 def dependencies():
-    return LOCAL.dependencies()
+    return {name: target.dependencies for name, target in package_targets().items()}
 
 
 def test_each_target_lists_the_dependencies_of_its_dependencies(dependencies):
@@ -32,7 +33,7 @@ def test_the_program_has_no_simulator_and_tests_of_the_log_need_no_gateway(depen
 
 @pytest.mark.parametrize("header", ("Sources/System/COpenSSL/shim.h", "Sources/System/CSystem/include/constants.h"))
 def test_only_a_changed_c_header_changes_the_options(scratch, header):
-    build, options = LOCAL.of_copy(scratch), []
+    build, options = DEVELOPMENT.of_copy(scratch), []
     for path in ("Sources/Core/Raft/Raft.swift", "Sources/Handbook/Changelog.md", header):
         copy_package(scratch, {path: "changed"})
         options.append(build.command)
@@ -48,3 +49,27 @@ def test_a_copy_of_the_package_follows_the_sources_and_keeps_unchanged_files(scr
     assert kept.stat().st_mtime_ns == written and not (scratch / added).exists()
     for path in ("Sources/Core/Raft/Raft.swift", "Sources/Base/Bytes/ByteSlice.swift"):
         assert (scratch / path).read_bytes() == (REPOSITORY / path).read_bytes()
+
+
+@pytest.mark.essential
+def test_no_build_turns_off_a_safety_check():
+    flags = (REPOSITORY / "Package.swift").read_text() + str([build.options for build in BUILDS.values()])
+    assert [flag for flag in ("-enforce-exclusivity", "-Ounchecked", "-remove-runtime-asserts") if flag in flags] == []
+    assert "-enable-testing" not in RELEASE.options
+    assert RELEASE_TESTS.options == (*RELEASE.options, "-Xswiftc", "-enable-testing")
+
+
+@pytest.mark.optimised
+def test_the_optimised_node_checks_exclusive_access():
+    objects = RELEASE_TESTS.objects(["Node"])
+    assert "swift_beginAccess" in subprocess.check_output(["nm", "--undefined-only", *objects], text=True)
+
+
+def test_a_build_shows_done_of_total_without_a_terminal(capsys):
+    progress = Progress("building")
+    with progress.counting(["Broker"]):
+        # Bytes is below Records, and was up to date.
+        progress.add("[3/4] Compiling HoldfastRecords Batch.swift\n")
+        progress.show()
+    assert [line.partition(",")[0] for line in capsys.readouterr().err.splitlines()] == [
+        "building: 2 of 3 modules", "building: 3 of 3 modules"]

@@ -1,4 +1,4 @@
-"""cluster/bench --link-order: rewrites .link-order, the list of the functions that a single message passes.
+"""cluster/bench --link-order: rewrites the list of the functions that a single message passes.
 
 The linker stores these functions side by side. A node that wakes for one message then touches far fewer pages of code.
 """
@@ -8,10 +8,9 @@ from collections import Counter
 
 from bench.leader_cost import TOPIC, CountedNode
 from bench.peers.brokers import PROTOCOLS
-from nodes import REPOSITORY
+from builds import LINK_ORDER
 from wire import create_topic
 
-FILE = REPOSITORY / ".link-order"
 REQUESTS = 400
 
 
@@ -63,5 +62,5 @@ class LinkOrder:
         groups = [self.frequent_functions(protocol) for protocol in PROTOCOLS]
         common = set.intersection(*groups)
         names = dict.fromkeys(name for group in (common, *groups) for name in sorted(group))
-        FILE.write_text("# Written by cluster/bench --link-order\n" + "".join(f"{name}\n" for name in names))
-        print(f"{FILE} now lists {len(names)} functions. The next build that links the program uses it.")
+        LINK_ORDER.write_text("# Written by cluster/bench --link-order\n" + "".join(f"{name}\n" for name in names))
+        print(f"{LINK_ORDER} now lists {len(names)} functions. The next build that links the program uses it.")

@@ -398,7 +398,7 @@ def parse(arguments):
     other.add_argument("--readme", action="store_true",
                        help="measure Holdfast under the main loads of README's table in 5 runs, and print the medians")
     other.add_argument("--link-order", action="store_true",
-                       help="rewrite .link-order, the functions that the linker stores side by side")
+                       help="rewrite the list of functions that the linker stores side by side")
     parser.add_argument("--logins", action="store_true",
                         help="turn authorization on; the clients log in as a user with access rules. Also with "
                              "--beside. Only in the sections " + ", ".join(LOGINS))

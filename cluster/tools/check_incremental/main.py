@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 
-from builds import LOCAL, copy_package, minutes, module_folders
+from builds import DEVELOPMENT, RELEASE, copy_package, minutes, module_folders
 from nodes import REPOSITORY, ClusterError, ephemeral_cluster, lock, running_as
 
 COPY = REPOSITORY / ".build" / "incremental"
@@ -18,11 +18,13 @@ PROGRAMS = ("holdfast", "holdfast-devtools")
 STRUCTS = {"Raft": "Raft", "Bytes": "ByteSlice"}
 MARK = "edited by cluster/dev/check-incremental"
 PORT_OFFSET = 7000
+# The line of Package.swift that --direct-dependencies removes.
+LISTS_ALL_DEPENDENCIES = "target.dependencies = names.sorted().map { .byName(name: $0) }"
 
 
 class Check:
-    def __init__(self):
-        self.build = LOCAL.of_copy(COPY)
+    def __init__(self, build):
+        self.build = build.of_copy(COPY)
         # Edits so far, as {path: text}. Each edit stays for the following checks.
         self.edited = {}
         self.failures = 0
@@ -106,6 +108,7 @@ def parse(arguments):
                     "must give a program that works, with the same object files as a clean build. A changed page must "
                     "compile no Swift. Takes about 20 minutes on two cores. Run it after a change of the toolchain or "
                     "of the build options. Exit code 1 if a check fails.")
+    parser.add_argument("--release", action="store_true", help="check the release build, which takes over an hour")
     parser.add_argument("--module", choices=list(STRUCTS), help="add a stored property only in this module")
     parser.add_argument("--direct-dependencies", action="store_true",
                         help="give SwiftPM only the dependencies that Package.swift names: the check must then fail")
@@ -117,9 +120,9 @@ def main():
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0
     with lock(COPY):
-        check = Check()
+        check = Check(RELEASE if arguments.release else DEVELOPMENT)
         if arguments.direct_dependencies:
-            check.edit("Package.swift", lambda text: re.sub(r"target\.dependencies = .*", "_ = names", text, count=1))
+            check.edit("Package.swift", lambda text: text.replace(LISTS_ALL_DEPENDENCIES, "_ = names"))
         check.compile("a clean build", is_clean=True)
         events = check.event_hash()
         if events is None:

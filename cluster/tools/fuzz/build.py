@@ -9,13 +9,13 @@ import os
 import re
 import subprocess
 
-from builds import TESTS, Build, fast_allocator
+from builds import RELEASE_TESTS, Build, Progress, fast_allocator, passed_to, with_dependencies
 from nodes import REPOSITORY, ClusterError, lock
 
 CHECKS = "-sanitize=fuzzer,address"
-INSTRUMENTED = Build(REPOSITORY / ".build" / "fuzz", (
-    "-Xswiftc", "-enable-testing", "-Xswiftc", CHECKS, "-Xcc", "-fsanitize=fuzzer-no-link", "-Xcc",
-    "-fsanitize=address", "-Xswiftc", "-assert-config", "-Xswiftc", "Debug", "-Xswiftc", "-gline-tables-only"))
+INSTRUMENTED = Build("fuzz", REPOSITORY / ".build" / "fuzz", "release", (
+    *passed_to("swiftc", "-enable-testing", CHECKS, "-assert-config", "Debug", "-gline-tables-only"),
+    *passed_to("cc", "-fsanitize=fuzzer-no-link", "-fsanitize=address")))
 TARGETS = ("Server", "Simulator", "TestSupport", "CLICore")
 SOURCES = ("Fuzz/*.swift", "Protocols/Kafka/KafkaWireTests/Samples/**/*.swift",
            "Protocols/Kafka/KafkaWireTests/Messages.swift", "Protocols/Kafka/KafkaWireTests/TestValues.swift",
@@ -32,15 +32,14 @@ def fuzzer():
     return link(INSTRUMENTED, "-O", "building the fuzzer")
 
 
-def replayer(build=TESTS):
+def replayer(build=RELEASE_TESTS):
     """Path of the program that is made of the modules of a test build. It still measures time and memory."""
     return link(build, "-Onone", "building the fuzz targets")
 
 
 def link(build, optimisation, title):
-    build.run(*TARGETS, title=title)
-    package, known = build.package, build.dependencies()
-    modules = sorted({*TARGETS, "WebPage"}.union(*(known[name] for name in TARGETS)))
+    build.run(*TARGETS, progress=Progress(title))
+    package, modules = build.package, sorted(with_dependencies([*TARGETS, "WebPage"]))
     objects = [path for path in build.objects(modules) if path.name != "crc32c.c.o"]
     sources = [path for pattern in SOURCES for path in sorted((package / "Tests").glob(pattern))]
     maps = [*build.products.glob("HoldfastC*.build/module.modulemap"), *package.glob("Sources/**/module.modulemap")]

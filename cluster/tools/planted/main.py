@@ -20,7 +20,7 @@ import sys
 from pathlib import Path
 
 from arguments import positive
-from builds import TESTS, copy_package, fast_allocator, module_folders
+from builds import RELEASE_TESTS, Progress, copy_package, fast_allocator, module_folders
 from fuzz.build import replayer
 from fuzz.main import WORK, explain, replay_saved, targets
 from nodes import REPOSITORY, ClusterError, lock, running_as
@@ -28,7 +28,7 @@ from nodes import REPOSITORY, ClusterError, lock, running_as
 DEFECTS = Path(__file__).resolve().with_name("defects")
 COPY = REPOSITORY / ".build" / "planted"
 # The fuzz targets need the internal declarations of a test build.
-BUILD = TESTS.of_copy(COPY)
+BUILD = RELEASE_TESTS.of_copy(COPY)
 FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 # These defects keep a cluster without a leader while some links are down for good, as in the link graphs.
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
@@ -128,7 +128,7 @@ def build(programs):
     """Builds `programs` with all defects."""
     with lock(COPY):
         copy_package(COPY, planted_files())
-        BUILD.run(*programs, title=f"building {' and '.join(programs)} with the planted defects")
+        BUILD.run(*programs, progress=Progress(f"building {' and '.join(programs)} with the planted defects"))
 
 
 def check_without_defect(program, jobs):
