@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastKafkaWire
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastClient
@@ -97,7 +98,7 @@ struct AdminTests {
 
     /// Brokers without a leader close every connection at its second metadata request. So the last attempt before the
     /// timeout meets a closed connection or an answer without a leader, whatever the timeout is.
-    @Test(arguments: (5..<30).map { $0 * 100 })
+    @Test(.slow, arguments: (5..<30).map { $0 * 100 })
     func theErrorSaysThatThereIsNoLeader(_ timeoutMilliseconds: Int) async throws {
         let cluster = FakeCluster()
         cluster.leader = -1

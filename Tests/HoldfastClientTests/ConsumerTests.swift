@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastRecords
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastClient
@@ -127,7 +128,7 @@ import Testing
             settings: { $0.maximumBatchBytes = 900_000 })
     }
 
-    @Test(arguments: [RecordCompression.none, .gzip])
+    @Test(.slow, arguments: [RecordCompression.none, .gzip])
     func aStalledLoopHasABoundedBufferAndACurrentLag(_ codec: RecordCompression) async throws {
         let harness = try ConsumerHarness(300, codec: codec, padding: 10_000)
         let settings = ConsumerSettings { ($0.bufferBytes, $0.partitionBytes) = (200_000, 50_000) }

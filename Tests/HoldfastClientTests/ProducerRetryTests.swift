@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastClient
@@ -232,7 +233,7 @@ struct ProducerRetryTests {
 
     /// Under random faults, every delivered record is stored once, every partition keeps its order, and no record with
     /// `mayBeStored: false` is stored.
-    @Test(arguments: 0..<40)
+    @Test(.slow, arguments: 0..<40)
     func exactlyOnceThroughAnyFaults(_ seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let cluster = FakeCluster(partitions: 3)

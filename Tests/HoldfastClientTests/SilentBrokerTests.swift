@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastBytes
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastClient
@@ -31,7 +32,7 @@ import Testing
         return (listener, BrokerAddress(host: "127.0.0.1", port: UInt16(bigEndian: address.sin_port)))
     }
 
-    @Test func connectionsToASilentMachineFailAndOneToABrokerThatDoesNotReadStays() throws {
+    @Test(.slow) func connectionsToASilentMachineFailAndOneToABrokerThatDoesNotReadStays() throws {
         let (listener, address) = try listenOnLoopback()
         let network = try SocketNetwork(tls: nil)
         let engine = try ClientEngine(ClientSettings(bootstrap: [address.description]), network: network)

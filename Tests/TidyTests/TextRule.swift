@@ -19,6 +19,7 @@ enum TextRule {
 
     /// Whether `line` has an absolute path that begins with `path`. Relative paths may contain the same characters.
     private static func isAbsolute(_ path: String, in line: String) -> Bool {
+        guard line.utf8.contains(UInt8(ascii: "/")) else { return false }
         var rest = Substring(line)
         while let range = rest.firstRange(of: path) {
             let before = line[..<range.lowerBound].last

@@ -1,11 +1,12 @@
 import HoldfastBytes
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @Suite struct DequeTests {
     private final class Element {}
 
-    @Test(arguments: 0..<8 as Range<UInt64>) func behavesLikeAnArray(seed: UInt64) {
+    @Test(.slow, arguments: 0..<8 as Range<UInt64>) func behavesLikeAnArray(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var (deque, twin) = (Deque<Int>(), [Int]())
         for step in 0..<20_000 {

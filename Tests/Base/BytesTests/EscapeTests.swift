@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @Suite struct EscapeTests {
@@ -28,7 +29,7 @@ import Testing
         #expect((mark + "a").printable == escape + "a")
     }
 
-    @Test func everyNameComesBack() {
+    @Test(.slow) func everyNameComesBack() {
         var random = SplitMix64(seed: 3)
         let letters: [UInt8] = Array(#"\\\xx5C0a"#.utf8) + [0, 10, 0x7f, 0x85, 0xa9, 0xc2, 0xc3, 0xe2, 0xf0, 0xff]
         for _ in 0..<20_000 {

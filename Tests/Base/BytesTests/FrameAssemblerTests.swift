@@ -1,3 +1,4 @@
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBytes
@@ -39,7 +40,7 @@ import Testing
         }
     }
 
-    @Test func framesLargerThanTheBufferArriveWhole() throws {
+    @Test(.slow) func framesLargerThanTheBufferArriveWhole() throws {
         let large = (0..<1_000_000).map { UInt8(truncatingIfNeeded: $0 &* 7) }
         let bytes = stream([[5], large, [6]])
         var assembler = FrameAssembler(maximumFrame: 2_000_000, bufferSize: 1024)

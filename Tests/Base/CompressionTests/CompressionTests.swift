@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastRecords
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastCompression
@@ -16,7 +17,7 @@ struct CompressionTests {
             })
     }
 
-    @Test(arguments: codecs) func compressedBytesRoundTrip(_ codec: CompressionCodec) throws {
+    @Test(.slow, arguments: codecs) func compressedBytesRoundTrip(_ codec: CompressionCodec) throws {
         for count in [0, 1, 61, 32 << 10, (32 << 10) + 1, 200_000] {
             for variety in [UInt64(1), 4, 256] {
                 let body = bytes(count, variety: variety)
@@ -27,7 +28,7 @@ struct CompressionTests {
         }
     }
 
-    @Test(arguments: codecs) func moreThanTheLimitIsAnError(_ codec: CompressionCodec) throws {
+    @Test(.slow, arguments: codecs) func moreThanTheLimitIsAnError(_ codec: CompressionCodec) throws {
         let small = try Compression.compress(bytes(3_000_000, variety: 1), codec)
         #expect(try Compression.decompress(small, codec, limit: 3_000_000).count == 3_000_000)
         #expect(throws: CompressionError.tooLarge(limit: 2_999_999)) {
@@ -49,7 +50,7 @@ struct CompressionTests {
     }
 
     /// Truncated bytes are an error. One wrong bit is an error or changes the output, but decompression always ends.
-    @Test(arguments: codecs.dropFirst()) func truncatedBytesAreAnError(_ codec: CompressionCodec) throws {
+    @Test(.slow, arguments: codecs.dropFirst()) func truncatedBytesAreAnError(_ codec: CompressionCodec) throws {
         let good = try Compression.compress(bytes(3_000, variety: 9), codec)
         for length in 0..<good.count {
             #expect(throws: CompressionError.self) { try Compression.decompress(good.slice(0, length), codec) }

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastRecords
+import HoldfastTestTiers
 import Testing
 
 /// `cluster/tests/rocketmq/test_rocketmq_filters.py` compares SQL92 filters with SQLite.
@@ -19,7 +20,7 @@ struct MessageFilterTests {
         #expect(passed.map { $0 ?? "-" }.joined(separator: " ") == expected)
     }
 
-    @Test(arguments: [(32_767, 786_000), (4_000_000, 0)])
+    @Test(.slow, arguments: [(32_767, 786_000), (4_000_000, 0)])
     func theCostOfOneRecordIsCountedAndBounded(size: Int, least: Int) throws {
         let parts = Array(repeating: "TAGS CONTAINS 'ab'", count: 24) + Array(repeating: "TAGS<1", count: 350)
         let filter = try MessageFilter(.sql92, ByteString(parts.joined(separator: " OR ")))

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 struct RecordIteratorTests {
@@ -40,7 +41,7 @@ struct RecordIteratorTests {
     }
 
     /// Whatever the body contains, the result is the announced number of records or an error, never a trap.
-    @Test func damagedBodiesNeverTrap() throws {
+    @Test(.slow) func damagedBodiesNeverTrap() throws {
         let batch = sampleBatch(count: 4)
         var random = SplitMix64(seed: 2)
         var refused = 0

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -343,7 +344,7 @@ struct CommandCodingTests {
         for command in commands { #expect(try Command.decode(command.encode()) == command) }
     }
 
-    @Test func everyTruncationThrows() {
+    @Test(.slow) func everyTruncationThrows() {
         for command in commands {
             let bytes = command.encode()
             for count in 0..<min(bytes.count, 600) {

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -42,7 +43,7 @@ struct DedupWindowTests {
         leader.broker = restored
     }
 
-    @Test mutating func aWindowAgreesWithADictionaryWhileItGrowsAndShrinks() throws {
+    @Test(.slow) mutating func aWindowAgreesWithADictionaryWhileItGrowsAndShrinks() throws {
         let topic = try declare("q")
         var (random, times, next) = (SplitMix64(seed: 1), [Int: Int64](), 0)
         for time in stride(from: 0 as Int64, to: 1_200, by: 10) {
@@ -78,7 +79,7 @@ struct DedupWindowTests {
         #expect(windows.shortenedCount == 0 && windows.bytes == 0)
     }
 
-    @Test mutating func oneCommandRemovesABoundedNumberOfIDs() throws {
+    @Test(.slow) mutating func oneCommandRemovesABoundedNumberOfIDs() throws {
         try add(0..<300_000, to: try declare("q"), at: 0)
         let copy = leader.broker
         limit = 0

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -151,7 +152,7 @@ struct ExactlyOnceTests {
         }
     }
 
-    @Test func lostMessagesAndLeadersLoseAndRepeatNoRecord() throws {
+    @Test(.slow) func lostMessagesAndLeadersLoseAndRepeatNoRecord() throws {
         var duplicates = 0
         var refusals = 0
         for seed in UInt64(30)..<38 {

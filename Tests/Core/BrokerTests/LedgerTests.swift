@@ -2,6 +2,7 @@ import Foundation
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -42,7 +43,7 @@ struct LedgerTests {
     }
 
     /// A restored broker counts its tables anew.
-    @Test(arguments: UInt64(10)..<14) func theSumsEqualTheTablesAfterEveryEntry(seed: UInt64) throws {
+    @Test(.slow, arguments: UInt64(10)..<14) func theSumsEqualTheTablesAfterEveryEntry(seed: UInt64) throws {
         var (broker, random) = (Broker(), SplitMix64(seed: seed))
         let authors: [Principal] = [.anonymous, .anonymous, .anonymous, .user("a"), .user("b")]
         for entry in try RandomLog(seed: seed, steps: 300).entries {

@@ -1,4 +1,5 @@
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -77,7 +78,7 @@ struct PartitionIndexTests {
         }
     }
 
-    @Test func locateFindsTheBatchesOfAList() {
+    @Test(.slow) func locateFindsTheBatchesOfAList() {
         var random = SplitMix64(seed: 5)
         for round in 0..<40 {
             let (index, list, end) = fill(1 + random.below(round == 0 ? 3_000 : 120), &random)

@@ -1,4 +1,5 @@
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -11,7 +12,7 @@ func randomLogDigest(seed: UInt64) throws -> UInt64 {
 
 /// Swift seeds hashing anew in each process. If the state depended on it, replicas would diverge.
 struct ProcessDigestTests {
-    @Test(arguments: 0..<2) func sameLogSameDigestInOtherProcesses(_: Int) async throws {
+    @Test(.slow, arguments: 0..<2) func sameLogSameDigestInOtherProcesses(_: Int) async throws {
         let child = try await #require(processExitsWith: .success, observing: [\.standardOutputContent]) {
             print(try randomLogDigest(seed: 77), "holdfast".hashValue, terminator: "")
         }

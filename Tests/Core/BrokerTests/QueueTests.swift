@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -41,7 +42,9 @@ extension Leader {
 }
 
 struct QueueTests {
-    @Test(arguments: [(60, 6), (400, 6), (600, 250)]) func offsetRangesAgreeWithASet(size: Int, length: Int) throws {
+    @Test(.slow, arguments: [(60, 6), (400, 6), (600, 250)]) func offsetRangesAgreeWithASet(size: Int, length: Int)
+        throws
+    {
         var random = SplitMix64(seed: 1)
         var ranges = OffsetRanges()
         var twin: Set<Int64> = []

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -63,7 +64,7 @@ struct RoutingTests {
         return router.route(from: source, keys: [ByteString(key)], headers: headers, table)
     }
 
-    @Test mutating func topicPatternsAgreeWithTheirDefinition() throws {
+    @Test(.slow) mutating func topicPatternsAgreeWithTheirDefinition() throws {
         var random = SplitMix64(seed: 2)
         func words(_ choices: [String]) -> [String] {
             let words = (0..<random.below(6)).map { _ in choices[random.below(choices.count)] }
@@ -94,7 +95,7 @@ struct RoutingTests {
         }
     }
 
-    @Test mutating func theIndexOfHeadersFindsWhatTryingEachBindingFinds() throws {
+    @Test(.slow) mutating func theIndexOfHeadersFindsWhatTryingEachBindingFinds() throws {
         var random = SplitMix64(seed: 3)
         func table(_ count: Int) -> FieldTable {
             let values: [FieldValue] = [
@@ -118,7 +119,7 @@ struct RoutingTests {
         }
     }
 
-    @Test mutating func theCostOfRoutingDoesNotGrowWithTheBindings() throws {
+    @Test(.slow) mutating func theCostOfRoutingDoesNotGrowWithTheBindings() throws {
         try bindAll("amq.topic", (0..<3_000).map { ("*.\($0).#", [:]) })
         try bindAll("amq.match", (0..<3_000).map { ("", ["kind": .text("order"), "shop": .int32(Int32($0))]) })
         let byKey = try route("amq.topic", key: "order.77.new", headers: nil)
@@ -142,7 +143,7 @@ struct RoutingTests {
         #expect(try route("fan", "other") == queues)
     }
 
-    @Test mutating func routingByManyKeysAndBindingsIsGivenUp() throws {
+    @Test(.slow) mutating func routingByManyKeysAndBindingsIsGivenUp() throws {
         let topic = try #require(leader.broker.routing[Self.name("amq.topic")])
         try bindAll("amq.topic", Array(repeating: ("k", [:]), count: 3_000))
         for count in [10, 1_000] {

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -131,7 +132,7 @@ struct SealingTests {
         return lookups
     }
 
-    @Test func sealingDoesNotChangeAnswers() throws {
+    @Test(.slow) func sealingDoesNotChangeAnswers() throws {
         var lookups = 0
         var checkpoints = 0
         var moved = 0
@@ -164,7 +165,7 @@ struct SealingTests {
         #expect(lookups > 3_000 && checkpoints > 100 && moved > 5, "\(lookups) \(checkpoints) \(moved)")
     }
 
-    @Test func memoryHasUnsealedRowsAndOneFencePerSegment() throws {
+    @Test(.slow) func memoryHasUnsealedRowsAndOneFencePerSegment() throws {
         var leader = Leader()
         let topic = try leader.createTopic("t", partitions: 3)
         var sealedThrough: UInt64 = 0

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -46,7 +47,7 @@ struct SequenceTests {
         func wrapped(_ sequence: Int64) -> Int32 { Int32(sequence & Int64(Int32.max)) }
     }
 
-    @Test func verdictsMatchACompleteHistory() {
+    @Test(.slow) func verdictsMatchACompleteHistory() {
         var random = SplitMix64(seed: 9)
         var seen: [String: Int] = [:]
         for round in 0..<400 {

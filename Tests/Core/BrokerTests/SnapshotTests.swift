@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -10,7 +11,7 @@ struct SnapshotTests {
     }
 
     /// A restored broker must give the same answers and digests as the original, after every prefix of a log.
-    @Test func aRestoredBrokerContinuesIdentically() throws {
+    @Test(.slow) func aRestoredBrokerContinuesIdentically() throws {
         for seed in UInt64(10)..<14 {
             let entries = try RandomLog(seed: seed, steps: 100).entries
             var broker = Broker()
@@ -36,7 +37,7 @@ struct SnapshotTests {
     }
 
     /// The tests above depend on it.
-    @Test func randomLogsCoverTheCommands() throws {
+    @Test(.slow) func randomLogsCoverTheCommands() throws {
         var seen: [String: Int] = [:]
         var rejections = 0
         for seed in UInt64(10)..<14 {
@@ -146,7 +147,7 @@ struct SnapshotTests {
         #expect(throws: DecodeError.self) { try Broker(snapshot: ByteSlice(bytes)) }
     }
 
-    @Test func aCopyIsNotTouchedByWhatFollows() throws {
+    @Test(.slow) func aCopyIsNotTouchedByWhatFollows() throws {
         let log = try RandomLog(seed: 20, steps: 200)
         var broker = Broker()
         for entry in log.entries.prefix(100) { _ = try apply(entry, to: &broker) }
@@ -157,7 +158,7 @@ struct SnapshotTests {
         #expect(broker.digest() == log.leader.broker.digest())
     }
 
-    @Test func everyTruncationThrows() throws {
+    @Test(.slow) func everyTruncationThrows() throws {
         let bytes = ByteSlice.joined(try RandomLog(seed: 21, steps: 120).leader.broker.encodeSnapshot())
         for count in 0..<bytes.count {
             #expect(throws: DecodeError.self) { try Broker(snapshot: bytes.slice(0, count)) }
@@ -166,7 +167,7 @@ struct SnapshotTests {
     }
 
     /// Checksums normally keep such bytes away.
-    @Test func damagedSnapshotsNeverTrap() throws {
+    @Test(.slow) func damagedSnapshotsNeverTrap() throws {
         let bytes = ByteSlice.joined(try RandomLog(seed: 22, steps: 120).leader.broker.encodeSnapshot()).array
         var random = SplitMix64(seed: 23)
         var refused = 0
@@ -187,7 +188,7 @@ struct SnapshotTests {
     }
 
     /// The index has more than one chunk, and the snapshot more than one piece.
-    @Test func largeIndexRoundTrips() throws {
+    @Test(.slow) func largeIndexRoundTrips() throws {
         var leader = Leader()
         let topic = try leader.createTopic()
         let key = PartitionKey(topic: topic, partition: 0)

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -72,7 +73,7 @@ struct TopicTests {
         #expect(broker.partitionCount == 5)
     }
 
-    @Test func numbersAreNeverReused() throws {
+    @Test(.slow) func numbersAreNeverReused() throws {
         var broker = Broker()
         var live: [UInt32: String] = [:]
         var random = SplitMix64(seed: 4)

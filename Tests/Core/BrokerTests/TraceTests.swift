@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -91,7 +92,7 @@ struct TraceTests {
         }
     }
 
-    @Test func tracesMatchACompleteHistory() throws {
+    @Test(.slow) func tracesMatchACompleteHistory() throws {
         var kinds: [String: Int] = [:]
         for seed in 1...60 as ClosedRange<UInt64> {
             var random = SplitMix64(seed: seed)

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -169,7 +170,7 @@ struct TransactionTests {
         #expect(try leader.allocateProducer(bumping: ProducerIdentity(id: old.id, epoch: 4)).id != old.id)
     }
 
-    @Test func epochsThatAreUsedUpAreFollowedByANewId() throws {
+    @Test(.slow) func epochsThatAreUsedUpAreFollowedByANewId() throws {
         var (leader, _, producer) = try begin()
         for _ in 0..<(Int(Int16.max) - 1) { producer = try initialize(&leader) }
         #expect(producer.epoch == Int16.max - 1)

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -79,7 +80,7 @@ struct TransactionTwinTests {
         }
     }
 
-    @Test func consumersSeeExactlyTheCommittedRecords() throws {
+    @Test(.slow) func consumersSeeExactlyTheCommittedRecords() throws {
         for seed in UInt64(1)...6 {
             var stage = try Stage(seed: seed, partitions: 3)
             for step in 0..<600 {

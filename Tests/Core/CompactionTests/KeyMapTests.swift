@@ -1,11 +1,12 @@
 import HoldfastBytes
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastCompaction
 
 struct KeyMapTests {
     /// Comparison with a dictionary. The keys have many lengths, and some are prefixes of others.
-    @Test func lastOffsetsAgreeWithADictionary() {
+    @Test(.slow) func lastOffsetsAgreeWithADictionary() {
         let map = KeyMap()
         var twin: [String: Int64] = [:]
         var state: UInt64 = 7

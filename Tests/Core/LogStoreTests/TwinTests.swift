@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastSimulatedIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastLogStore
@@ -326,7 +327,7 @@ func snapshotBytes(_ point: LogPoint, state: [UInt8]) throws -> ByteSlice {
 }
 
 @Suite struct TwinTests {
-    @Test(arguments: 0..<16) func randomOperationsWithCrashesAgreeWithTheTwin(seed: UInt64) throws {
+    @Test(.slow, arguments: 0..<16) func randomOperationsWithCrashesAgreeWithTheTwin(seed: UInt64) throws {
         let run = try TwinRun(seed: seed)
         for _ in 0..<250 { try run.step() }
         run.finishAll()

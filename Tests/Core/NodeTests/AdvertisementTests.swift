@@ -1,5 +1,6 @@
 import HoldfastPorts
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -12,7 +13,7 @@ import Testing
 
     /// Every node has the addresses of the others from the log: after a restart with another address, and also while
     /// the node that has moved is down.
-    @Test func addressesAreLearntFromTheLog() throws {
+    @Test(.slow) func addressesAreLearntFromTheLog() throws {
         let cluster = try SimulatedCluster(count: 3, seed: 18, settings: NodeSettings())
         let members = cluster.members
         #expect(cluster.run(until: { members.allSatisfy { $0.node?.status.isReady == true } }))

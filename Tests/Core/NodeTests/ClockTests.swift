@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -49,7 +50,7 @@ import Testing
         #expect(own == [(1 << 40) - 2_000, 0, -2_000, 1_000, -7_000])
     }
 
-    @Test(arguments: [hour, -hour], [true, false])
+    @Test(.slow, arguments: [hour, -hour], [true, false])
     func aJumpChangesNothingWhileANodeIsDown(jump: Int64, isOnLeader: Bool) throws {
         let cluster = try start(errors: [0, 0, 0])
         let leader = try #require(cluster.leader)
@@ -61,7 +62,7 @@ import Testing
         #expect(try errors(cluster) == [0...0, 0...0] && stampError(cluster) == 0)
     }
 
-    @Test(arguments: 0..<3) func aFastClockAtTheStartNeverEntersTheLog(position: Int) throws {
+    @Test(.slow, arguments: 0..<3) func aFastClockAtTheStartNeverEntersTheLog(position: Int) throws {
         let cluster = try start(errors: (0..<3).map { $0 == position ? Self.hour : 0 })
         #expect(try stampError(cluster) == 0)
     }
@@ -101,7 +102,7 @@ import Testing
         #expect(errors(cluster) == [0...0, 0...0, 0...0])
     }
 
-    @Test(arguments: [1, 3], [hour, -hour]) func theTimeFollowsAMajority(count: Int, jump: Int64) throws {
+    @Test(.slow, arguments: [1, 3], [hour, -hour]) func theTimeFollowsAMajority(count: Int, jump: Int64) throws {
         let cluster = try start(errors: Array(repeating: 0, count: count))
         for member in cluster.members { member.clock.wallOffsetMilliseconds = jump }
         cluster.run(milliseconds: cluster.settings.tickMilliseconds)

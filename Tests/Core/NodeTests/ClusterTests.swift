@@ -6,6 +6,7 @@ import HoldfastPorts
 import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 /// Whole nodes over simulated disks and links.
@@ -50,7 +51,7 @@ import Testing
         #expect(writer.unknown == 1, "its waiting producer gets the outcome unknown")
     }
 
-    @Test func aNewLeaderHasEverythingAcknowledged() throws {
+    @Test(.slow) func aNewLeaderHasEverythingAcknowledged() throws {
         let cluster = try SimulatedCluster(count: 3, seed: 4, settings: settings())
         let writer = try Writer(cluster)
         for round in 0..<6 {
@@ -67,7 +68,7 @@ import Testing
     }
 
     /// A killed process breaks its links, so its followers need not wait for the election timeout.
-    @Test(arguments: 0..<10) func aKilledLeaderIsReplacedSoon(_ seed: UInt64) throws {
+    @Test(.slow, arguments: 0..<10) func aKilledLeaderIsReplacedSoon(_ seed: UInt64) throws {
         let cluster = try SimulatedCluster(count: 3, seed: 100 + seed, settings: settings())
         let writer = try Writer(cluster)
         cluster.run(milliseconds: 100)
@@ -112,7 +113,7 @@ import Testing
     }
 
     /// A restarted follower applies old entries from its disk while new ones arrive.
-    @Test(arguments: 0..<20) func aRestartedFollowerCatchesUpUnderLoad(_ seed: UInt64) throws {
+    @Test(.slow, arguments: 0..<20) func aRestartedFollowerCatchesUpUnderLoad(_ seed: UInt64) throws {
         let cluster = try SimulatedCluster(count: 3, seed: 200 + seed, settings: settings())
         let writer = try Writer(cluster)
         for number in 0..<40 { try writer.produce("before \(number)") }
@@ -130,7 +131,7 @@ import Testing
 
     /// The follower was down while the leader deleted the segments of a deleted topic. It gets the state and the live
     /// entries.
-    @Test func aFollowerBehindTheLogsBeginningGetsASnapshot() throws {
+    @Test(.slow) func aFollowerBehindTheLogsBeginningGetsASnapshot() throws {
         let cluster = try SimulatedCluster(count: 3, seed: 7, settings: settings(snapshotEntries: 20))
         let writer = try Writer(cluster)
         let leader = try #require(cluster.leader)
@@ -162,7 +163,7 @@ import Testing
     }
 
     /// The last entry has no later header that says it was durable. The mark that an idle log saves says it.
-    @Test func damageToTheLastEntryOfAnIdleLogIsNoTornTail() throws {
+    @Test(.slow) func damageToTheLastEntryOfAnIdleLogIsNoTornTail() throws {
         let cluster = try SimulatedCluster(count: 3, seed: 9, settings: settings())
         let writer = try Writer(cluster)
         // The leader has confirmed its clock by then, which is an entry, too.

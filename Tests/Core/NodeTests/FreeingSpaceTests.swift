@@ -5,6 +5,7 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -41,7 +42,7 @@ import Testing
     }
 
     /// Case 220. With 100 %, every segment looks worth a move.
-    @Test(arguments: [25, 100]) func movesEndWhileAFollowerIsDown(livePercent: Int) throws {
+    @Test(.slow, arguments: [25, 100]) func movesEndWhileAFollowerIsDown(livePercent: Int) throws {
         let scene = try Scene { $0.rewriteLivePercent = livePercent }
         let follower = try scene.stopFollower()
         try scene.kept.produce(scene.values(segments: 2))
@@ -88,7 +89,7 @@ import Testing
         #expect(follower.node?.replica.appliedIndex == applied)
     }
 
-    @Test func lowDisksMoveFullSegmentsInSteps() throws {
+    @Test(.slow) func lowDisksMoveFullSegmentsInSteps() throws {
         let reserve = 3 * Self.segmentBytes
         let scene = try Scene { $0.minimumFreeBytes = reserve }
         let cluster = scene.cluster
@@ -107,7 +108,7 @@ import Testing
     }
 
     /// The move may write three quarters of the free space. Together with the reserve, that is more than all of it.
-    @Test func aRunningMoveAndOtherWorkDoNotGetTheSameSpace() throws {
+    @Test(.slow) func aRunningMoveAndOtherWorkDoNotGetTheSameSpace() throws {
         let watermark = 40 * Self.segmentBytes
         let scene = try Scene {
             ($0.minimumFreeBytes, $0.rewriteStepBytes, $0.rewriteBytesPerSecond) = (watermark, 16 << 10, 128 << 10)
@@ -138,7 +139,7 @@ import Testing
     }
 
     /// The usual floor of this watermark is less than a segment.
-    @Test(arguments: [UInt64(60), 90]) func theFloorKeepsSpaceForASpareFile(freeKibibytes: UInt64) throws {
+    @Test(.slow, arguments: [UInt64(60), 90]) func theFloorKeepsSpaceForASpareFile(freeKibibytes: UInt64) throws {
         let scene = try Scene { $0.minimumFreeBytes = 96 << 10 }
         for member in scene.cluster.members { member.disk.reportedFreeBytes = freeKibibytes << 10 }
         scene.cluster.run(milliseconds: 3_000)
@@ -147,7 +148,7 @@ import Testing
     }
 
     /// Free space falls by a segment at a time. Each topic makes the snapshot larger.
-    @Test(arguments: [0, 40]) func aDiskThatHasJustBecomeLowHasAReserve(topics: Int) throws {
+    @Test(.slow, arguments: [0, 40]) func aDiskThatHasJustBecomeLowHasAReserve(topics: Int) throws {
         let minimum = Self.segmentBytes * 5 / 2
         let scene = try Scene { ($0.minimumFreeBytes, $0.watermarkFollowsSnapshots) = (minimum, true) }
         let leader = try scene.leader
@@ -167,7 +168,7 @@ import Testing
         #expect(space.areWritesBlocked && space.hasSpaceToDrain(bytes: 1))
     }
 
-    @Test(arguments: [100_000, 1_000_001] as [Int64]) func theMissingBytesAreJustEnough(room: Int64) throws {
+    @Test(.slow, arguments: [100_000, 1_000_001] as [Int64]) func theMissingBytesAreJustEnough(room: Int64) throws {
         let scene = try Scene { $0.minimumFreeBytes = 1 << 30 }
         func report(_ free: UInt64) {
             for member in scene.cluster.members { member.disk.reportedFreeBytes = free }
@@ -181,7 +182,7 @@ import Testing
         #expect((room..<room + 3).contains(space.roomForRewrites))
     }
 
-    @Test(arguments: [3, 10]) func aBackupHoldsLimitedBytes(segments: Int) throws {
+    @Test(.slow, arguments: [3, 10]) func aBackupHoldsLimitedBytes(segments: Int) throws {
         let scene = try Scene { $0.maximumHeldBytes = 4 * Self.segmentBytes }
         try scene.passing.produce(scene.values(segments: segments))
         let leader = try scene.leader

@@ -5,6 +5,7 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// A `Leader` lives for one term.
@@ -27,7 +28,7 @@ import Testing
         }
     }
 
-    @Test func aLeaderThatEndsAnswersAllWhoWait() throws {
+    @Test(.slow) func aLeaderThatEndsAnswersAllWhoWait() throws {
         setLinks(up: false)
         try writer.produce("never committed")
         var barriers: [Bool] = []
@@ -37,7 +38,7 @@ import Testing
         #expect(replica.leader == nil && writer.acknowledged == 0 && writer.unknown == 1 && barriers == [false])
     }
 
-    @Test func commandsThatAreCommittedAtOnceAreAppliedInSeveralTurns() throws {
+    @Test(.slow) func commandsThatAreCommittedAtOnceAreAppliedInSeveralTurns() throws {
         var settings = NodeSettings()
         settings.leaderApplySteps = 2_000
         let cluster = try SimulatedCluster(count: 3, seed: 1, settings: settings)
@@ -67,7 +68,7 @@ import Testing
         #expect(barriers == [true], "a read waits for the entries before it")
     }
 
-    @Test func aLeaderOfAnEarlierTermStaysEndedWhenItsNodeLeadsAgain() throws {
+    @Test(.slow) func aLeaderOfAnEarlierTermStaysEndedWhenItsNodeLeadsAgain() throws {
         let other = try #require(cluster.members.first { $0.id != replica.node }?.node?.replica)
         replica.transferLeadership(to: other.node)
         try #require(cluster.run(until: { other.leader != nil }))

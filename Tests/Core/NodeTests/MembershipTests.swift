@@ -5,6 +5,7 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -100,7 +101,7 @@ import Testing
     }
 
     /// The leader serves until its removal is committed. Its successor is elected without an election timeout.
-    @Test(arguments: 0..<5) func aRemovedLeaderIsReplacedSoon(_ seed: UInt64) throws {
+    @Test(.slow, arguments: 0..<5) func aRemovedLeaderIsReplacedSoon(_ seed: UInt64) throws {
         let story = try Story(seed: 50 + seed)
         let cluster = story.cluster
         try story.produce(10)
@@ -235,7 +236,7 @@ import Testing
 
     /// Simulator seed 91372: a node learns of a removal by a snapshot, while the link to the removed machine still
     /// seems to be up. It must not take that machine for the next one with the same id.
-    @Test func aSnapshotWithARemovalMakesTheDirectoryForgotten() throws {
+    @Test(.slow) func aSnapshotWithARemovalMakesTheDirectoryForgotten() throws {
         let story = try Story(count: 5, seed: 16, settings: Story.settings(snapshotEntries: 20))
         let cluster = story.cluster
         try story.produce(40)
@@ -300,7 +301,7 @@ import Testing
     }
 
     /// A member with a lost disk is removed, and added again under its old id. It gets a snapshot and the live entries.
-    @Test(arguments: [true, false]) func aLostDiskIsSeededAgain(_ isUpWhenAdded: Bool) throws {
+    @Test(.slow, arguments: [true, false]) func aLostDiskIsSeededAgain(_ isUpWhenAdded: Bool) throws {
         let story = try Story(seed: 10, settings: Story.settings(snapshotEntries: 20))
         let cluster = story.cluster
         try story.produce(40)
@@ -388,7 +389,7 @@ import Testing
 
     /// The cluster began as one node. Another machine gets that node's id and the beginning of its log, by which it is
     /// the only voter. It must not elect itself.
-    @Test func theNextMachineWithTheFirstNodesIDDoesNotLeadAlone() throws {
+    @Test(.slow) func theNextMachineWithTheFirstNodesIDDoesNotLeadAlone() throws {
         var settings = Story.settings()
         settings.raft.maximumAppendBytes = 100
         settings.raft.maximumInflightAppends = 1
@@ -441,7 +442,7 @@ import Testing
     // MARK: Everything at once
 
     /// Members change while links break and nodes lose power. In the end all members have the same log.
-    @Test(arguments: 0..<40) func changesUnderFaults(_ seed: UInt64) throws {
+    @Test(.slow, arguments: 0..<40) func changesUnderFaults(_ seed: UInt64) throws {
         let story = try Story(seed: 1_000 + seed, settings: Story.settings(snapshotEntries: 15))
         let cluster = story.cluster
         var dice = SimulationRandom(seed: seed)

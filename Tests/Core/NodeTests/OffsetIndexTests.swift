@@ -3,6 +3,7 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -37,7 +38,7 @@ import Testing
     }
 
     /// With `isSparse`, another topic fills several segments in a row.
-    @Test(arguments: [false, true]) func mergedFencesStayFewAndFindEveryRecord(isSparse: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func mergedFencesStayFewAndFindEveryRecord(isSparse: Bool) throws {
         var settings = settings()
         (settings.maximumIndexCheckpoints, settings.rewriteLivePercent) = (8, 0)
         let cluster = try SimulatedCluster(count: 1, seed: 5, settings: settings)
@@ -61,7 +62,7 @@ import Testing
         if !isSparse { #expect(live.allSatisfy { $0 > 6_000 }, "a full segment must not look empty: \(live)") }
     }
 
-    @Test func manySegmentsRestartsAndDamage() throws {
+    @Test(.slow) func manySegmentsRestartsAndDamage() throws {
         let cluster = try SimulatedCluster(count: 1, seed: 5, settings: settings())
         let writer = try Writer(cluster)
         let member = cluster.member(1)
@@ -108,7 +109,7 @@ import Testing
     }
 
     /// An index file is damaged, and a full disk does not take a new one.
-    @Test func recordsAreFoundWhileNoIndexCanBeWritten() throws {
+    @Test(.slow) func recordsAreFoundWhileNoIndexCanBeWritten() throws {
         let cluster = try SimulatedCluster(count: 1, seed: 6, settings: settings())
         let writer = try Writer(cluster)
         let member = cluster.member(1)
@@ -130,7 +131,7 @@ import Testing
 
     /// A follower with a received snapshot has its leader's fences, and segments that begin elsewhere. It finds every
     /// record, and its digest is equal.
-    @Test func aFollowerWithASnapshotFindsEverything() throws {
+    @Test(.slow) func aFollowerWithASnapshotFindsEverything() throws {
         for seed in UInt64(1)...6 {
             let cluster = try SimulatedCluster(count: 3, seed: seed, settings: settings())
             let writer = try Writer(cluster)

@@ -2,6 +2,7 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -23,7 +24,7 @@ struct ForwardsTests {
     }
 
     /// A frame that is too large would reset the link, which also carries the heartbeats.
-    @Test func aFrameThatIsTooLargeForTheLinkIsNotSent() throws {
+    @Test(.slow) func aFrameThatIsTooLargeForTheLinkIsNotSent() throws {
         let cluster = try SimulatedCluster(count: 3, seed: 6, settings: NodeSettings())
         #expect(cluster.run(until: { cluster.leader?.node?.replica.isLeader ?? false }))
         let leading = try #require(cluster.leader?.node)

@@ -2,6 +2,7 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -34,7 +35,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [true, false]) func memoryHoldsTheNewestSlotsOnly(hasIndexFiles: Bool) throws {
+    @Test(.slow, arguments: [true, false]) func memoryHoldsTheNewestSlotsOnly(hasIndexFiles: Bool) throws {
         let (cluster, writer) = try begin(nodes: 1)
         let member = cluster.member(1)
         try writer.produce(values)
@@ -47,7 +48,7 @@ import Testing
         #expect(try writer.readAll(at: member, cluster) == values)
     }
 
-    @Test func aReaderMakesDamagedAndMissingIndexFilesAgain() throws {
+    @Test(.slow) func aReaderMakesDamagedAndMissingIndexFilesAgain() throws {
         for byte in [nil, 100, 1_100] {
             let (cluster, writer) = try begin(nodes: 1)
             let (member, path) = (cluster.member(1), firstSegment + ".idx")
@@ -60,7 +61,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [".idx", ".rows", ".snapshot"]) func theScrubMakesMissingFilesAgain(suffix: String) throws {
+    @Test(.slow, arguments: [".idx", ".rows", ".snapshot"]) func theScrubMakesMissingFilesAgain(suffix: String) throws {
         let (cluster, writer) = try begin(nodes: 1, scrubInterval: .milliseconds(50))
         let disk = cluster.member(1).disk
         try writer.produce(values)
@@ -81,7 +82,7 @@ import Testing
         #expect(try #require(member.node).replica.log.firstIndex > 100 && member.fault == nil)
     }
 
-    @Test func aFollowerCatchesUpFromReleasedSegments() throws {
+    @Test(.slow) func aFollowerCatchesUpFromReleasedSegments() throws {
         let (cluster, writer) = try begin(nodes: 3)
         let away = try #require(cluster.members.first { $0 !== cluster.leader })
         cluster.crash(away, losesPower: false)
@@ -93,7 +94,7 @@ import Testing
     }
 
     /// Without the index file, nothing tells the place of the entry. Only the recovery of a new start finds it.
-    @Test(arguments: [true, false]) func aDamagedHeaderIsRepaired(hasIndexFiles: Bool) throws {
+    @Test(.slow, arguments: [true, false]) func aDamagedHeaderIsRepaired(hasIndexFiles: Bool) throws {
         let (cluster, writer) = try begin(nodes: 3, scrubInterval: .milliseconds(50))
         let member = try #require(cluster.members.first { $0 !== cluster.leader })
         try writer.produce(Array(values[..<20]))

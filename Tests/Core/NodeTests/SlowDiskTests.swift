@@ -2,6 +2,7 @@ import HoldfastLogStore
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -43,7 +44,7 @@ import Testing
         return largest
     }
 
-    @Test func aLeaderWithAStalledDiskStopsReadingAndHandsOver() throws {
+    @Test(.slow) func aLeaderWithAStalledDiskStopsReadingAndHandsOver() throws {
         let largest = try load(ticks: 150, stalled: leader)
         #expect(largest > Self.limit && largest < 2 * Self.limit)
         #expect(cluster.leader != nil && cluster.leader !== leader)
@@ -57,7 +58,7 @@ import Testing
         #expect(cluster.leader === leader && writer.acknowledged == 100)
     }
 
-    @Test func aFollowerThatCannotApplyDropsFlushedEntries() throws {
+    @Test(.slow) func aFollowerThatCannotApplyDropsFlushedEntries() throws {
         let replica = try #require(follower.node?.replica)
         replica.applier.state = .rechecking
         _ = try load(ticks: 150, stalled: nil)

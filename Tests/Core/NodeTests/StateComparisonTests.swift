@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -30,7 +31,7 @@ import Testing
         member.node?.replica.machine.broker.disableTimeRetention()
     }
 
-    @Test func anIdleClusterComparesWithoutWriting() throws {
+    @Test(.slow) func anIdleClusterComparesWithoutWriting() throws {
         let (cluster, _) = try begin()
         cluster.run(milliseconds: 2_000)
         let last = cluster.leader?.node?.replica.view.lastIndex
@@ -43,7 +44,7 @@ import Testing
         #expect(found == Array(repeating: StateDifference(), count: 3))
     }
 
-    @Test func olderSamplesDoNotHideANewerAgreement() throws {
+    @Test(.slow) func olderSamplesDoNotHideANewerAgreement() throws {
         let (cluster, writer) = try begin()
         cluster.run(milliseconds: 1_000)
         let replica = try #require(cluster.leader?.node?.replica)
@@ -56,7 +57,7 @@ import Testing
         #expect(before != nil && after == before)
     }
 
-    @Test(arguments: [false, true]) func allNodesNameTheOneThatDiffersUnderLoad(_ isLeader: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func allNodesNameTheOneThatDiffersUnderLoad(_ isLeader: Bool) throws {
         let (cluster, writer) = try begin()
         let leader = try #require(cluster.leader)
         let odd = isLeader ? leader : try follower(in: cluster)
@@ -67,7 +68,7 @@ import Testing
         #expect(found == [expected, expected, expected])
     }
 
-    @Test func theVerdictOutlivesTheLeaderAndEndsWithTheRepair() throws {
+    @Test(.slow) func theVerdictOutlivesTheLeaderAndEndsWithTheRepair() throws {
         let (cluster, _) = try begin()
         let leader = try #require(cluster.leader)
         let odd = try follower(in: cluster)
@@ -87,7 +88,7 @@ import Testing
         #expect(isRepaired)
     }
 
-    @Test func withoutAMajorityNoNodeIsBlamed() throws {
+    @Test(.slow) func withoutAMajorityNoNodeIsBlamed() throws {
         let (cluster, _) = try begin()
         let down = try follower(in: cluster)
         let odd = try #require(cluster.leader)

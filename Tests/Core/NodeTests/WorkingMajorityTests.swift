@@ -1,6 +1,7 @@
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -12,7 +13,7 @@ import Testing
         case stopFollower, stopLeader, upgrade
     }
 
-    @Test(arguments: Order.allCases, AilingCluster.Ailment.allCases)
+    @Test(.slow, arguments: Order.allCases, AilingCluster.Ailment.allCases)
     func aCommandIsRefusedOrTheClusterGoesOn(_ order: Order, _ ailment: AilingCluster.Ailment) throws {
         for (count, ailing) in [(3, 1), (5, 1), (5, 2)] {
             let nodes = try AilingCluster(count: count)
@@ -64,7 +65,7 @@ import Testing
     }
 
     /// Case 282.
-    @Test func aFollowerIsReadyOnlyWhenItHasCaughtUp() throws {
+    @Test(.slow) func aFollowerIsReadyOnlyWhenItHasCaughtUp() throws {
         let nodes = try AilingCluster(count: 3)
         let late = try #require(nodes.followers[0].node)
         nodes.set(nodes.followers[0], .cutOff)
@@ -89,7 +90,7 @@ import Testing
     }
 
     /// The fault begins together with the command, so the leader has seen no sign of it.
-    @Test(arguments: [true, false], [true, false])
+    @Test(.slow, arguments: [true, false], [true, false])
     func aRemovalBesideANodeThatHasJustHungIsRefused(isDisk: Bool, removesLeader: Bool) throws {
         let nodes = try AilingCluster(count: 3)
         let hung = nodes.followers[0]
@@ -102,7 +103,7 @@ import Testing
         #expect(pause < 400)
     }
 
-    @Test func aFollowerWhoseDiskHangsBesideAnIdleLogIsNotReady() throws {
+    @Test(.slow) func aFollowerWhoseDiskHangsBesideAnIdleLogIsNotReady() throws {
         let nodes = try AilingCluster(count: 3)
         let hung = nodes.followers[0]
         nodes.isProducing = false
@@ -139,7 +140,7 @@ import Testing
     }
 
     /// Case 286.
-    @Test func aDeadNodeIsReplacedWithoutAPause() throws {
+    @Test(.slow) func aDeadNodeIsReplacedWithoutAPause() throws {
         let nodes = try AilingCluster(count: 3)
         try nodes.writeBacklog()
         nodes.set(nodes.followers[0], .dead)

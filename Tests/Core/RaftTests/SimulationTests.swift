@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastRaft
+import HoldfastTestTiers
 import Testing
 
 /// Random schedules with loss, duplicates, reordering, cuts, crashes, slow disks, snapshots and transfers. A failing
@@ -19,18 +20,18 @@ import Testing
         return total
     }
 
-    @Test func threeMembersStaySafeAndRecover() {
+    @Test(.slow) func threeMembersStaySafeAndRecover() {
         let fired = run(160, from: 1, Simulation.Options(voters: 3))
         for event in ["truncate", "install", "read ready", "read failed", "transfer", "crash", "power loss", "leader"] {
             #expect(fired[event, default: 0] > 20, "\(event): \(fired)")
         }
     }
 
-    @Test func fiveMembersStaySafeAndRecover() {
+    @Test(.slow) func fiveMembersStaySafeAndRecover() {
         _ = run(120, from: 1_000_000, Simulation.Options(voters: 5))
     }
 
-    @Test func membershipChangesStaySafeAndRecover() {
+    @Test(.slow) func membershipChangesStaySafeAndRecover() {
         let fired = run(100, from: 2_000_000, Simulation.Options(voters: 3, learners: 2, changesMembership: true))
         let expected = [
             "addLearner accepted", "promote accepted", "remove accepted", "restate accepted", "notReady refused",

@@ -1,4 +1,5 @@
 import HoldfastRaft
+import HoldfastTestTiers
 import Testing
 
 /// "Answers", "has caught up" and "is in sync". Member 1 leads, and `recentTicks` is 20.
@@ -55,7 +56,7 @@ struct StandingTests {
         #expect(standing == "caught up")
     }
 
-    @Test func anOldLagIsAtMostAnEighthTooHigh() throws {
+    @Test(.slow) func anOldLagIsAtMostAnEighthTooHigh() throws {
         pass(ticks: 100, proposing: true)
         play("isolate 3")
         pass(ticks: 400, proposing: true)

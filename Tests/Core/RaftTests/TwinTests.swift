@@ -1,5 +1,6 @@
 import HoldfastRaft
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Comparisons with naive second implementations, in random cases.
@@ -9,7 +10,7 @@ import Testing
         values.isEmpty ? 0 : values.sorted(by: >)[values.count / 2]
     }
 
-    @Test func quorumsAgreeWithSorting() {
+    @Test(.slow) func quorumsAgreeWithSorting() {
         var dice = SplitMix64(seed: 1)
         for _ in 0..<50_000 {
             let values = (0..<dice.below(10)).map { _ in UInt64(dice.below(8)) }
@@ -18,7 +19,7 @@ import Testing
         }
     }
 
-    @Test func talliesAgreeWithCounting() {
+    @Test(.slow) func talliesAgreeWithCounting() {
         var dice = SplitMix64(seed: 2)
         for _ in 0..<50_000 {
             let voters = (0..<dice.below(8)).map { MemberID($0 + 1) }
@@ -39,7 +40,7 @@ import Testing
     }
 
     /// The progress of a follower against a plain list of everything that was sent and acknowledged.
-    @Test func progressAgreesWithAList() {
+    @Test(.slow) func progressAgreesWithAList() {
         var dice = SplitMix64(seed: 3)
         for seed in 0..<2_500 {
             var twin = ProgressTwin(next: LogIndex(1 + dice.below(20)))
@@ -60,7 +61,7 @@ import Testing
     }
 
     /// The table of runs against an array with one term per entry.
-    @Test func logViewAgreesWithAnArray() {
+    @Test(.slow) func logViewAgreesWithAnArray() {
         var dice = SplitMix64(seed: 4)
         for seed in 0..<5_000 {
             let (view, terms) = randomLog(&dice, base: LogIndex(dice.below(4)))
@@ -124,7 +125,7 @@ import Testing
         #expect(view.firstDifference(from: start, through: other.last, other.runs) == expected, "\(view) \(other)")
     }
 
-    @Test func cursorsOutOfOrderAreRecognised() {
+    @Test(.slow) func cursorsOutOfOrderAreRecognised() {
         let good = Cursors(accepted: 9, submitted: 8, written: 8, flushed: 7, committed: 8, applying: 6, applied: 5)
         #expect(good.violation(snapshot: 4) == nil)
         var dice = SplitMix64(seed: 5)

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastClient
+import HoldfastTestTiers
 import Synchronization
 import Testing
 
@@ -93,7 +94,7 @@ import Testing
         return try exchange.run([request], tls: nil) { $0.count == request.count }
     }
 
-    @Test func exchangesBytes() throws {
+    @Test(.slow) func exchangesBytes() throws {
         let port = Port()
         let background = try serve(port) { Echo() }
         for size in [3, 100, 3 << 20] {
@@ -104,7 +105,7 @@ import Testing
     }
 
     /// After a failed request, `wasConnected` tells whether the server may have carried it out.
-    @Test func silenceAndHangUpsAreErrors() throws {
+    @Test(.slow) func silenceAndHangUpsAreErrors() throws {
         let port = Port()
         let background = try serve(port) { Echo() }
         let target = "127.0.0.1:\(port.number)"

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastSystemIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastCLI
@@ -92,7 +93,7 @@ struct CommandLineTests {
         }
     }
 
-    @Test func everyCommandHasHelpThatNamesItsFlags() throws {
+    @Test(.slow) func everyCommandHasHelpThatNamesItsFlags() throws {
         let tool = CommandLineTool.holdfast
         for command in Command.all {
             let page = try tool.help(for: command.name.split(separator: " ").map(String.init))

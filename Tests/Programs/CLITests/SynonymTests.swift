@@ -1,3 +1,4 @@
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastCLI
@@ -59,7 +60,7 @@ struct SynonymTests {
         #expect(offered == [["create"], ["--brokers"], ["topic -b a"]])
     }
 
-    @Test func helpPagesAndHandbookHaveEveryAcceptedWord() throws {
+    @Test(.slow) func helpPagesAndHandbookHaveEveryAcceptedWord() throws {
         let root = #filePath.split(separator: "/").dropLast(4).reduce("") { $0 + "/" + $1 }
         let bytes = try TextFile.bytes(root + "/Sources/Handbook/Use/CommandLine.md", limit: 1 << 20)
         let quoted = Set(String(decoding: bytes, as: UTF8.self).split(separator: "`").map(String.init))

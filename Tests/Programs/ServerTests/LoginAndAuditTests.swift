@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastSystemIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastAdminAPI
@@ -36,7 +37,7 @@ import Testing
         ScramCredential(.sha256, salt: salt, iterations: 4096, saltedPassword: ByteSlice(utf8: password))
     }
 
-    @Test func eachUserAndActionHasItsOwnBudget() {
+    @Test(.slow) func eachUserAndActionHasItsOwnBudget() {
         let log = AuditLog(LineLogger(level: .error))
         func logged(_ user: String, _ action: String, isTrusted: Bool = false) -> Int {
             let before = log.suppressedChanges

@@ -2,6 +2,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastPorts
 import HoldfastSystemIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastMonitoring
@@ -26,7 +27,8 @@ import Testing
     }
 
     /// The group "small" has 3 partitions. At most 50,000 partitions have a series of their own.
-    @Test(arguments: [(49_997, 50_000), (49_998, 3)]) func largeGroupsHaveOnlySums(partitions: Int, series: Int) {
+    @Test(.slow, arguments: [(49_997, 50_000), (49_998, 3)]) func largeGroupsHaveOnlySums(partitions: Int, series: Int)
+    {
         func lags(_ count: Int) -> [GroupMetrics.PartitionLag] {
             (0..<UInt32(count)).map { ("t", $0, GroupLag(records: 1)) }
         }

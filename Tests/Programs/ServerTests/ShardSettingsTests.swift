@@ -2,6 +2,7 @@ import HoldfastAccess
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastSystemIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastConfiguration
@@ -57,7 +58,7 @@ import Testing
         #expect(complaint(arguments).contains(words))
     }
 
-    @Test func noBrokerPortBelongsToTwoShards() {
+    @Test(.slow) func noBrokerPortBelongsToTwoShards() {
         let all = ShardSettings.numbers.map(ShardPorts.init)
         #expect((0...UInt16.max).allSatisfy { port in all.count { $0.distance(from: port) == 0 } <= 1 })
     }

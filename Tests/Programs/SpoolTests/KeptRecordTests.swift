@@ -5,6 +5,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastNode
 import HoldfastRecords
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSimulator
@@ -112,7 +113,7 @@ struct KeptRecordTests {
         }
     }
 
-    @Test func recordsStayUntilTheirCommitHasItsCopiesWhileOtherTopicsGoOn() {
+    @Test(.slow) func recordsStayUntilTheirCommitHasItsCopiesWhileOtherTopicsGoOn() {
         Rig.run { rig in
             try rig.commitWithoutCopies()
             #expect(rig.count("spooled") == 1 && rig.count("narrow") == 1)
@@ -129,7 +130,7 @@ struct KeptRecordTests {
         }
     }
 
-    @Test func recordsForAFullQueueStayWhileOtherTopicsGoOn() {
+    @Test(.slow) func recordsForAFullQueueStayWhileOtherTopicsGoOn() {
         Rig.run { rig in
             let limit: FieldTable = ["x-max-length": .int32(0), "x-overflow": .text("reject-publish")]
             let (name, id) = (QueueName(host: "/", name: "full"), TopicID(high: 7, low: 7))
@@ -146,7 +147,7 @@ struct KeptRecordTests {
     }
 
     /// All records have one id and one timestamp. They wait behind a commit that lacks its copies.
-    @Test func theWindowOfAnIDCountsFromTheTimeAtWhichTheSpoolHasStoredIt() {
+    @Test(.slow) func theWindowOfAnIDCountsFromTheTimeAtWhichTheSpoolHasStoredIt() {
         Rig.run { rig in
             try rig.commitWithoutCopies()
             let found = rig.cluster?.broker.topicNumber(named: "spooled")
@@ -173,7 +174,9 @@ struct KeptRecordTests {
     }
 
     /// Without any right on the topic, Metadata refuses it, too.
-    @Test(arguments: [true, false]) func recordsOfAForbiddenTopicStayUntilTheirCopiesAreChecked(mayDescribe: Bool) {
+    @Test(.slow, arguments: [true, false]) func recordsOfAForbiddenTopicStayUntilTheirCopiesAreChecked(
+        mayDescribe: Bool
+    ) {
         Rig.run(checksRights: true) { rig in
             try rig.commitWithoutCopies()
             let user = mayDescribe ? Principal.anonymous : .user("other")
@@ -196,7 +199,7 @@ struct KeptRecordTests {
         }
     }
 
-    @Test func aNewSessionStoresNoDeadLetterAgain() {
+    @Test(.slow) func aNewSessionStoresNoDeadLetterAgain() {
         Rig.run { rig in
             try rig.commitWithoutCopies()
             try rig.write(to: "narrow", bytes: 2 * SpoolProducers.narrowBytes)

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastClient
@@ -21,7 +22,7 @@ import Testing
         }
     }
 
-    @Test func aMessageThatIsTooLargeFailsTheLoop() async throws {
+    @Test(.slow) func aMessageThatIsTooLargeFailsTheLoop() async throws {
         try await SimulatedDriver.withClient({ $0.maximumResponseBytes = 1000 }) { client, _ in
             let jobs = try await client.declareQueue("jobs")
             try await client.publish(String(repeating: "x", count: 1001), exchange: "", routingKey: "jobs")
@@ -31,7 +32,7 @@ import Testing
         }
     }
 
-    @Test func bothWaysOfSendingKeepBodyHeadersAndProperties() async throws {
+    @Test(.slow) func bothWaysOfSendingKeepBodyHeadersAndProperties() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await client.declareQueue("jöbs/\t1.a_B-")
             #expect(jobs.topic == QueueName(host: "/", name: ByteString(jobs.name)).topicName.description)
@@ -62,7 +63,7 @@ import Testing
         }
     }
 
-    @Test func aRefusedMessageFailsNoOtherAndAddsNoCopy() async throws {
+    @Test(.slow) func aRefusedMessageFailsNoOtherAndAddsNoCopy() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await client.declareQueue("jobs")
             try await client.declareQueue("full", arguments: ["x-max-length": 0, "x-overflow": "reject-publish"])
@@ -81,7 +82,7 @@ import Testing
         }
     }
 
-    @Test func loopsAndPublishesGoOnAfterALostConnection() async throws {
+    @Test(.slow) func loopsAndPublishesGoOnAfterALostConnection() async throws {
         try await SimulatedDriver.withClient { client, driver in
             let jobs = try await client.declareQueue("jobs")
             try await client.publish("a", exchange: "", routingKey: "jobs")
@@ -108,7 +109,8 @@ import Testing
         }
     }
 
-    @Test(arguments: [false, true]) func onlySeenMessagesCountAsFailedWhenAScopeEnds(cancels: Bool) async throws {
+    @Test(.slow, arguments: [false, true]) func onlySeenMessagesCountAsFailedWhenAScopeEnds(cancels: Bool) async throws
+    {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await client.declareQueue("jobs")
             _ = try await client.publish(all: (0..<9).map { .init("\($0)") }, exchange: "", routingKey: "jobs")
@@ -126,7 +128,7 @@ import Testing
         }
     }
 
-    @Test func aFullQueueDelaysNoOther() async throws {
+    @Test(.slow) func aFullQueueDelaysNoOther() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await client.declareQueue("jobs")
             let limits: [String: Argument] = ["x-max-length": 0, "x-overflow": "reject-publish"]
@@ -141,7 +143,7 @@ import Testing
         }
     }
 
-    @Test func processRequeuesFailuresAndEndsAtAShutdown() async throws {
+    @Test(.slow) func processRequeuesFailuresAndEndsAtAShutdown() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let dead = try await client.declareQueue("dead")
             let jobs = try await client.declareQueue(

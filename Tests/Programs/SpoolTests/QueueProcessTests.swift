@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastClient
@@ -43,7 +44,7 @@ import Testing
         }
     }
 
-    @Test func aReturnAfterACancellationSettlesNothing() async throws {
+    @Test(.slow) func aReturnAfterACancellationSettlesNothing() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await declareJobs(8, deliveryLimit: 0, client)
             let task = await start(8, of: 8, jobs)
@@ -54,7 +55,7 @@ import Testing
     }
 
     /// The outage lasts 150 ms of simulated time. The pauses before a job's last delivery add up to 210 ms.
-    @Test func aShortOutageSendsNoJobToTheDeadLetters() async throws {
+    @Test(.slow) func aShortOutageSendsNoJobToTheDeadLetters() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await declareJobs(10, deliveryLimit: 3, client)
             let (end, ended) = (Locked<Instant?>(nil), AsyncStream.makeStream(of: String.self))
@@ -76,7 +77,7 @@ import Testing
     }
 
     /// Job 0 ends its connection three times, as a crash does.
-    @Test(arguments: [1, 3]) func aCrashingJobGoesToTheDeadLettersAlone(concurrency: Int) async throws {
+    @Test(.slow, arguments: [1, 3]) func aCrashingJobGoesToTheDeadLettersAlone(concurrency: Int) async throws {
         try await SimulatedDriver.withClient { client, driver in
             let jobs = try await declareJobs(4, deliveryLimit: 2, client)
             for life in 0..<3 {
@@ -98,7 +99,7 @@ import Testing
     }
 
     /// Job 0 comes back from another worker, while this one runs job 1 and has free places.
-    @Test(arguments: [1, 5]) func aBusyWorkerRunsASuspectedJobAlone(deliveryLimit: Int) async throws {
+    @Test(.slow, arguments: [1, 5]) func aBusyWorkerRunsASuspectedJobAlone(deliveryLimit: Int) async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await declareJobs(2, deliveryLimit: deliveryLimit, client)
             try await failFirst(deliveryLimit == 1 ? 0 : 1, of: jobs)
@@ -126,7 +127,7 @@ import Testing
     }
 
     /// The pause of job 0 outlasts the test.
-    @Test func aJobThatAlwaysThrowsHoldsUpNoOther() async throws {
+    @Test(.slow) func aJobThatAlwaysThrowsHoldsUpNoOther() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await declareJobs(4, deliveryLimit: 5, client)
             try await failFirst(2, of: jobs)

@@ -5,6 +5,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastOperations
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 /// Tests the hub's operations through `NoteGateway`, which uses none of Kafka's types.
@@ -75,7 +76,7 @@ struct OperationTests {
         #expect(results == [.failure(.notLeader)])
     }
 
-    @Test func aQuorumWriteNeedsTheCopiesThatTheTopicAsksFor() {
+    @Test(.slow) func aQuorumWriteNeedsTheCopiesThatTheTopicAsksFor() {
         #expect(configure("min.insync.replicas", "3") == [nil])
         #expect(nodes.ask("produce memo one", leader) == "stored at 0")
         crash(follower)
@@ -120,7 +121,7 @@ struct OperationTests {
         #expect(hub.broker.offsets(ofGroup: "g").map { "\($0.offset) \($0.metadata)" } == ["2 \(stored)"])
     }
 
-    @Test func aWaitForAnEntryEndsWhenItIsAppliedOrAtTheDeadline() {
+    @Test(.slow) func aWaitForAnEntryEndsWhenItIsAppliedOrAtTheDeadline() {
         let hub = nodes.hubs[follower]
         var results: [Bool] = []
         let (next, deadline) = (nodes.hubs[leader].replica.appliedIndex + 1, hub.now + .seconds(2))

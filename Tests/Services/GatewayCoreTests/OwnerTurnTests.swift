@@ -9,6 +9,7 @@ import HoldfastPorts
 import HoldfastQueues
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 /// The users "eve" and "ann" own one topic each. An administrator has given each of them another, "USER-given". Eve's
@@ -78,7 +79,7 @@ struct OwnerTurnTests {
         return errors.compactMap { $0 }
     }
 
-    @Test(arguments: Kind.allCases) func theLargestOwnerIsRefusedUntilItDeletesItsTopic(_ kind: Kind) throws {
+    @Test(.slow, arguments: Kind.allCases) func theLargestOwnerIsRefusedUntilItDeletesItsTopic(_ kind: Kind) throws {
         try #require(try send(kind, by: Array(repeating: "eve", count: 20), bytes: 100_000).isEmpty)
         nodes.cluster.run(milliseconds: 500)
         leave(200_000)
@@ -94,7 +95,7 @@ struct OwnerTurnTests {
         #expect(hub.waitingCounts.delayed == 1 && hub.waitingCounts.open == 1, "Ann's messages stay")
     }
 
-    @Test func aFloodOfAnAdministratorsTopicStopsOnlyThatTopicAndItsSender() throws {
+    @Test(.slow) func aFloodOfAnAdministratorsTopicStopsOnlyThatTopicAndItsSender() throws {
         try #require(try send(.plain, by: Array(repeating: "eve", count: 20), isGiven: true, bytes: 100_000).isEmpty)
         try #require(try send(.delayed, by: ["eve", "eve", "eve"], isGiven: true, bytes: 100_000).isEmpty)
         try #require(try send(.delayed, by: ["eve", "ann"], isGiven: true, due: .after(.seconds(3))).isEmpty)
@@ -111,7 +112,7 @@ struct OwnerTurnTests {
         #expect(try endOffset("eve-given") == 21)
     }
 
-    @Test func aBurstOfDelayedMessagesMakesNoOtherSenderLate() throws {
+    @Test(.slow) func aBurstOfDelayedMessagesMakesNoOtherSenderLate() throws {
         let due = DelayOperations.Due.at(hub.node.clock.wallMilliseconds + 800)
         let users: [ByteString] = Array(repeating: "eve", count: 2_000) + ["ann"]
         try #require(try send(.delayed, by: users, isGiven: true, due: due).isEmpty)

@@ -7,6 +7,7 @@ import HoldfastPorts
 import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -17,7 +18,7 @@ struct ProxyTests {
     enum Fault: CaseIterable { case kill, isolate, transfer, breakLink, loseFrames }
 
     /// Schedules 1 and 3: the fault strikes after every number of steps, while several batches are under way.
-    @Test(arguments: Fault.allCases) func appendsAreStoredOnceAndInOrder(_ fault: Fault) throws {
+    @Test(.slow, arguments: Fault.allCases) func appendsAreStoredOnceAndInOrder(_ fault: Fault) throws {
         let nodes = try ProxyCluster()
         var sent: [String] = []
         for steps in 0..<14 {
@@ -84,7 +85,7 @@ struct ProxyTests {
     }
 
     /// Schedules 6 and 7, and the ends of the epochs and of the topic.
-    @Test func aWriterOutlivesWhatThePartitionKnowsOfIt() throws {
+    @Test(.slow) func aWriterOutlivesWhatThePartitionKnowsOfIt() throws {
         var settings = GatewaySettings()
         settings.idleWriterTime = .milliseconds(500)
         let nodes = try ProxyCluster(settings: settings)
@@ -201,7 +202,7 @@ struct ProxyTests {
         #expect(!session.isOpen)
     }
 
-    @Test func aFollowerWithReadersLearnsOfCommitsAtOnce() throws {
+    @Test(.slow) func aFollowerWithReadersLearnsOfCommitsAtOnce() throws {
         let nodes = try ProxyCluster()
         let (leader, follower) = (try nodes.leader(), try nodes.follower())
         nodes.append("a", at: leader)

@@ -7,6 +7,7 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastRecords
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 /// Tests `PartitionOperations.read` with transactions and with a change of leader.
@@ -65,7 +66,7 @@ final class ReadTests {
         return producer
     }
 
-    @Test(arguments: [true, false])
+    @Test(.slow, arguments: [true, false])
     func aCommittedReadWaitsForTheEndOfATransaction(commits: Bool) throws {
         let producer = try beginTransaction()
         #expect(nodes.ask("produce memo two", leader) == "stored at 1")

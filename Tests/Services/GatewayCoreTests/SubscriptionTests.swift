@@ -7,6 +7,7 @@ import HoldfastOperations
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -111,7 +112,7 @@ struct SubscriptionTests {
         #expect(try take(6) == "a1")
     }
 
-    @Test func aRejectedMessageWaitsWhileItsDeadLetterIsRefused() throws {
+    @Test(.slow) func aRejectedMessageWaitsWhileItsDeadLetterIsRefused() throws {
         let small = [ConfigChange(name: "max.message.bytes", value: "10")]
         _ = try result {
             try hub.topics.create(
@@ -125,7 +126,7 @@ struct SubscriptionTests {
         #expect(try hub.broker.size(ofTopic: deadLetterTopic).records == 1 && stored[0].attempts[1] == nil)
     }
 
-    @Test func aDeadLetterWaitsForTheQuotaOfTheUserWhoRejects() throws {
+    @Test(.slow) func aDeadLetterWaitsForTheQuotaOfTheUserWhoRejects() throws {
         let rate = QuotaChange(kind: .producerByteRate, bits: 100.0.bitPattern)
         try run(.quotas(.set(QuotaEntity(user: .named("eve"), client: nil), changes: [rate])))
         #expect(try take(1) == "a1 b1 c1")
@@ -139,7 +140,7 @@ struct SubscriptionTests {
         #expect(try hub.broker.size(ofTopic: deadLetterTopic).records == 3)
     }
 
-    @Test func retentionWaitsUntilARedrivenMessageIsADeadLetterAgain() throws {
+    @Test(.slow) func retentionWaitsUntilARedrivenMessageIsADeadLetterAgain() throws {
         #expect(try take(1) == "a1 b1 c1" && settle(0, 1) && settle(1, 1))
         try result { try manager.redeliver([1], group: "g", at: nodes.key, $0) }.get()
         #expect(try take(2) == "b1")

@@ -7,6 +7,7 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastRecords
 import HoldfastSimulatedIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -104,7 +105,7 @@ struct WaitingTests {
 
     // MARK: Delays
 
-    @Test func aMessagePassesSeveralQueuesAndIsNeitherEarlyNorLate() throws {
+    @Test(.slow) func aMessagePassesSeveralQueuesAndIsNeitherEarlyNorLate() throws {
         let nodes = try ProxyCluster()
         let (start, delay) = (try nodes.leader().clock.wallMilliseconds, Int64(26 * 3_600 + 125))
         try nodes.delay(["after"], .after(.seconds(delay)))
@@ -129,7 +130,7 @@ struct WaitingTests {
     }
 
     /// Schedule 1: the leader dies at several points of a release that takes many turns.
-    @Test func delayedMessagesArriveOnceAndWithinTheBudget() throws {
+    @Test(.slow) func delayedMessagesArriveOnceAndWithinTheBudget() throws {
         let nodes = try ProxyCluster { $0.stepsPerTurn = 2_000 }
         let texts = (0..<600).map { "\($0)" }
         try nodes.delay(texts, .after(.seconds(1)))
@@ -151,7 +152,7 @@ struct WaitingTests {
     }
 
     /// Schedule 2.
-    @Test func aFastClockOfTheLeaderMakesNoMessageEarlyOrVeryLate() throws {
+    @Test(.slow) func aFastClockOfTheLeaderMakesNoMessageEarlyOrVeryLate() throws {
         let nodes = try ProxyCluster()
         let leader = try nodes.leader()
         try nodes.delay(["at"], .at(leader.clock.wallMilliseconds + 2_000))
@@ -164,7 +165,7 @@ struct WaitingTests {
         #expect(try nodes.stored().sorted() == ["after", "at", "later"])
     }
 
-    @Test func aSlowClockMakesNoMessageLateWhileANodeIsDown() throws {
+    @Test(.slow) func aSlowClockMakesNoMessageLateWhileANodeIsDown() throws {
         let nodes = try ProxyCluster()
         let (leader, absent) = (try nodes.leader(), try nodes.follower())
         nodes.cluster.crash(absent, losesPower: false)
@@ -180,7 +181,7 @@ struct WaitingTests {
 
     /// Two nodes start, and cannot tell which of their clocks is right. "near" must not wait behind "far" in the queue
     /// of a whole day.
-    @Test func aSlowClockAfterARestartMakesNoMessageLateOnceItIsRight() throws {
+    @Test(.slow) func aSlowClockAfterARestartMakesNoMessageLateOnceItIsRight() throws {
         let nodes = try ProxyCluster()
         let (slow, right) = (nodes.cluster.members[0], nodes.cluster.members[1])
         for member in nodes.cluster.members { nodes.cluster.crash(member, losesPower: false) }
@@ -199,7 +200,7 @@ struct WaitingTests {
     }
 
     /// Schedule 3.
-    @Test func aRefusingTargetLosesNothingAndADeletedOneDrops() throws {
+    @Test(.slow) func aRefusingTargetLosesNothingAndADeletedOneDrops() throws {
         let nodes = try ProxyCluster()
         let offset = try nodes.half("half")
         try nodes.delay(["keyless"], .after(.seconds(1)), hasKey: false)
@@ -242,7 +243,7 @@ struct WaitingTests {
         #expect(nodes.hub(follower).waitingCounts.delayed == 1)
     }
 
-    @Test func movesWaitUntilLowDisksHaveAReserve() throws {
+    @Test(.slow) func movesWaitUntilLowDisksHaveAReserve() throws {
         let nodes = try ProxyCluster { $0.minimumFreeBytes = 1 << 20 }
         let (first, second) = (try nodes.half("a"), try nodes.half("b"))
         try nodes.delay(["c"], .after(.seconds(1)))
@@ -256,7 +257,7 @@ struct WaitingTests {
         #expect(try nodes.end(first, .commit) == .ended && nodes.stored() == ["c", "a"])
     }
 
-    @Test func whileDisksAreLowDeletingATopicDropsItsWaitingMessagesAndNoOthers() throws {
+    @Test(.slow) func whileDisksAreLowDeletingATopicDropsItsWaitingMessagesAndNoOthers() throws {
         let nodes = try ProxyCluster { $0.minimumFreeBytes = 1 << 20 }
         let hub = nodes.hub(try nodes.leader())
         try nodes.run(try hub.topics.planCreation("kept", partitions: 1, configs: []).command)
@@ -280,7 +281,7 @@ struct WaitingTests {
     // MARK: Half messages
 
     /// Schedule 4: two ends arrive together, and the leader dies after each number of steps.
-    @Test func theFirstEndWinsAlsoAtTwoLeaders() throws {
+    @Test(.slow) func theFirstEndWinsAlsoAtTwoLeaders() throws {
         let nodes = try ProxyCluster()
         var committed: [String] = []
         for steps in 0..<12 {
@@ -324,7 +325,7 @@ struct WaitingTests {
     }
 
     /// Schedules 5 and 6, and then the operator's part.
-    @Test func checksNeedAProducerSurviveTheLeaderAndEndInParking() throws {
+    @Test(.slow) func checksNeedAProducerSurviveTheLeaderAndEndInParking() throws {
         let nodes = try ProxyCluster()
         nodes.setHalfMessages(Self.quick)
         let (leader, follower) = (try nodes.leader(), try nodes.follower())
@@ -352,7 +353,7 @@ struct WaitingTests {
         #expect(try outcomes == [.ended, .ended, .notFound, .notFound] && nodes.stored() == ["b"])
     }
 
-    @Test func aFastClockDelaysNoCheckWhileANodeIsDown() throws {
+    @Test(.slow) func aFastClockDelaysNoCheckWhileANodeIsDown() throws {
         let nodes = try ProxyCluster()
         nodes.setHalfMessages(Self.quick)
         let leader = try nodes.leader()
@@ -365,7 +366,7 @@ struct WaitingTests {
     }
 
     /// Seed 4000985 had late reports of the clocks, which look like a slow clock that is then set right.
-    @Test func aClockThatCatchesUpMakesNoCheckEarly() throws {
+    @Test(.slow) func aClockThatCatchesUpMakesNoCheckEarly() throws {
         let nodes = try ProxyCluster()
         nodes.setHalfMessages { $0.firstCheck = .seconds(3) }
         let (leader, absent) = (try nodes.leader(), try nodes.follower())
@@ -383,7 +384,7 @@ struct WaitingTests {
     }
 
     /// Schedule 7.
-    @Test func badMessagesStopNoCheckAndOldOnesAreParked() throws {
+    @Test(.slow) func badMessagesStopNoCheckAndOldOnesAreParked() throws {
         let nodes = try ProxyCluster()
         nodes.setHalfMessages(Self.quick)
         let (leader, follower) = (try nodes.leader(), try nodes.follower())
@@ -436,7 +437,7 @@ struct WaitingTests {
     // MARK: Memory
 
     /// A record waits in a batch, in a writer's queue, for a new internal queue, or for the check of its copies.
-    @Test(arguments: ["batch", "queue", "declaration", "copies"])
+    @Test(.slow, arguments: ["batch", "queue", "declaration", "copies"])
     func aWaitingRecordCountsItsHeadersAndKeepsNoReceiveBuffer(place: String) throws {
         let nodes = try ProxyCluster()
         if place == "copies" { try nodes.configure("min.insync.replicas", "3") }

@@ -4,6 +4,7 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
 import HoldfastSimulatedIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSimulator
@@ -178,7 +179,7 @@ struct CommittedLogTests {
         }
     }
 
-    @Test mutating func aWrongStateIsRejected() throws {
+    @Test(.slow) mutating func aWrongStateIsRejected() throws {
         let right = violation(entries)
         #expect(right == nil)
         let earlier = violation(entries.dropLast(), at: last - 1)
@@ -202,11 +203,11 @@ struct CommittedLogTests {
 }
 
 struct BackupRunTests {
-    @Test(arguments: BucketRun.Schedule.allCases) func aScheduleDoesNoHarm(_ schedule: BucketRun.Schedule) {
+    @Test(.slow, arguments: BucketRun.Schedule.allCases) func aScheduleDoesNoHarm(_ schedule: BucketRun.Schedule) {
         #expect(BucketRun(schedule, seed: 1).run() == nil)
     }
 
-    @Test func aClusterThatStoresNothingWhileTheBucketIsSilentIsRejected() throws {
+    @Test(.slow) func aClusterThatStoresNothingWhileTheBucketIsSilentIsRejected() throws {
         let run = BucketRun(.longOutage, seed: 1)
         let site = try run.addSite()
         defer { run.lose(site) }
@@ -217,7 +218,7 @@ struct BackupRunTests {
         expect(error?.description, "O5: ")
     }
 
-    @Test func clientsAreServedAndRestoredWhileTheBucketFails() {
+    @Test(.slow) func clientsAreServedAndRestoredWhileTheBucketFails() {
         let choices =
             "machines = 3; faults = kill-one; frequent-faults =; features = amqp kafka; workloads = backup; "
             + "link-bandwidth = none; ending = none; fault-phase = 4000000; backup.down-in-recovery = yes; "

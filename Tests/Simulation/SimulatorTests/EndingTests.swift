@@ -1,10 +1,11 @@
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSimulator
 
 /// The checks I24 to I26 in a short run without faults.
 @Suite struct EndingTests {
-    @Test(arguments: Ending.allCases, ["", "backup; backup.tiering = no", "backup; backup.tiering = yes"])
+    @Test(.slow, arguments: Ending.allCases, ["", "backup; backup.tiering = no", "backup; backup.tiering = yes"])
     func spaceIsFreedAndTheLogRests(ending: Ending, workloads: String) {
         let choices =
             "machines = 3; faults =; frequent-faults =; features =; workloads = \(workloads); link-bandwidth = none; "

@@ -2,16 +2,19 @@ import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastNode
 import HoldfastSimulatedIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSimulator
 
 /// A campaign plays a hundred thousand runs in one process, so each run must free its memory.
 struct MemoryTests {
-    @Test(arguments: [
-        "workloads = transactions groups compaction upgrade", "workloads = queues dedup", "workloads = rocketmq",
-        "workloads = backup; backup.tiering = yes",
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            "workloads = transactions groups compaction upgrade", "workloads = queues dedup", "workloads = rocketmq",
+            "workloads = backup; backup.tiering = yes",
+        ])
     func aFinishedRunIsFreed(_ workloads: String) throws {
         let features = Feature.allCases.filter { ![.fault, .asyncFlush, .rejectPublish].contains($0) }
         let choices =

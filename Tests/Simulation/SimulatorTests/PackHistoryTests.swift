@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulatedIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSimulator
@@ -120,14 +121,14 @@ struct TieringRunTests {
         #expect(missing.isEmpty)
     }
 
-    @Test func packsAreWrittenSweptAndReadByEachProtocol() {
+    @Test(.slow) func packsAreWrittenSweptAndReadByEachProtocol() {
         expectCoverage(
             of: [.packLogged, .packSwept, .packFetched, .packSearched, .packPulled, .packShared, .packPopped],
             "faults = kill-one; features = kafka share-group pop; workloads = backup; tiering.faults =; "
                 + "subscriptions.actions = subscription-reset")
     }
 
-    @Test func failingRequestsForPacksDoNoHarm() {
+    @Test(.slow) func failingRequestsForPacksDoNoHarm() {
         expectCoverage(
             of: FaultClass.packFaults + [.orphanSwept],
             "faults =; features =; workloads = backup transactions; "

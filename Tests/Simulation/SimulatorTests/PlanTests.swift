@@ -1,3 +1,4 @@
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSimulator
@@ -21,7 +22,7 @@ struct PlanTests {
     }
 
     /// A stored plan must be valid with every seed.
-    @Test func allSeedsHaveTheSameChoices() throws {
+    @Test(.slow) func allSeedsHaveTheSameChoices() throws {
         let stored = try StoredPlan(SimulationPlan(seed: 1).text)
         #expect(stored.seeds == 1...1)
         for seed in 2...100 as ClosedRange<UInt64> {

@@ -2,6 +2,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastSimulatedIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -17,7 +18,7 @@ struct SimulationTests {
         return (lines.all, result)
     }
 
-    @Test func aSeedGivesTheSameRunAsItsPrintedPlanAndNoOtherSeed() {
+    @Test(.slow) func aSeedGivesTheSameRunAsItsPrintedPlanAndNoOtherSeed() {
         let plan = SimulationPlan(seed: 3, fixing: "fault-phase = 2000000; workloads = queues rocketmq")
         let first = transcript(3, "fault-phase = 2000000; workloads = queues rocketmq")
         #expect(first.result.violation == nil && first.result.events > 300)
@@ -25,7 +26,7 @@ struct SimulationTests {
         #expect(first.result.eventHash != transcript(4, plan.text).result.eventHash)
     }
 
-    @Test(arguments: [3, 5]) func silentMachinesReturnAlsoWithNewAddresses(machines: Int) {
+    @Test(.slow, arguments: [3, 5]) func silentMachinesReturnAlsoWithNewAddresses(machines: Int) {
         let choices =
             "machines = \(machines); faults = silent-machine new-address; frequent-faults =; features =; "
             + "workloads = queues; fault-phase = 6000000; fault-interval = 1000000"
@@ -38,7 +39,7 @@ struct SimulationTests {
         #expect(coverage[.silentMachine] > 0 && coverage[.newAddress] > 0)
     }
 
-    @Test func aFormerAddressIsNoticedUntilTheLogHasTheNewOne() {
+    @Test(.slow) func aFormerAddressIsNoticedUntilTheLogHasTheNewOne() {
         let simulation = Simulation(plan: SimulationPlan(seed: 1, fixing: SimulationPlan.quiet))
         simulation.boot()
         _ = simulation.run(until: 2_000_000) { false }
@@ -52,7 +53,7 @@ struct SimulationTests {
         simulation.dropTimers()
     }
 
-    @Test func consumersUseFetchSessionsAndFollowers() {
+    @Test(.slow) func consumersUseFetchSessionsAndFollowers() {
         var metrics: [KafkaMetrics] = []
         let choices = SimulationPlan.quiet + "; fetch-sessions-and-racks = yes; consumers = 2; fault-phase = 2000000"
         for seed in 1...6 as ClosedRange<UInt64> {

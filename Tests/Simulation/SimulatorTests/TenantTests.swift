@@ -1,11 +1,12 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSimulator
 
 struct TenantTests {
-    @Test func theIntruderIsRefusedAndFillsHerShares() {
+    @Test(.slow) func theIntruderIsRefusedAndFillsHerShares() {
         let features = "features = kafka kafka-transaction half-message amqp grpc retry tenants"
         let choices = "machines = 3; faults =; frequent-faults =; workloads =; fault-phase = 4000000; " + features
         let result = Simulation(plan: SimulationPlan(seed: 1, fixing: choices)).run()

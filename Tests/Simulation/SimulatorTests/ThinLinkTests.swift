@@ -1,4 +1,5 @@
 import HoldfastNode
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSimulator
@@ -6,13 +7,13 @@ import Testing
 struct ThinLinkTests {
     private static let load = "; producers = 2; value-bytes = 1500; produce-interval = 50000; fault-phase = 3000000"
 
-    @Test(arguments: [1, 2, 3] as [UInt64]) func fullLinksCauseNoElection(seed: UInt64) {
+    @Test(.slow, arguments: [1, 2, 3] as [UInt64]) func fullLinksCauseNoElection(seed: UInt64) {
         let choices = SimulationPlan.quiet + Self.load + "; link-bandwidth = 4; one-thin-machine = no"
         let violation = Simulation(plan: SimulationPlan(seed: seed, fixing: choices)).run().violation
         #expect(violation == nil)
     }
 
-    @Test func anElectionWithoutAFaultIsAViolation() {
+    @Test(.slow) func anElectionWithoutAFaultIsAViolation() {
         let simulation = Simulation(plan: SimulationPlan(seed: 1, fixing: SimulationPlan.quiet + Self.load))
         simulation.after(2_000_000) { [unowned simulation] in
             if let leader = simulation.machines.first(where: \.isLeader) { simulation.crash(leader, .killed) }
@@ -21,7 +22,7 @@ struct ThinLinkTests {
         #expect(violation?.hasPrefix("I21") == true)
     }
 
-    @Test func aLeaderWhoseLargePacketsAreDroppedIsReplaced() throws {
+    @Test(.slow) func aLeaderWhoseLargePacketsAreDroppedIsReplaced() throws {
         let simulation = Simulation(plan: SimulationPlan(seed: 1, fixing: SimulationPlan.quiet + Self.load))
         simulation.boot()
         _ = simulation.run(until: 2_000_000) { false }

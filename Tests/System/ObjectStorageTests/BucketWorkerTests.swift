@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastSystemIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastObjectStorage
@@ -37,7 +38,7 @@ import Testing
         #expect(results[5] == .failure(ObjectStoreError(.unreachable, text)))
     }
 
-    @Test func aRequestToASilentServerEnds() throws {
+    @Test(.slow) func aRequestToASilentServerEnds() throws {
         let idle = try EventLoop()
         let server = try server(idle) { _ in .notFound }
         defer { server.close() }

@@ -2,6 +2,7 @@ import Glibc
 import HoldfastBytes
 import HoldfastCSystem
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSystemIO
@@ -130,7 +131,7 @@ import Testing
         #expect(server.listener?.connectionCount == 1)
     }
 
-    @Test func aLargeFrameGoesThereAndBack() throws {
+    @Test(.slow) func aLargeFrameGoesThereAndBack() throws {
         let loop = try EventLoop()
         let server = try echo(loop, frames(32 << 20))
         defer { server.close() }
@@ -201,7 +202,7 @@ import Testing
         #expect(server.listener?.connectionCount == 0)
     }
 
-    @Test(arguments: [true, false]) func requestsOfAPausedClientOutliveItsResetForAWhile(resumes: Bool) throws {
+    @Test(.slow, arguments: [true, false]) func requestsOfAPausedClientOutliveItsResetForAWhile(resumes: Bool) throws {
         let loop = try EventLoop()
         var settings = frames()
         settings.yieldsWhenBusy = true
@@ -220,7 +221,7 @@ import Testing
         #expect(recorder.frames == (resumes ? [[1], [2]] : [[1]]))
     }
 
-    @Test func aSlowReaderBlocksOnlyItself() throws {
+    @Test(.slow) func aSlowReaderBlocksOnlyItself() throws {
         let loop = try EventLoop()
         let server = try TestServer(loop: loop, frames()) { connection, frame in
             if frame[0] == 1 { connection.send(ByteSlice([UInt8](repeating: 5, count: 8 << 20))) }
@@ -337,7 +338,7 @@ import Testing
     }
 
     /// This test takes every descriptor of its process, so it gets a process of its own.
-    @Test func aListenerOutlivesTheLackOfDescriptors() async {
+    @Test(.slow) func aListenerOutlivesTheLackOfDescriptors() async {
         await #expect(processExitsWith: .success) { try ConnectionTests().acceptWithoutDescriptors() }
     }
 

@@ -2,6 +2,7 @@ import HoldfastBytes
 import HoldfastCSystem
 import HoldfastPorts
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Synchronization
 import Testing
 
@@ -11,7 +12,7 @@ import Testing
 @Suite struct DirectAppendsTests {
     private let directory = TemporaryDirectory()
 
-    @Test(arguments: 0..<20) func theFileHasWhatWasWritten(_ seed: UInt64) throws {
+    @Test(.slow, arguments: 0..<20) func theFileHasWhatWasWritten(_ seed: UInt64) throws {
         let disk = try SystemDisk(root: directory.path + "/d")
         let metrics = DiskMetrics()
         let writer = LogWriter(disk: disk, metrics: metrics, deleter: FileDeleter(disk: disk))

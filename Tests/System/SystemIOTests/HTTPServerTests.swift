@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastBytes
 import HoldfastCSystem
+import HoldfastTestTiers
 import Synchronization
 import Testing
 
@@ -62,7 +63,7 @@ import Testing
         #expect(parts.last?.hasSuffix("GET /4 []") == true)
     }
 
-    @Test func aClientThatDoesNotReadIsNotServedFurther() throws {
+    @Test(.slow) func aClientThatDoesNotReadIsNotServedFurther() throws {
         let loop = try EventLoop()
         var served = 0
         let document = HTTPResponse.text(String(repeating: "x", count: 1 << 20))
@@ -84,7 +85,7 @@ import Testing
         server.close()
     }
 
-    @Test func theOldestUnreadAnswerLosesItsConnectionWhenAllTogetherAreTooLarge() throws {
+    @Test(.slow) func theOldestUnreadAnswerLosesItsConnectionWhenAllTogetherAreTooLarge() throws {
         let (loop, size) = (try EventLoop(), 20 << 20)
         var served = 0
         let document = HTTPResponse.text(String(repeating: "x", count: size))
@@ -164,7 +165,7 @@ import Testing
         server.close()
     }
 
-    @Test func answersMayComeLaterAndForgottenOnesAreErrors() throws {
+    @Test(.slow) func answersMayComeLaterAndForgottenOnesAreErrors() throws {
         let loop = try EventLoop()
         var waiting: [HTTPReply] = []
         let server = try HTTPServer(loop: loop, settings: settings()) { request, reply in

@@ -2,6 +2,7 @@ import Glibc
 import HoldfastBytes
 import HoldfastCSystem
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSystemIO
@@ -102,14 +103,14 @@ import Testing
         #expect(budget.advance(to: .zero + LogRateLimiter.period).map(\.suppressed) == [10_000 - admitted])
     }
 
-    @Test func droppedLinesAreCounted() {
+    @Test(.slow) func droppedLinesAreCounted() {
         let logger = LineLogger(descriptor: -1)
         logger.info("a")
         #expect(logger.lostLines == 1)
     }
 
     /// The reader stalls. Lines are dropped once the pipe is full, and logging continues.
-    @Test func aReaderThatStallsHoldsNobodyUp() throws {
+    @Test(.slow) func aReaderThatStallsHoldsNobodyUp() throws {
         var ends: [Int32] = [0, 0]
         try #require(pipe(&ends) == 0)
         defer { for end in ends { close(end) } }
@@ -124,7 +125,7 @@ import Testing
         #expect(logger.lostLines == lost)
     }
 
-    @Test func timestampsAgreeWithTheLibrary() {
+    @Test(.slow) func timestampsAgreeWithTheLibrary() {
         var generator = SplitMix64(seed: 51)
         for _ in 0..<20_000 {
             let milliseconds = Int64.random(in: -2_000_000_000_000...8_000_000_000_000, using: &generator)

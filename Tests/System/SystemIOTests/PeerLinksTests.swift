@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastCSystem
 import HoldfastPorts
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSystemIO
@@ -106,7 +107,7 @@ import Testing
         for peer in peers { #expect(peer.events.filter { $0.hasPrefix("down") }.count == 2) }
     }
 
-    @Test func largeFramesPassAfterTheHandshake() throws {
+    @Test(.slow) func largeFramesPassAfterTheHandshake() throws {
         let loop = try EventLoop()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         #expect(connected(loop, one, two))
@@ -132,7 +133,7 @@ import Testing
         shutDown(loop, one, two)
     }
 
-    @Test func controlAndOtherLanesPassALargeFrame() throws {
+    @Test(.slow) func controlAndOtherLanesPassALargeFrame() throws {
         let loop = try EventLoop()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         #expect(connected(loop, one, two))

@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastBytes
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSystemIO
@@ -40,7 +41,7 @@ import Testing
         turn(loop, seconds: 60) { recorder.closed != nil } ? recorder.closed?.description ?? "" : "still open"
     }
 
-    @Test func aSilentClientIsClosedAndOneThatDoesNotReadIsKept() throws {
+    @Test(.slow) func aSilentClientIsClosedAndOneThatDoesNotReadIsKept() throws {
         defer { server.close() }
         let (idle, slow, gone) = (try connect(), try connect(), try connect())
         try fillWindow(of: slow.connection)
@@ -56,7 +57,7 @@ import Testing
             })
     }
 
-    @Test func aClientThatFallsSilentWithAFullWindowIsClosed() throws {
+    @Test(.slow) func aClientThatFallsSilentWithAFullWindowIsClosed() throws {
         defer { server.close() }
         let gone = try connect()
         try fillWindow(of: gone.connection)

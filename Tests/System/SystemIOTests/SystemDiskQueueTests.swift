@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastCSystem
 import HoldfastPorts
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Synchronization
 import Testing
 
@@ -215,7 +216,7 @@ import Testing
         return settings
     }
 
-    @Test func fileChunksAndBytesArriveInterleavedAsQueued() throws {
+    @Test(.slow) func fileChunksAndBytesArriveInterleavedAsQueued() throws {
         let bench = try Bench(directory.path + "/d")
         let content = randomBytes(3 << 20, seed: 21)
         let file = try bench.disk.open("segment", .createNew)
@@ -252,7 +253,7 @@ import Testing
         #expect(connection.queuedBytes == 0)
     }
 
-    @Test func aSlowReaderOfFilesBlocksNobody() throws {
+    @Test(.slow) func aSlowReaderOfFilesBlocksNobody() throws {
         let bench = try Bench(directory.path + "/d")
         let content = randomBytes(4 << 20, seed: 23)
         let file = try bench.disk.open("segment", .createNew)

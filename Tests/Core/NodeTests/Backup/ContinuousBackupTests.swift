@@ -5,12 +5,13 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
 
 @Suite struct ContinuousBackupTests {
-    @Test func anIdleClusterIsRestorableAndUploadsNothing() throws {
+    @Test(.slow) func anIdleClusterIsRestorableAndUploadsNothing() throws {
         let rig = try BucketRig(baseInterval: .seconds(1))
         try rig.produce(12)
         rig.cluster.run(milliseconds: 6_000)
@@ -26,7 +27,7 @@ import Testing
         #expect(rig.replicas.map { $0.continuousBackup?.age } == [.zero, .zero, .zero])
     }
 
-    @Test func lateRequestsOfDeposedLeadersDoNoHarm() throws {
+    @Test(.slow) func lateRequestsOfDeposedLeadersDoNoHarm() throws {
         let rig = try BucketRig(baseInterval: .seconds(1))
         let id = try rig.history().id
         var firstPuts: [String: SimulatedBucket.Request] = [:]
@@ -103,7 +104,7 @@ import Testing
         #expect(try rig.restoredOffsets() == [3])
     }
 
-    @Test func allNodesKeepTheLogDuringAnOutage() throws {
+    @Test(.slow) func allNodesKeepTheLogDuringAnOutage() throws {
         let rig = try BucketRig()
         let mark = try rig.history().mark
         rig.bucket.faults.isSilent = true
@@ -134,7 +135,7 @@ import Testing
         #expect(removals.map(\.name) == ["t"] && removals.map(\.kind) == [.topicDeleted])
     }
 
-    @Test func aSnapshotBringsTheEntriesAfterTheMark() throws {
+    @Test(.slow) func aSnapshotBringsTheEntriesAfterTheMark() throws {
         let rig = try BucketRig(followerLag: 20)
         let late = try #require(rig.cluster.members.first { $0.id != rig.cluster.leader?.id })
         rig.cluster.crash(late, losesPower: false)
@@ -158,7 +159,7 @@ import Testing
         #expect(try rig.restoredOffsets(rig.catalog(), at: beforeDeletion) == [40])
     }
 
-    @Test func aTightDiskEndsTheHoldAndMakesAGap() throws {
+    @Test(.slow) func aTightDiskEndsTheHoldAndMakesAGap() throws {
         let rig = try BucketRig()
         rig.bucket.faults.outage = .unreachable
         for member in rig.cluster.members { member.disk.reportedFreeBytes = 3 << 19 }
@@ -178,7 +179,7 @@ import Testing
         #expect(try rig.leader().continuousBackup?.age == .zero)
     }
 
-    @Test func aLargeHoldEndsLongBeforeTheDiskIsLow() throws {
+    @Test(.slow) func aLargeHoldEndsLongBeforeTheDiskIsLow() throws {
         let rig = try BucketRig(minimumFreeBytes: 16 << 10)
         let mark = try rig.history().mark
         rig.bucket.faults.outage = .unreachable
@@ -193,7 +194,7 @@ import Testing
         #expect(try rig.history().lastBreak == .gap)
     }
 
-    @Test func aFullShareEndsNoHoldAndTheHoldShrinksNoShare() throws {
+    @Test(.slow) func aFullShareEndsNoHoldAndTheHoldShrinksNoShare() throws {
         let rig = try BucketRig(minimumFreeBytes: 16 << 10)
         let mark = try rig.history().mark
         for replica in rig.replicas { replica.ledger.limits.areRulesEnforced = true }
@@ -220,7 +221,7 @@ import Testing
         #expect(rig.replicas.allSatisfy { $0.diskSpace.bytesForBucket == 0 })
     }
 
-    @Test func aJobThatMissesADeletedSegmentReportsNothing() throws {
+    @Test(.slow) func aJobThatMissesADeletedSegmentReportsNothing() throws {
         let rig = try BucketRig()
         func segments() throws -> [String] {
             let names = try #require(rig.cluster.leader).disk.list(Node.groupDirectory).map(\.name)
@@ -255,7 +256,7 @@ import Testing
         }
     }
 
-    @Test func aRestoredOrEmptyClusterHasItsOwnHistory() throws {
+    @Test(.slow) func aRestoredOrEmptyClusterHasItsOwnHistory() throws {
         let rig = try BucketRig(baseInterval: .seconds(1))
         let id = try rig.history().id
         var restored = try rig.leader().broker
@@ -286,7 +287,7 @@ import Testing
         #expect(try rig.restoredOffsets(rig.catalog(try rig.history(of: clone).id)) == [0])
     }
 
-    @Test func anEarlyCloneMakesAForkThatTheOriginalLeaves() throws {
+    @Test(.slow) func anEarlyCloneMakesAForkThatTheOriginalLeaves() throws {
         let rig = try BucketRig(baseInterval: .seconds(10))
         let id = try rig.history().id
         try rig.produce(5)
@@ -308,7 +309,7 @@ import Testing
         #expect(try rig.restoredOffsets() == [25])
     }
 
-    @Test func theBucketStopsGrowingAndNoDeletionBreaksARestore() throws {
+    @Test(.slow) func theBucketStopsGrowingAndNoDeletionBreaksARestore() throws {
         let rig = try BucketRig(baseInterval: .seconds(1))
         let id = try rig.history().id
         var deletions = 0
@@ -345,7 +346,7 @@ import Testing
         #expect(try rig.restoredOffsets() == [5])
     }
 
-    @Test func aStateOfEntriesThatAPowerFailureTookBackIsNoClone() throws {
+    @Test(.slow) func aStateOfEntriesThatAPowerFailureTookBackIsNoClone() throws {
         let rig = try BucketRig(baseInterval: .seconds(1))
         let before = try rig.history()
         let last = try rig.leader().appliedIndex + 10
@@ -361,7 +362,7 @@ import Testing
         #expect(rig.bucket.contents(name) == nil)
     }
 
-    @Test func aBaseWithATimeInTheFutureExpires() throws {
+    @Test(.slow) func aBaseWithATimeInTheFutureExpires() throws {
         let rig = try BucketRig(baseInterval: .seconds(1))
         let first = try #require(try rig.history().bases.last)
         let wrong = KeptBase(first.base, madeAtMs: first.madeAtMs + 1_000_000_000, format: first.format)
@@ -376,7 +377,7 @@ import Testing
         #expect(try rig.restoredOffsets() == [8])
     }
 
-    @Test func aHistoryWithTooManyObjectsShrinksAgain() throws {
+    @Test(.slow) func aHistoryWithTooManyObjectsShrinksAgain() throws {
         let rig = try BucketRig(baseInterval: .seconds(1), sweepObjects: 45)
         let id = try rig.history().id
         rig.bucket.pageSize = 5
@@ -406,7 +407,7 @@ import Testing
         #expect(first == floor)
     }
 
-    @Test func aLostObjectIsNamedAndEndsTheHistory() throws {
+    @Test(.slow) func aLostObjectIsNamedAndEndsTheHistory() throws {
         let rig = try BucketRig(baseInterval: .seconds(3))
         let id = try rig.history().id
         try rig.produce(30)
@@ -423,7 +424,7 @@ import Testing
         #expect(try rig.restoredOffsets() == [30])
     }
 
-    @Test func anEmptiedBucketGetsAWholeCopyBeforeTheNextSweep() throws {
+    @Test(.slow) func anEmptiedBucketGetsAWholeCopyBeforeTheNextSweep() throws {
         let rig = try BucketRig()
         try rig.produce(4)
         rig.cluster.run(milliseconds: 1_000)
@@ -433,7 +434,7 @@ import Testing
         #expect(try rig.restoredOffsets() == [4])
     }
 
-    @Test func anotherBucketGetsAWholeCopy() throws {
+    @Test(.slow) func anotherBucketGetsAWholeCopy() throws {
         let rig = try BucketRig()
         try rig.produce(4)
         rig.cluster.bucket = SimulatedBucket(seed: 2, clock: rig.cluster.clock)
@@ -445,7 +446,7 @@ import Testing
         #expect(try rig.restoredOffsets() == [4])
     }
 
-    @Test func aBucketThatRefusesDeletionsGetsBasesAndEachNodeTellsIt() throws {
+    @Test(.slow) func aBucketThatRefusesDeletionsGetsBasesAndEachNodeTellsIt() throws {
         let rig = try BucketRig(baseInterval: .seconds(1))
         rig.bucket.aim = { $0.operation == .delete ? .failed : nil }
         for _ in 0..<8 {

@@ -6,6 +6,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -96,7 +97,7 @@ private final class PackRig {
 }
 
 @Suite struct PackWriterTests {
-    @Test func oldRecordsLeaveTheDisksThroughFaultsAndElections() throws {
+    @Test(.slow) func oldRecordsLeaveTheDisksThroughFaultsAndElections() throws {
         let rig = try PackRig()
         rig.bucket.faults.timeout = 50
         rig.bucket.faults.failedPerMille = 50
@@ -117,7 +118,7 @@ private final class PackRig {
         }
     }
 
-    @Test func aPackIsLoggedOnlyWhenItWasReadBack() throws {
+    @Test(.slow) func aPackIsLoggedOnlyWhenItWasReadBack() throws {
         let rig = try PackRig()
         rig.bucket.onEffect = { [unowned bucket = rig.bucket] request in
             guard request.operation == .get, var bytes = bucket.contents(request.name)?.array else { return }
@@ -133,7 +134,7 @@ private final class PackRig {
         #expect(try rig.checkPacks() >= 26 && rig.tiering().failure == nil)
     }
 
-    @Test func theSweepSparesAPackThatWaitsForAnEarlierOne() throws {
+    @Test(.slow) func theSweepSparesAPackThatWaitsForAnEarlierOne() throws {
         let rig = try PackRig()
         var first: String?
         rig.bucket.aim = { request in
@@ -150,11 +151,14 @@ private final class PackRig {
     }
 
     /// The bucket has the packs, but does not return them. No later pack and no later leader follows.
-    @Test(arguments: [
-        Command.topics(.delete(0)), .records(.delete(PartitionKey(topic: 0, partition: 0), before: 12)),
-        .topics(
-            .configure(topic: 0, changes: [.init(name: "remote.log.copy.disable", value: "true")], replacesAll: false)),
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            Command.topics(.delete(0)), .records(.delete(PartitionKey(topic: 0, partition: 0), before: 12)),
+            .topics(
+                .configure(
+                    topic: 0, changes: [.init(name: "remote.log.copy.disable", value: "true")], replacesAll: false)),
+        ])
     func theSweepDeletesThePacksThatWereGivenUp(after command: Command) throws {
         let rig = try PackRig()
         rig.bucket.aim = { $0.operation == .get && PackRig.isPack($0.name) ? .failed : nil }
@@ -168,7 +172,7 @@ private final class PackRig {
         #expect(try rig.leader().appliedIndex <= index + 1, "the writer releases them only once")
     }
 
-    @Test func aDeletedTopicKeepsItsPacksForTheOlderBases() throws {
+    @Test(.slow) func aDeletedTopicKeepsItsPacksForTheOlderBases() throws {
         let rig = try PackRig()
         try rig.produce(12)
         let names = try rig.liveNames()
@@ -179,7 +183,7 @@ private final class PackRig {
         #expect(rig.packNames == [])
     }
 
-    @Test func theSweepAndVerifyFindLostAndDamagedPacks() throws {
+    @Test(.slow) func theSweepAndVerifyFindLostAndDamagedPacks() throws {
         let rig = try PackRig()
         try rig.produce(16)
         let packs = try rig.partition().packs
@@ -201,7 +205,7 @@ private final class PackRig {
         #expect(try WaitingBucket(rig.bucket).missingPacks(of: state) == [packs[0].id])
     }
 
-    @Test func aLeaderWithAnotherBucketThanTheMajorityWritesNoPack() throws {
+    @Test(.slow) func aLeaderWithAnotherBucketThanTheMajorityWritesNoPack() throws {
         let rig = try PackRig()
         let own = [2, 3].map { SimulatedBucket(seed: $0, clock: rig.cluster.clock) }
         for (member, bucket) in zip(rig.cluster.members, [rig.bucket] + own) { try rig.restart([member], with: bucket) }
@@ -217,7 +221,9 @@ private final class PackRig {
         #expect(try rig.checkPacks() >= 12 && rig.tiering().failure == nil)
     }
 
-    @Test(arguments: [false, true]) func aBucketWithoutTheOldPacksGetsNoMoreUntilTheDisksAreLow(areLow: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aBucketWithoutTheOldPacksGetsNoMoreUntilTheDisksAreLow(areLow: Bool)
+        throws
+    {
         let rig = try PackRig()
         try rig.produce(16)
         let names = try rig.liveNames()
@@ -234,7 +240,7 @@ private final class PackRig {
         #expect(try rig.partition().localStartOffset >= 28 && rig.tiering().failure == nil)
     }
 
-    @Test func aLostPackStopsNoLaterLeader() throws {
+    @Test(.slow) func aLostPackStopsNoLaterLeader() throws {
         let rig = try PackRig()
         try rig.produce(16)
         let names = try rig.liveNames()
@@ -247,7 +253,7 @@ private final class PackRig {
         #expect(try !names.isEmpty && rig.tiering().missingCount == names.count)
     }
 
-    @Test func theClaimOfARestoreKeepsItsPacksBeforeItsClusterRuns() throws {
+    @Test(.slow) func theClaimOfARestoreKeepsItsPacksBeforeItsClusterRuns() throws {
         let rig = try PackRig()
         try rig.produce(16)
         let store = WaitingBucket(rig.bucket)
@@ -268,7 +274,7 @@ private final class PackRig {
         #expect(rig.packNames == [])
     }
 
-    @Test func theSweepSparesThePacksOfAnHeirUntilItIsPruned() throws {
+    @Test(.slow) func theSweepSparesThePacksOfAnHeirUntilItIsPruned() throws {
         let rig = try PackRig()
         try rig.produce(16)
         let inherited = try rig.liveNames()
@@ -286,7 +292,7 @@ private final class PackRig {
         #expect(rig.packNames == [])
     }
 
-    @Test func neededPacksDoNotCountForTheLimitOfASweep() throws {
+    @Test(.slow) func neededPacksDoNotCountForTheLimitOfASweep() throws {
         let rig = try PackRig(sweepObjects: 60)
         rig.bucket.pageSize = 10
         try rig.produce(400)
@@ -294,7 +300,7 @@ private final class PackRig {
         #expect(try rig.packNames.count >= 80 && rig.leader().continuousBackup?.sweepFailure == nil)
     }
 
-    @Test func aNewHistoryKeepsThePacksOfTheOldOne() throws {
+    @Test(.slow) func aNewHistoryKeepsThePacksOfTheOldOne() throws {
         let rig = try PackRig()
         try rig.produce(16)
         let old = try rig.history()

@@ -5,6 +5,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -68,11 +69,13 @@ struct BacklogReadTests {
         }
     }
 
-    @Test(arguments: [
-        Shape(), Shape(priorities: 256), Shape(count: 15_000, bodyBytes: 50, perEntry: 500),
-        Shape(count: 1_000, perEntry: 1), Shape(count: 300, bodyBytes: 16_000, perEntry: 10),
-        Shape(count: 100, bodyBytes: 50_000, perEntry: 1), Shape(priorities: 1),
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            Shape(), Shape(priorities: 256), Shape(count: 15_000, bodyBytes: 50, perEntry: 500),
+            Shape(count: 1_000, perEntry: 1), Shape(count: 300, bodyBytes: 16_000, perEntry: 10),
+            Shape(count: 100, bodyBytes: 50_000, perEntry: 1), Shape(priorities: 1),
+        ])
     func aBacklogIsReadOnce(_ shape: Shape) throws {
         let backlog = try Backlog(shape)
         let taker = try backlog.rig.consume("q", room: 0)
@@ -84,7 +87,7 @@ struct BacklogReadTests {
         #expect(try backlog.rig.manager.reader.records.cachedBytes == 0)
     }
 
-    @Test func aBacklogOfTwiceTheMemoryIsReadTwoOrThreeTimes() throws {
+    @Test(.slow) func aBacklogOfTwiceTheMemoryIsReadTwoOrThreeTimes() throws {
         let memory = 4 << 20
         let backlog = try Backlog(Shape(count: 6_000), memory: memory)
         let taker = try backlog.rig.consume("q", room: 0)
@@ -99,7 +102,7 @@ struct BacklogReadTests {
     }
 
     /// Another queue begins to read first, so its window is the oldest when the memory becomes full.
-    @Test func rankedWindowsNeverDisplaceTheWindowsOfOtherQueues() throws {
+    @Test(.slow) func rankedWindowsNeverDisplaceTheWindowsOfOtherQueues() throws {
         let memory = 4 << 20
         let body = String(repeating: ".", count: 100_000)
         func beginToRead(_ name: ByteString, _ rig: QueueRig) throws -> QueueID {
@@ -133,7 +136,7 @@ struct BacklogReadTests {
     }
 
     /// Urgent messages arrive behind ranked windows, and messages of all priorities return into them.
-    @Test(arguments: [1 << 20, 256 << 20])
+    @Test(.slow, arguments: [1 << 20, 256 << 20])
     func publishesAndRequeuesDuringTheDeliveriesKeepTheOrder(memory: Int) throws {
         let backlog = try Backlog(Shape(count: 2_000), memory: memory)
         let rig = backlog.rig
@@ -155,7 +158,7 @@ struct BacklogReadTests {
     }
 
     /// The held messages are not ready while their neighbours are ranked, so they get no copies.
-    @Test func requeuedMessagesKeepTheirPlaces() throws {
+    @Test(.slow) func requeuedMessagesKeepTheirPlaces() throws {
         let backlog = try Backlog(Shape(), memory: 2 << 20)
         let taker = try backlog.rig.consume("q", room: 0)
         try backlog.rig.settle(try backlog.deliver(1_500, to: taker), .requeue)

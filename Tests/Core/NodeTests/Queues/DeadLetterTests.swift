@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -53,7 +54,7 @@ struct DeadLetterTests {
         #expect(try rig.report("q").alarm == nil && rig.manager.alarms(limit: 0).count == 0 && !rig.exists("dlq.q"))
     }
 
-    @Test func limitsHoldForDeadLettersAndEachDropIsCounted() throws {
+    @Test(.slow) func limitsHoldForDeadLettersAndEachDropIsCounted() throws {
         let rig = try QueueRig()
         var notices: [QueueNotice] = []
         try rig.replica.queueEnvironment.onNotice = { notices.append($0) }
@@ -81,7 +82,7 @@ struct DeadLetterTests {
         #expect(notices.take(now: .zero + .nanoseconds(2)).isEmpty)
     }
 
-    @Test func withAtLeastOnceDeadLettersWaitInOrderAndRaiseAnAlarm() throws {
+    @Test(.slow) func withAtLeastOnceDeadLettersWaitInOrderAndRaiseAnAlarm() throws {
         let rig = try QueueRig()
         try rig.declare("dead", Self.holdsTwo)
         try rig.declare("q", .deadLetters(to: "dead", Self.atLeastOnce))
@@ -124,7 +125,7 @@ struct DeadLetterTests {
         #expect(names[0] != names[1] && names.allSatisfy { $0.count == 255 })
     }
 
-    @Test func aWaitingConsumerComesBeforeEveryLimit() throws {
+    @Test(.slow) func aWaitingConsumerComesBeforeEveryLimit() throws {
         let limits: [FieldTable] = [
             Self.holdsTwo, ["x-max-length": .int32(2)], ["x-message-ttl": .int32(0)], ["x-message-ttl": .int32(1)],
             ["x-max-length-bytes": .int32(2), "x-overflow": .text("reject-publish")],

@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -28,19 +29,19 @@ import Testing
         rig.cluster.run(milliseconds: 90_000)
     }
 
-    @Test func messagesAndQueuesStay() throws {
+    @Test(.slow) func messagesAndQueuesStay() throws {
         #expect(held == ["auto", "own", "ttl", "unused"])
         for name in held { #expect(try rig.drain(.init(name)) == ["a", "b"], "\(name)") }
     }
 
-    @Test func newMessagesExpire() throws {
+    @Test(.slow) func newMessagesExpire() throws {
         try rig.declare("new", ["x-expires": .int32(1_000)])
         try rig.publish(["c"], to: "empty")
         rig.cluster.run(milliseconds: 11_000)
         #expect(try rig.drain("empty") == [] && !rig.exists("new"))
     }
 
-    @Test func theOperatorEndsTheHold() throws {
+    @Test(.slow) func theOperatorEndsTheHold() throws {
         _ = try rig.replica.leader?.propose(.backups(.resumeExpiry), waiter: Writer(rig.cluster), ticket: 0)
         rig.cluster.run(milliseconds: 3_000)
         for name in ["ttl", "own"] {

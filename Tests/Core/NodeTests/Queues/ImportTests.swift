@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -20,7 +21,7 @@ struct ImportTests {
         }
     }
 
-    @Test func theNextLeaderCarriesOutAStoredPlan() throws {
+    @Test(.slow) func theNextLeaderCarriesOutAStoredPlan() throws {
         let manager = try rig.manager
         plan.commit { _ in }
         manager.flush()
@@ -33,7 +34,7 @@ struct ImportTests {
         #expect(broker.queueCount == 150 && !broker.lastImport.isRunning && broker.lastImport.failed == 0)
     }
 
-    @Test func aConflictAfterTheCheckIsReported() throws {
+    @Test(.slow) func aConflictAfterTheCheckIsReported() throws {
         try rig.declare("q7", ["x-max-length": .int32(1)])
         try rig.ask { plan.commit($1) }
         rig.cluster.run(milliseconds: 3_000)

@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -73,7 +74,7 @@ final class LimitCountTests: CommitWaiter {
         #expect(try rig.publish(["a", "b", "c"], to: "q") == [true, true, false])
     }
 
-    @Test(arguments: [false, true]) func timeBehindATransactionDoesNotCount(changesLeader: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func timeBehindATransactionDoesNotCount(changesLeader: Bool) throws {
         try rig.declare("q", ["x-message-ttl": .int32(2_000)])
         try begin("t", ["own"])
         try rig.publish(["behind"], to: "q")

@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -22,7 +23,7 @@ struct PolicyTests {
         return preview
     }
 
-    @Test(arguments: [false, true]) func aTimeToLiveHoldsOnlyForLaterMessages(changesLeader: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aTimeToLiveHoldsOnlyForLaterMessages(changesLeader: Bool) throws {
         try rig.declare("q")
         try rig.publish(["held", "old"], to: "q")
         let held = try rig.get("q")
@@ -61,7 +62,7 @@ struct PolicyTests {
         #expect(try rig.drain("q").count == 3)
     }
 
-    @Test func unusedQueuesExpireFromTheChangeOnAndUnderTheNextLeader() throws {
+    @Test(.slow) func unusedQueuesExpireFromTheChangeOnAndUnderTheNextLeader() throws {
         for number in 0..<30 { try rig.declare(ByteString("q\(number)")) }
         rig.cluster.run(milliseconds: 3_000)
         #expect(try set(["expires": .int32(2_000)]).expiringQueues == 30)
@@ -87,7 +88,7 @@ struct PolicyTests {
         #expect(broker.holdExpiry() == [rig.name("q")])
     }
 
-    @Test func theNextLeaderFinishesTheDeletionOfAVirtualHost() throws {
+    @Test(.slow) func theNextLeaderFinishesTheDeletionOfAVirtualHost() throws {
         for number in 0..<40 {
             try rig.declare(ByteString("q\(number)"))
             try rig.bind(ByteString("q\(number)"), to: "amq.fanout")
@@ -104,7 +105,7 @@ struct PolicyTests {
         #expect(broker.queueCount == 0 && broker.virtualHosts.all.isEmpty && broker.usage(of: .routing).total == 0)
     }
 
-    @Test func aQueueThatGrowsWithoutADeliveryIsAnIncident() throws {
+    @Test(.slow) func aQueueThatGrowsWithoutADeliveryIsAnIncident() throws {
         for name in ["grows", "rests"] as [ByteString] { try rig.declare(name) }
         try rig.publish(["first"], to: "rests")
         func grow(steps: Int) throws {

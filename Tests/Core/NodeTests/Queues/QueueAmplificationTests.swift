@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -74,7 +75,7 @@ struct QueueAmplificationTests {
             try rig.report("q").counters.deadLettered == 1 && rig.replica.broker.losses.queues.dropped == [.cycle: 1])
     }
 
-    @Test func manyReturnedMessagesKeepTheirOrderOverSeveralTurns() throws {
+    @Test(.slow) func manyReturnedMessagesKeepTheirOrderOverSeveralTurns() throws {
         let rig = try QueueRig(count: 1) { $0.stepsPerTurn = 200 }
         try rig.declare("q")
         let bodies = (0..<500).map { "\($0)" }
@@ -132,7 +133,7 @@ struct QueueAmplificationTests {
         return true
     }
 
-    @Test func requestsWaitUntilACostlyDeletionIsApplied() throws {
+    @Test(.slow) func requestsWaitUntilACostlyDeletionIsApplied() throws {
         let rig = try QueueRig { $0.stepsPerTurn = 2_000 }
         try rig.declare("q")
         let key = PartitionKey(queue: try #require(try rig.replica.broker.topicNumber(named: "q")))

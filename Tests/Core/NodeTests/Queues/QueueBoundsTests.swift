@@ -4,6 +4,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -78,7 +79,7 @@ struct QueueBoundsTests {
         #expect(try rig.manager.totals.counters.published == 1 + 5 + 20 + 20 && rig.manager.totals.ready == 20)
     }
 
-    @Test func workThatIsDueAtOnceIsSpreadOverTurns() throws {
+    @Test(.slow) func workThatIsDueAtOnceIsSpreadOverTurns() throws {
         let rig = try QueueRig { $0.stepsPerTurn = 2_000 }
         try rig.declare("dead")
         try rig.declare("q", .deadLetters(to: "dead", ["x-message-ttl": .int32(1_000)]))
@@ -92,7 +93,7 @@ struct QueueBoundsTests {
         #expect(try rig.cluster.maximumTurnSteps < 8_000 && rig.replica.broker.routing.bindings.count == 0)
     }
 
-    @Test func deadLettersWaitWhileDisksHaveNoReserve() throws {
+    @Test(.slow) func deadLettersWaitWhileDisksHaveNoReserve() throws {
         let rig = try QueueRig(count: 1) { $0.minimumFreeBytes = 1 << 20 }
         try rig.declare("dead")
         try rig.declare("q", .deadLetters(to: "dead"))
@@ -132,7 +133,7 @@ struct QueueBoundsTests {
         try rig.bind("1", to: "amq.topic", Self.headers(400))
     }
 
-    @Test func gapsHoldBackDeliveriesOnlyInTheQueuesOfTheirOwner() throws {
+    @Test(.slow) func gapsHoldBackDeliveriesOnlyInTheQueuesOfTheirOwner() throws {
         let rig = try QueueRig(count: 1) { $0.limits[.queueGaps] = 24 * 16 }
         /// Acknowledges one of each 64 messages. Returns the consumer, and the messages that it still holds.
         func leaveGaps(_ count: Int, in queue: ByteString) throws -> (QueueRig.Taker, [Delivery]) {
@@ -175,7 +176,7 @@ struct QueueBoundsTests {
         #expect(try !rig.exists("mine") && rig.replica.broker.usage(of: .queues).total == 0)
     }
 
-    @Test func moreQueuesThanSlotsAreReadFromTheDisk() throws {
+    @Test(.slow) func moreQueuesThanSlotsAreReadFromTheDisk() throws {
         let rig = try QueueRig { $0.cacheBytes = 0 }
         let names = (0..<3 * MessageReader.permits).map { ByteString("q\($0)") }
         for name in names {

@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -82,7 +83,7 @@ final class QueueDedupTests: CommitWaiter {
     }
 
     /// Fixed intervals of 10 seconds would take 12 entries.
-    @Test func anIdleLeaderLogsTheTimeAtGrowingIntervals() throws {
+    @Test(.slow) func anIdleLeaderLogsTheTimeAtGrowingIntervals() throws {
         let single = try QueueRig(count: 1)
         try single.declare("q", ["x-dedup-window-ms": .int32(86_400_000)])
         _ = try single.replica.leader?.admit(ids: ["a"], to: 0)
@@ -106,7 +107,7 @@ final class QueueDedupTests: CommitWaiter {
         #expect(try rig.drain("q") == ["c", "d"])
     }
 
-    @Test func manyGapsPushNoMessageOut() throws {
+    @Test(.slow) func manyGapsPushNoMessageOut() throws {
         try declare(["x-max-length": .int32(2)])
         for _ in 0..<28 {
             _ = try leader.admit(ids: Array(repeating: "a", count: 10_000), to: 0)

@@ -4,6 +4,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -111,7 +112,7 @@ import Testing
         #expect(try rig.drain("q") == ["poison"] && rig.drain("dlq.q") == ["stranger"])
     }
 
-    @Test func aWaitingQueueReturnsMessagesAfterAChangeOfLeader() throws {
+    @Test(.slow) func aWaitingQueueReturnsMessagesAfterAChangeOfLeader() throws {
         let rig = try QueueRig()
         try rig.declare("work", .deadLetters(to: "wait"))
         try rig.declare("wait", .deadLetters(to: "work", ["x-message-ttl": .int32(5_000)]))
@@ -186,7 +187,7 @@ import Testing
         #expect(try rig.drain("in").isEmpty && rig.drain("out") == ["a", "b", "c"])
     }
 
-    @Test func unusedQueuesGoButConsumersGetAMinuteAfterAChangeOfLeader() throws {
+    @Test(.slow) func unusedQueuesGoButConsumersGetAMinuteAfterAChangeOfLeader() throws {
         let rig = try QueueRig()
         for name in ["left", "interrupted", "never"] as [ByteString] { try rig.declare(name, autoDelete: true) }
         try rig.declare("expires", ["x-expires": .int32(200)])
@@ -204,7 +205,7 @@ import Testing
         #expect(try !rig.exists("interrupted") && rig.exists("never"))
     }
 
-    @Test func heldMessagesDoNotKeepTheSegmentsOfLaterOnes() throws {
+    @Test(.slow) func heldMessagesDoNotKeepTheSegmentsOfLaterOnes() throws {
         let rig = try QueueRig {
             ($0.rewriteCheckInterval, $0.cacheBytes, $0.snapshotIntervalBytes) = (.milliseconds(200), 0, 128 << 10)
         }

@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -27,7 +28,7 @@ struct QueuePriorityTests {
         try #require(try rig.replica.broker.topicNumber(named: "q").flatMap(rig.replica.broker.queue))
     }
 
-    @Test func anUrgentMessagePassesAnyBacklog() throws {
+    @Test(.slow) func anUrgentMessagePassesAnyBacklog() throws {
         let rig = try QueueRig(count: 1)
         try rig.declare("q", Self.ranked)
         try publish(Array(repeating: 1, count: 20_000) + [9], rig)
@@ -42,7 +43,7 @@ struct QueuePriorityTests {
         #expect(try rig.drain("q") == ["4", "5", "3", "1", "2", "6", "0"])
     }
 
-    @Test func theOrderIsExactThroughReturnsAndChangesOfLeader() throws {
+    @Test(.slow) func theOrderIsExactThroughReturnsAndChangesOfLeader() throws {
         let rig = try QueueRig { ($0.stepsPerTurn, $0.snapshotIntervalBytes) = (2_000, 64 << 10) }
         try rig.declare("q", Self.ranked)
         var (random, priorities, settled) = (SplitMix64(seed: 3), [UInt8](), Set<Int>())

@@ -5,6 +5,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -74,7 +75,7 @@ struct SharedBatchTests {
         return lengths.values.reduce(0, +)
     }
 
-    @Test func publishesTransactionsAndDeadLettersAreStoredOnce() throws {
+    @Test(.slow) func publishesTransactionsAndDeadLettersAreStoredOnce() throws {
         let rig = try fanOut(nodes: 3) { $0.maximumQueueEntryBytes = 25_000 }
         #expect(try written(rig) { try publish([body(0)], rig) } < 10_000)
         let publications = try [1, 2].map { try rig.route(body($0), to: "", by: "amq.fanout") }
@@ -99,7 +100,7 @@ struct SharedBatchTests {
     }
 
     /// Messages go to overlapping sets of queues. Consumers settle some of them, so each queue has other gaps.
-    @Test(arguments: [1, 2, 3] as [UInt64]) func movesKeepOneCopyAndTheOrder(seed: UInt64) throws {
+    @Test(.slow, arguments: [1, 2, 3] as [UInt64]) func movesKeepOneCopyAndTheOrder(seed: UInt64) throws {
         let rig = try fanOut(nodes: 3)
         var random = SimulationRandom(seed: seed)
         let sets = [names[...], names[..<4], names[2..<6], names[5...], names[3...3]]
@@ -140,7 +141,7 @@ struct SharedBatchTests {
         #expect(try rig.replica.metrics.repairedEntries > 0)
     }
 
-    @Test(arguments: [1, 8]) func scatteredMessagesComeToRest(queues: Int) throws {
+    @Test(.slow, arguments: [1, 8]) func scatteredMessagesComeToRest(queues: Int) throws {
         let rig = try fanOut()
         for number in 0..<320 {
             if queues == 1 { try rig.publish([body(number)], to: names[0]) } else { try publish([body(number)], rig) }
@@ -158,7 +159,7 @@ struct SharedBatchTests {
         #expect(rig.cluster.members[0].disk.usedBytes < 1_400_000, "320,000 of 2,560,000 bytes are needed")
     }
 
-    @Test func aBacklogOfOneSlowQueueIsNotMoved() throws {
+    @Test(.slow) func aBacklogOfOneSlowQueueIsNotMoved() throws {
         let rig = try fanOut()
         for number in 0..<30 { try publish([body(number)], rig) }
         for name in names.dropFirst() { _ = try rig.drain(name) }

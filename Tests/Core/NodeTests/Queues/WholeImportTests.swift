@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -52,7 +53,7 @@ struct WholeImportTests {
         #expect(!isNew)
     }
 
-    @Test func anImportCountsAsAUseOfAnExistingQueue() throws {
+    @Test(.slow) func anImportCountsAsAUseOfAnExistingQueue() throws {
         let arguments: FieldTable = ["x-expires": .int32(4_000)]
         try rig.declare("q", arguments)
         rig.cluster.run(milliseconds: 3_000)
@@ -65,7 +66,7 @@ struct WholeImportTests {
         }
     }
 
-    @Test func aNewExchangeRoutesNothingBeforeItHasItsBindings() throws {
+    @Test(.slow) func aNewExchangeRoutesNothingBeforeItHasItsBindings() throws {
         try rig.declare("source", ["x-message-ttl": .int32(0), "x-dead-letter-exchange": .text("e")])
         let (manager, exchange) = (try rig.manager, rig.name("e"))
         _ = try plan.add(
@@ -102,7 +103,7 @@ struct WholeImportTests {
         #expect(hasActed)
     }
 
-    @Test func aMessageFromAnotherExchangeWaitsForANewOne() throws {
+    @Test(.slow) func aMessageFromAnotherExchangeWaitsForANewOne() throws {
         let (old, new) = (rig.name("amq.fanout"), rig.name("e"))
         _ = try plan.add(
             ExchangeDeclaration(
@@ -120,7 +121,7 @@ struct WholeImportTests {
         #expect(try rig.route("late", to: "399", by: "amq.fanout").queues.count == 1)
     }
 
-    @Test func aNewQueueHasItsPolicyFromTheStart() throws {
+    @Test(.slow) func aNewQueueHasItsPolicyFromTheStart() throws {
         let manager = try rig.manager
         let definition: FieldTable = ["dead-letter-exchange": .text(""), "dead-letter-routing-key": .text("q399")]
         _ = try plan.add(

@@ -4,6 +4,7 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -46,7 +47,7 @@ import Testing
     enum Evidence: CaseIterable { case newFiles, laterStart, renewedStart }
 
     /// Many starts of the copy must not hide the number that the peer remembers.
-    @Test(arguments: Evidence.allCases, [0, 40])
+    @Test(.slow, arguments: Evidence.allCases, [0, 40])
     func aCopyAndANodeThatIsBehindElectNobody(_ evidence: Evidence, restarts: Int) throws {
         // The log is idle long before the copy is made.
         cluster.run(milliseconds: 11_000)

@@ -8,6 +8,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -76,7 +77,7 @@ import Testing
 
     private func read() throws -> [String] { try writer.readAll(at: cluster.member(1), cluster) }
 
-    @Test(arguments: Place.allCases, [0, 7, 24, 25, 33])
+    @Test(.slow, arguments: Place.allCases, [0, 7, 24, 25, 33])
     func onlyTheDamagedRecordIsLost(_ place: Place, _ lost: Int) throws {
         try flip(place, of: indexes[lost])
         let damage = try recover()
@@ -88,7 +89,7 @@ import Testing
         #expect(writer.endOffset(at: cluster.member(1)) == 41)
     }
 
-    @Test(arguments: [Place.value, .table], [true, false])
+    @Test(.slow, arguments: [Place.value, .table], [true, false])
     func aLostRecordIsNoOriginal(_ place: Place, isInSnapshot: Bool) throws {
         let change = ConfigChange(name: DedupSettings.windowName, value: "60000")
         let index = propose(.topics(.configure(topic: 0, changes: [change], replacesAll: false)))
@@ -106,7 +107,7 @@ import Testing
         #expect(try read() == values + ["kept", "lost"])
     }
 
-    @Test(arguments: [(Place.value, 3), (.table, 3), (.table, 24), (.value, 27)])
+    @Test(.slow, arguments: [(Place.value, 3), (.table, 3), (.table, 24), (.value, 27)])
     func damageInDeletedRecordsIsHarmless(_ place: Place, _ lost: Int) throws {
         _ = propose(.records(.delete(key, before: 30)))
         try flip(place, of: indexes[lost])
@@ -115,7 +116,7 @@ import Testing
         #expect(try read() == Array(values[30...]))
     }
 
-    @Test(arguments: [2, 3], [0, 1, 2, 3]) func aLostBlockCostsOnlyItsRecords(block: Int, segment: Int) throws {
+    @Test(.slow, arguments: [2, 3], [0, 1, 2, 3]) func aLostBlockCostsOnlyItsRecords(block: Int, segment: Int) throws {
         let path = try cluster.member(1).place(of: indexes[segment * 8]).path
         cluster.member(1).disk.damage(path) { bytes in for place in 0..<4096 { bytes[block * 4096 + place] = 0 } }
         let damage = try recover()
@@ -263,7 +264,7 @@ import Testing
     }
 
     /// Only the pack of a lost `addPack` needs the bucket.
-    @Test(arguments: 0..<6) func aLostEntryCostsNoPack(lost: Int) throws {
+    @Test(.slow, arguments: 0..<6) func aLostEntryCostsNoPack(lost: Int) throws {
         let bucket = SimulatedBucket(seed: 1, clock: cluster.clock)
         let image = try image(losing: writePacks(to: bucket)[lost], bucket: lost < 3 ? nil : bucket)
         #expect(!image.damage.unknown.isEmpty && image.damage.losses == [] && !image.damage.needsBucket)
@@ -341,7 +342,7 @@ import Testing
         #expect(try rig.drain("jobs") == ["body held", "body last"])
     }
 
-    @Test(arguments: [false, true]) func aDamagedSharedBatchIsLostInEachOfItsQueues(isMoved: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aDamagedSharedBatchIsLostInEachOfItsQueues(isMoved: Bool) throws {
         try rig.declare("copy")
         for queue in ["jobs", "copy"] as [ByteString] { try rig.bind(queue, to: "amq.fanout") }
         let (first, second) = ("first" + String(repeating: "-", count: 500), String(repeating: "=", count: 500))

@@ -4,6 +4,7 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -85,7 +86,7 @@ import Testing
         #expect(try rig.point(.entry(late - 1)).shortfall == nil)
     }
 
-    @Test func aLargeObjectIsDownloadedWholeOnlyWhenItIsNeeded() throws {
+    @Test(.slow) func aLargeObjectIsDownloadedWholeOnlyWhenItIsNeeded() throws {
         let limit = Downloads.windowObjectBytes
         let large = ByteSlice([UInt8](repeating: 1, count: limit + 1))
         for name in ["a", "b", "c"] { rig.bucket.write(name, large) }
@@ -106,7 +107,7 @@ import Testing
         #expect(backups.names(in: history).sorted() == own.sorted())
     }
 
-    @Test(arguments: 0...4) func eachEntryAndEachTimeIsRestored(step: Int) throws {
+    @Test(.slow, arguments: 0...4) func eachEntryAndEachTimeIsRestored(step: Int) throws {
         let index = early + UInt64(step)
         #expect(try rig.restoreAndRead(try rig.point(.entry(index))) == Array(all.prefix(12 + step)))
         let part = try rig.parts().first { $0.last == index }

@@ -2,6 +2,7 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -45,7 +46,7 @@ private struct Story {
 }
 
 @Suite struct SecondRestoreTests {
-    @Test(arguments: [false, true]) func theLeftNodeStopsAndTheMajorityGoesOn(isThereFirst: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func theLeftNodeStopsAndTheMajorityGoesOn(isThereFirst: Bool) throws {
         let story = try Story()
         try story.start(isThereFirst ? [3, 1, 2] : [1, 2])
         try story.writer.produce(["real"])
@@ -57,7 +58,7 @@ private struct Story {
         }
     }
 
-    @Test func theLeftNodeFormsNoMajorityWithANewOne() throws {
+    @Test(.slow) func theLeftNodeFormsNoMajorityWithANewOne() throws {
         let story = try Story()
         let cluster = story.cluster
         for id: UInt32 in [3, 1] { try cluster.start(cluster.member(id)) }
@@ -68,7 +69,7 @@ private struct Story {
     }
 
     /// Node 3 knows no other directory for node 1, so only node 2 shows that it is foreign.
-    @Test(arguments: [[3, 1, 2], [2, 1, 3]] as [[UInt32]]) func aNodeThatMissedTheDrillStaysWithTheNewOnes(
+    @Test(.slow, arguments: [[3, 1, 2], [2, 1, 3]] as [[UInt32]]) func aNodeThatMissedTheDrillStaysWithTheNewOnes(
         order: [UInt32]
     ) throws {
         let story = try Story(drilled: [2, 3])

@@ -7,6 +7,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -99,7 +100,7 @@ import Testing
         #expect(calls.prefix(2) == ["\(index):\(term) topics.addPartitions", "done"])
     }
 
-    @Test func anEntryThatStopsTheNodesIsNamedAndLeftOut() throws {
+    @Test(.slow) func anEntryThatStopsTheNodesIsNamedAndLeftOut() throws {
         try writer.produce(["before"])
         let leader = try #require(cluster.leader)
         var step = QueueUpdate.Step(queue: 0)
@@ -118,7 +119,7 @@ import Testing
         for member in cluster.members { #expect(try writer.readAll(at: member, cluster) == ["before", "after"]) }
     }
 
-    @Test(arguments: [true, false]) func laterRecordsKeepTheirOffsetsAndSequences(decodes: Bool) throws {
+    @Test(.slow, arguments: [true, false]) func laterRecordsKeepTheirOffsetsAndSequences(decodes: Bool) throws {
         let producer = ProducerIdentity(id: 0, epoch: 0)
         let entries = try (Int32(0)..<3).map { sequence in
             try entry { try produce("\(sequence)", as: producer, sequence, attributes: 0) }
@@ -253,7 +254,7 @@ import Testing
         #expect(try read() == ["of another client"])
     }
 
-    @Test func aSkippedMoveLosesNothing() throws {
+    @Test(.slow) func aSkippedMoveLosesNothing() throws {
         let moveKind = (UInt8.min...UInt8.max).first { Command.name(ofKind: $0) == "records.replacement" }
         // The disk of a node at the moment at which that node would crash.
         var crash: (entry: Position, disk: SimulatedDisk)?

@@ -3,6 +3,7 @@ import HoldfastAMQPWire
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Bad input ends its own channel or connection, stores nothing, and leaves no memory behind.
@@ -41,7 +42,7 @@ struct BadInputTests {
         try check(inputs.map { ($0, "connection 501") })
     }
 
-    @Test func aTableThatIsCutAtAnyByteIsAFrameError() throws {
+    @Test(.slow) func aTableThatIsCutAtAnyByteIsAFrameError() throws {
         let table = FieldTable.sample
         try check(table.cutsInsideFields.map { ([Self.message(headers: table.cut(after: $0))], "connection 501") })
     }

@@ -8,6 +8,7 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 struct ConsistentHashTests {
@@ -38,7 +39,7 @@ struct ConsistentHashTests {
         #expect(try zip(before, routes()).count { $0 == 1 ? $1 != 1 : $0 == $1 } == 1000)
     }
 
-    @Test(arguments: ["user", "message_id", "correlation_id", "timestamp"] as [ByteString])
+    @Test(.slow, arguments: ["user", "message_id", "correlation_id", "timestamp"] as [ByteString])
     func aHeaderOrPropertyReplacesTheKey(name: ByteString) throws {
         let client = try AMQPCluster().connect(declaring: "a", "b")
         try client.call(Self.declare([name == "user" ? "hash-header" : "hash-property": .text(name)]))

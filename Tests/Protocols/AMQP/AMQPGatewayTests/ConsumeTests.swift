@@ -7,6 +7,7 @@ import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastAMQPGateway
@@ -24,7 +25,7 @@ struct ConsumeTests {
         #expect(replies.delivered.sorted() == ["1", "2", "3", "a"])
     }
 
-    @Test(arguments: [1, 2, 10] as [UInt16]) func queuesTakeTurnsAtAGlobalPrefetch(limit: UInt16) throws {
+    @Test(.slow, arguments: [1, 2, 10] as [UInt16]) func queuesTakeTurnsAtAGlobalPrefetch(limit: UInt16) throws {
         let client = try AMQPCluster(count: 3).connect(declaring: "q", "r", "s", "empty", "short")
         for name in ["q", "r", "s"] {
             try client.call(.joined((0..<100).map { _ in .publish(name, to: ByteString(name)) }))

@@ -8,12 +8,13 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 struct ConsumerTimeoutTests {
     private static func timeout(_ milliseconds: Int32) -> FieldTable { ["x-consumer-timeout": .int32(milliseconds)] }
 
-    @Test(arguments: [(3000, 0), (0, 3000), (3000, 60_000), (60_000, 3000)] as [(Int32, Int32)])
+    @Test(.slow, arguments: [(3000, 0), (0, 3000), (3000, 60_000), (60_000, 3000)] as [(Int32, Int32)])
     func theShorterTimeoutClosesTheChannel(ofQueue: Int32, ofConsumer: Int32) throws {
         let cluster = try AMQPCluster(count: 3)
         let client = try cluster.connect(to: cluster.follower)

@@ -9,6 +9,7 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Rights and quotas of the messages that the leader moves by itself.
@@ -105,7 +106,7 @@ struct DeadLetterRightsTests {
         #expect(try cluster.connect(user: "mallory").ending(after: declaration) == "channel 403")
     }
 
-    @Test(arguments: [("slow", "fast"), ("fast", "slow")])
+    @Test(.slow, arguments: [("slow", "fast"), ("fast", "slow")])
     func deadLettersAreChargedToAQuota(owner: ByteString, publisher: String) throws {
         let change = QuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
         cluster.apply(.quotas(.set(QuotaEntity(user: .named("slow"), client: nil), changes: [change])))
@@ -122,7 +123,7 @@ struct DeadLetterRightsTests {
         #expect(manager.totals.counters.published == 65)
     }
 
-    @Test func aDeadLetterWaitsForTheQuotaOfTheUserWhoRejects() throws {
+    @Test(.slow) func aDeadLetterWaitsForTheQuotaOfTheUserWhoRejects() throws {
         let change = QuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
         cluster.apply(.quotas(.set(QuotaEntity(user: .named("slow"), client: nil), changes: [change])))
         try bank.declare("dead")
@@ -151,7 +152,7 @@ struct DeadLetterRightsTests {
         #expect(try bank.drain("a").count == 1)
     }
 
-    @Test func clientsTakeTurnsWhenTheBudgetIsSpent() throws {
+    @Test(.slow) func clientsTakeTurnsWhenTheBudgetIsSpent() throws {
         let cluster = try AMQPCluster(node: { $0.stepsPerTurn = 300 })
         let (flood, other) = (try cluster.connect(declaring: "q"), try cluster.connect())
         flood.send(.joined(Array(repeating: .publish("flood"), count: 500)))

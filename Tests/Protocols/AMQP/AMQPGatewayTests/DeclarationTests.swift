@@ -7,6 +7,7 @@ import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 struct DeclarationTests {
@@ -14,7 +15,7 @@ struct DeclarationTests {
         .exchangeDeclare(name: name, type: "fanout", options: options)
     }
 
-    @Test(arguments: 0..<7) func anAnswerFollowsAllDeletionsThatItsRequestCauses(number: Int) throws {
+    @Test(.slow, arguments: 0..<7) func anAnswerFollowsAllDeletionsThatItsRequestCauses(number: Int) throws {
         let cluster = try AMQPCluster(count: 3)
         let client = try cluster.connect()
         let chain = (0..<5).map { ByteString("x\($0)") }

@@ -10,6 +10,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 struct DelayedExchangeTests {
@@ -32,7 +33,7 @@ struct DelayedExchangeTests {
         }
     }
 
-    @Test(arguments: [0, 2940, 2960, 2980, 3000]) func aMessageIsRoutedOnceWhenItIsDue(killAfter: Int) throws {
+    @Test(.slow, arguments: [0, 2940, 2960, 2980, 3000]) func aMessageIsRoutedOnceWhenItIsDue(killAfter: Int) throws {
         let cluster = try AMQPCluster(count: 3)
         let client = try cluster.connect(to: cluster.follower, declaring: "q")
         try client.call(Self.declare(), .consume(), .methods(.confirmSelect(noWait: true)))
@@ -46,7 +47,7 @@ struct DelayedExchangeTests {
         #expect(replies.delivered == ["a"] && replies.first?.properties.headers == ["x-delay": .int32(-3000)])
     }
 
-    @Test(arguments: [false, true]) func messagesWaitInTheirSendersQueuesInOrder(isTransaction: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func messagesWaitInTheirSendersQueuesInOrder(isTransaction: Bool) throws {
         let cluster = try AMQPCluster(count: 3)
         let (admin, hub) = (try cluster.connect(declaring: "q", user: "admin"), cluster.gateway.hub)
         try admin.call(Self.declare("q"))
@@ -62,7 +63,7 @@ struct DelayedExchangeTests {
     }
 
     /// A refused publish cannot wait for its delay queue, so the first one uses that of the exchange's owner.
-    @Test(arguments: [false, true]) func deadLettersWaitInTheQueuesOfTheirQueuesUser(isRefused: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func deadLettersWaitInTheQueuesOfTheirQueuesUser(isRefused: Bool) throws {
         let cluster = try AMQPCluster()
         let (admin, hub) = (try cluster.connect(declaring: "q", user: "admin"), cluster.gateway.hub)
         try admin.call(Self.declare("q"))
@@ -83,7 +84,7 @@ struct DelayedExchangeTests {
         #expect(counts == (isRefused ? [2, 1] : [3, 0]))
     }
 
-    @Test func everyWayToTheExchangeDelays() throws {
+    @Test(.slow) func everyWayToTheExchangeDelays() throws {
         let cluster = try AMQPCluster()
         let client = try cluster.connect(declaring: "q")
         try client.declare("dead", [], ["x-message-ttl": .int8(0), "x-dead-letter-exchange": .text("e")])
@@ -119,7 +120,7 @@ struct DelayedExchangeTests {
             replica.broker.losses.queues.dropped == [.unroutable: 1] && cluster.gateway.hub.waitingCounts.delayed == 0)
     }
 
-    @Test func aMandatoryMessageWaitsForARouteUnderEachLeader() throws {
+    @Test(.slow) func aMandatoryMessageWaitsForARouteUnderEachLeader() throws {
         let cluster = try AMQPCluster(count: 3)
         let client = try cluster.connect(to: cluster.follower, declaring: "q")
         try client.call(Self.declare("q"), Self.publish("waits", to: "later"), Self.publish("passes"))
@@ -133,7 +134,7 @@ struct DelayedExchangeTests {
     }
 
     /// The next regular try would be after 32 seconds.
-    @Test(arguments: [false, true]) func aBindingWakesAMessageThatWaitsForARoute(changesLeader: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aBindingWakesAMessageThatWaitsForARoute(changesLeader: Bool) throws {
         let cluster = try AMQPCluster(count: 3)
         let client = try cluster.connect(to: cluster.follower, declaring: "q")
         try client.call(Self.declare(), Self.publish("waits"))
@@ -156,7 +157,7 @@ struct DelayedExchangeTests {
         #expect(hub.replica.broker.losses.queues.dropped == [.unroutable: 1] && hub.waitingCounts.delayed == 0)
     }
 
-    @Test func thePublishersRightsAndQuotaApply() throws {
+    @Test(.slow) func thePublishersRightsAndQuotaApply() throws {
         let cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.allowsWithoutACL) = (true, true) })
         let rule = AclRule(principal: .user("bank"), host: "*", operation: .all, isDenial: false)
         cluster.apply(.access(.add([.init(resource: .init(type: .topic, name: "pay", isPrefix: false), rule: rule)])))

@@ -7,6 +7,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 /// A deny rule arrives after a client has sent its method, and before the method takes effect.
@@ -99,7 +100,7 @@ struct DenialDuringWaitTests {
         #expect(broker.number(ofQueue: new) == nil && broker.routing[new] == nil)
     }
 
-    @Test(arguments: Request.allCases) func aDenialStopsARequestThatWaitsForALeader(_ request: Request) throws {
+    @Test(.slow, arguments: Request.allCases) func aDenialStopsARequestThatWaitsForALeader(_ request: Request) throws {
         cluster.setLinks(of: node, up: false)
         #expect(try client.call(request.input).isEmpty)
         cluster.apply(Self.rule(request.denied.name))
@@ -110,7 +111,7 @@ struct DenialDuringWaitTests {
     }
 
     /// The leader takes the request before it has applied the rule. The request then waits for a later entry.
-    @Test(arguments: Request.allCases.filter { !Request.publishes.contains($0) })
+    @Test(.slow, arguments: Request.allCases.filter { !Request.publishes.contains($0) })
     func aDenialStopsARequestThatWaitsForEarlierWork(_ request: Request) throws {
         let busy = try cluster.connect(declaring: "busy", user: "a")
         let local = try cluster.connect(user: "ann")
@@ -125,7 +126,7 @@ struct DenialDuringWaitTests {
     }
 
     /// A new leader withholds the queue until the session of the dead leader's client has ended.
-    @Test(arguments: [Request.purge, .delete, .get, .consume])
+    @Test(.slow, arguments: [Request.purge, .delete, .get, .consume])
     func aDenialStopsARequestThatWaitsForItsQueue(_ request: Request) throws {
         try cluster.connect(user: "a").call(.get)
         try cluster.killLeader()
@@ -135,7 +136,8 @@ struct DenialDuringWaitTests {
         try expectRefusal(of: request)
     }
 
-    @Test(arguments: Request.publishes) func aDenialStopsTheCopiesOfAnOpenTransaction(_ request: Request) throws {
+    @Test(.slow, arguments: Request.publishes) func aDenialStopsTheCopiesOfAnOpenTransaction(_ request: Request) throws
+    {
         try client.expect([.txSelectOk], for: .methods(.txSelect), request.input)
         cluster.apply(Self.rule("q"))
         client.send(.methods(.txCommit))
@@ -152,7 +154,7 @@ struct DenialDuringWaitTests {
     }
 
     /// The removal has taken effect, but its response is lost.
-    @Test(arguments: [Request.purge, .delete]) func aDenialHidesNoRemoval(_ request: Request) throws {
+    @Test(.slow, arguments: [Request.purge, .delete]) func aDenialHidesNoRemoval(_ request: Request) throws {
         let hub = cluster.gateway.hub
         let number = try #require(hub.broker.number(ofQueue: QueueName(host: "/", name: "q")))
         client.send(request.input)

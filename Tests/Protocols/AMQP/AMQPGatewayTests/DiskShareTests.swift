@@ -10,6 +10,7 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 /// The queue "q" has 2 MB, and 370 kB are free above the watermark. So its owner is below twice its share.
@@ -50,7 +51,7 @@ struct DiskShareTests {
         cluster.leader.disk.reportedFreeBytes = 64 << 10 + 370_000
     }
 
-    @Test func eachQueueOfAnAdministratorHasItsOwnShare() throws {
+    @Test(.slow) func eachQueueOfAnAdministratorHasItsOwnShare() throws {
         let (cluster, admin) = try fill(by: "admin", isEnforced: true)
         try admin.declare("r")
         let (eve, ann) = (try cluster.connect(user: "eve"), try cluster.connect(user: "ann"))
@@ -65,7 +66,7 @@ struct DiskShareTests {
         #expect(try admin.drain() == ["waits"])
     }
 
-    @Test func theTagMakesAnAdministratorUnlessARuleDeniesIt() throws {
+    @Test(.slow) func theTagMakesAnAdministratorUnlessARuleDeniesIt() throws {
         let (cluster, _) = try fill(by: "admin", isEnforced: true)
         let isAdministrator = { cluster.gateway.hub.replica.diskShares.isAdministrator?(.user("ann")) }
         #expect(isAdministrator() == false)
@@ -79,7 +80,7 @@ struct DiskShareTests {
     }
 
     /// Without enforced rules, the queue's owner is an administrator.
-    @Test(arguments: [false, true]) func anotherUsersReplyQueueBlocksNoServer(isAutoDelete: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func anotherUsersReplyQueueBlocksNoServer(isAutoDelete: Bool) throws {
         let (cluster, _) = try fill(by: "eve", isAutoDelete: isAutoDelete, isEnforced: !isAutoDelete)
         let (server, shares) = (
             try cluster.connect(declaring: "r", user: "ann"), cluster.gateway.hub.replica.diskShares
@@ -91,7 +92,7 @@ struct DiskShareTests {
         #expect(try cluster.connect(user: "ann").drain("r") == ["a"])
     }
 
-    @Test(arguments: [false, true]) func onlyTheLargestOwnerWaitsAndLosesNothing(isTransaction: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func onlyTheLargestOwnerWaitsAndLosesNothing(isTransaction: Bool) throws {
         let (cluster, eve) = try fill(by: "eve")
         if isTransaction { try eve.call(.methods(.txSelect)) }
         try eve.expect([Self.blocked], for: .publish("waits"), isTransaction ? .methods(.txCommit) : .empty)
@@ -104,7 +105,7 @@ struct DiskShareTests {
         #expect(try ann.drain() == ["waits"])
     }
 
-    @Test(arguments: [false, true]) func aWorkerDrainsABlockedQueue(isTransaction: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aWorkerDrainsABlockedQueue(isTransaction: Bool) throws {
         let (cluster, eve) = try fill(by: "eve")
         try eve.call(.get, isTransaction ? .methods(.txSelect) : .empty)
         try eve.expect(
@@ -115,7 +116,7 @@ struct DiskShareTests {
         #expect(report?.ready == 20 && report?.unacked == 0)
     }
 
-    @Test func resultsLetABlockedOwnerGrowOnlyALittle() throws {
+    @Test(.slow) func resultsLetABlockedOwnerGrowOnlyALittle() throws {
         let (cluster, eve) = try fill(by: "eve")
         keepFreeSpace(in: cluster)
         try eve.call(.get)
@@ -127,7 +128,7 @@ struct DiskShareTests {
         #expect(try eve.replies().map(\.method) == [Self.blocked])
     }
 
-    @Test func aDueMessageFollowsAsSoonAsTheShareHasRoom() throws {
+    @Test(.slow) func aDueMessageFollowsAsSoonAsTheShareHasRoom() throws {
         let (cluster, _) = try fill(by: "eve")
         keepFreeSpace(in: cluster)
         let ann = try cluster.connect(user: "ann")
@@ -144,7 +145,7 @@ struct DiskShareTests {
     }
 
     /// The free space blocks all of Eve's queues, also the empty one.
-    @Test func aPostponedMessageCountsForItsQueue() throws {
+    @Test(.slow) func aPostponedMessageCountsForItsQueue() throws {
         let (cluster, eve) = try fill(by: "eve")
         try eve.declare("r")
         keepFreeSpace(in: cluster)
@@ -167,7 +168,7 @@ struct DiskShareTests {
         #expect(try ann.drain("r") == ["due"] && report()?.waitingForRoom == 0)
     }
 
-    @Test func aPublisherWithConfirmsWaitsForNoOtherUser() throws {
+    @Test(.slow) func aPublisherWithConfirmsWaitsForNoOtherUser() throws {
         let (cluster, _) = try fill(by: "eve")
         let ann = try cluster.connect(declaring: "r", user: "ann")
         let bindings = ByteSlice.methods(
@@ -179,7 +180,7 @@ struct DiskShareTests {
         #expect(try ann.drain("r") == ["a", "b"])
     }
 
-    @Test func deadLettersWaitForTheShareOfTheirTarget() throws {
+    @Test(.slow) func deadLettersWaitForTheShareOfTheirTarget() throws {
         let (cluster, _) = try fill(by: "eve")
         let ann = try cluster.connect(user: "ann")
         try ann.declare(
@@ -192,7 +193,7 @@ struct DiskShareTests {
         #expect(try ann.drain() == ["expired"])
     }
 
-    @Test func aClusterWithoutLoginsUsesAllOfTheDisk() throws {
+    @Test(.slow) func aClusterWithoutLoginsUsesAllOfTheDisk() throws {
         let (cluster, client) = try fill(by: nil)
         try client.call(.methods(.confirmSelect(noWait: true)))
         try client.expect([.ack(tag: 1, multiple: false)], for: .publish("a"))

@@ -9,6 +9,7 @@ import HoldfastQueueSessions
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// The schedules are those of the module's page.
@@ -49,7 +50,7 @@ struct FailoverTests {
     private static let steps = [0, 1, 2, 3, 4, 5, 6, 8, 10, 13, 16]
 
     /// Schedules 1 to 4.
-    @Test(arguments: Fault.allCases, steps) func publishesKeepTheirOutcomes(_ fault: Fault, steps: Int) throws {
+    @Test(.slow, arguments: Fault.allCases, steps) func publishesKeepTheirOutcomes(_ fault: Fault, steps: Int) throws {
         let rig = try Rig()
         try rig.client.declare("one", [], ["x-max-length": .int32(1), "x-overflow": .text("reject-publish")])
         try rig.client.call(.methods(.confirmSelect(noWait: false)))
@@ -72,7 +73,9 @@ struct FailoverTests {
     }
 
     /// Schedules 5 to 7.
-    @Test(arguments: Fault.allCases, steps) func heldMessagesAndTransactionsSurvive(_ fault: Fault, steps: Int) throws {
+    @Test(.slow, arguments: Fault.allCases, steps) func heldMessagesAndTransactionsSurvive(_ fault: Fault, steps: Int)
+        throws
+    {
         let rig = try Rig()
         try rig.client.call(.publish("acked", "held"), .get, .get, .methods(.txSelect), .publish("a"))
         try rig.other.call(.consume())
@@ -84,7 +87,7 @@ struct FailoverTests {
     }
 
     /// The leader ignores an ack behind a failed publish. Until the node knows that, it claims the message.
-    @Test(arguments: steps) func aClaimedMessageStaysWithItsFailedChannel(steps: Int) throws {
+    @Test(.slow, arguments: steps) func aClaimedMessageStaysWithItsFailedChannel(steps: Int) throws {
         let rig = try Rig()
         let nodes = rig.cluster.nodes
         try rig.client.call(.publish("m"), .get)
@@ -101,7 +104,7 @@ struct FailoverTests {
     }
 
     /// The log says that the queue has had a consumer, but the node has no response and so reports none.
-    @Test(arguments: steps) func anAutoDeleteQueueWaitsForARepeatedConsume(steps: Int) throws {
+    @Test(.slow, arguments: steps) func anAutoDeleteQueueWaitsForARepeatedConsume(steps: Int) throws {
         let rig = try Rig()
         let nodes = rig.cluster.nodes
         try rig.client.declare("own", [.exclusive, .autoDelete])
@@ -115,7 +118,9 @@ struct FailoverTests {
     }
 
     /// Schedules 8, 11 and 12.
-    @Test(arguments: Fault.allCases, steps) func temporaryQueuesGetEachMessageOnce(_ fault: Fault, steps: Int) throws {
+    @Test(.slow, arguments: Fault.allCases, steps) func temporaryQueuesGetEachMessageOnce(_ fault: Fault, steps: Int)
+        throws
+    {
         let rig = try Rig()
         try rig.client.declare("own", [.exclusive, .autoDelete])
         try rig.client.call(
@@ -130,7 +135,7 @@ struct FailoverTests {
     }
 
     /// Schedules 9 and 10.
-    @Test func aCutOffNodeLosesItsMessagesAndThenItsSessions() throws {
+    @Test(.slow) func aCutOffNodeLosesItsMessagesAndThenItsSessions() throws {
         let rig = try Rig()
         try rig.client.declare("own", .exclusive)
         try rig.client.call(.publish("held"), .get)
@@ -148,7 +153,7 @@ struct FailoverTests {
         #expect(try rig.client.ending() == "connection 320")
     }
 
-    @Test(arguments: [false, true]) func aNodeWithoutALeaderNacksBlocksAndCloses(isHealed: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aNodeWithoutALeaderNacksBlocksAndCloses(isHealed: Bool) throws {
         let rig = try Rig()
         try rig.client.call(.methods(.confirmSelect(noWait: false)), .methods(.channelOpen, on: 2))
         rig.cluster.setLinks(of: rig.node, up: false)
@@ -170,7 +175,9 @@ struct FailoverTests {
     }
 
     /// Schedule 13.
-    @Test(arguments: Fault.allCases, [false, true]) func theActiveConsumerStays(_ fault: Fault, isFirst: Bool) throws {
+    @Test(.slow, arguments: Fault.allCases, [false, true]) func theActiveConsumerStays(_ fault: Fault, isFirst: Bool)
+        throws
+    {
         let rig = try Rig()
         let (active, standby) = isFirst ? (rig.client, rig.other) : (rig.other, rig.client)
         try active.declare("single", [], ["x-single-active-consumer": .bool(true)])
@@ -206,7 +213,7 @@ struct FailoverTests {
         #expect(!rig.client.socket.isReading && rig.node.gateways?.proxy.queues.pendingBytes ?? .max < 10 << 20)
     }
 
-    @Test func noAckOvertakesAPublishThatWaitsForALeader() throws {
+    @Test(.slow) func noAckOvertakesAPublishThatWaitsForALeader() throws {
         let rig = try Rig()
         try rig.client.call(.publish("job"), .get)
         for member in rig.cluster.nodes.members { rig.cluster.setLinks(of: member, up: false) }

@@ -7,11 +7,12 @@ import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 /// Clients of a cluster with `definitions-file` wait for its import.
 struct FirstImportTests {
-    @Test func aClientWaitsUntilTheNextLeaderHasCompletedTheImport() throws {
+    @Test(.slow) func aClientWaitsUntilTheNextLeaderHasCompletedTheImport() throws {
         let cluster = try AMQPCluster(count: 3, clients: { $0.requiresImport = true })
         let follower = try #require(cluster.follower)
         let client = cluster.dial(follower)

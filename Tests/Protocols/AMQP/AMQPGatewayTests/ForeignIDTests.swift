@@ -5,6 +5,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastRecords
+import HoldfastTestTiers
 import Testing
 
 /// Each method with another user's ids. The switch has a case for each method, so a new method needs an entry.
@@ -104,7 +105,7 @@ struct ForeignIDTests {
     }
 
     /// With `hasAllNames`, the attacker has rights on the victim's names, too. Only the ids protect the victim then.
-    @Test(arguments: [false, true]) func noMethodReachesAnotherUserByItsIDs(hasAllNames: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func noMethodReachesAnotherUserByItsIDs(hasAllNames: Bool) throws {
         if hasAllNames { Self.allow("eve", AclResource(type: .topic, name: "*"), in: cluster) }
         var count = 0
         for method in RightsTests.allMethods {

@@ -11,6 +11,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Rights, quotas, and the bounds on memory, log and disk.
@@ -80,7 +81,7 @@ struct LimitTests {
         #expect(try client.ending(after: begin(6)) == "connection 506" && client.cluster.gateway.metrics.heldBytes == 0)
     }
 
-    @Test func largeMessagesWaitUntilTheClientThatHoldsMostIsClosed() throws {
+    @Test(.slow) func largeMessagesWaitUntilTheClientThatHoldsMostIsClosed() throws {
         let cluster = try AMQPCluster(node: { $0.limits[.amqpMemory] = 1 << 20 })
         let (hoarder, large, small) = try (cluster.connect(declaring: "q"), cluster.connect(), cluster.connect())
         try hoarder.call(.beginning(size: 2 << 20))
@@ -127,7 +128,7 @@ struct LimitTests {
         #expect(try client.call().map(\.body) == ["b"])
     }
 
-    @Test func lowDisksBlockPublishesButNotTheAcksOfOtherChannels() throws {
+    @Test(.slow) func lowDisksBlockPublishesButNotTheAcksOfOtherChannels() throws {
         let cluster = try AMQPCluster(node: { $0.minimumFreeBytes = 64 << 10 })
         let (client, flood) = (try cluster.connect(declaring: "q", "r"), try cluster.connect(heartbeat: 1))
         func leave(free: UInt64) {
@@ -168,7 +169,7 @@ struct LimitTests {
         #expect(try worker.drain("r").count == 2)
     }
 
-    @Test func aNewConnectionWaitsForItsUsersQuota() throws {
+    @Test(.slow) func aNewConnectionWaitsForItsUsersQuota() throws {
         let cluster = try AMQPCluster()
         let change = QuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
         cluster.apply(.quotas(.set(QuotaEntity(user: .standard, client: nil), changes: [change])))

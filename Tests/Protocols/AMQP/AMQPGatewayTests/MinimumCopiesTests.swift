@@ -7,6 +7,7 @@ import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// `min.insync.replicas` for queues.
@@ -66,7 +67,7 @@ struct MinimumCopiesTests {
 
     private static let steps = [0, 2, 4, 6, 9, 13, 20]
 
-    @Test func aConfirmWaitsForTheLastCopy() throws {
+    @Test(.slow) func aConfirmWaitsForTheLastCopy() throws {
         let rig = try Rig()
         try rig.client.call(.methods(.confirmSelect(noWait: false)))
         let index = try #require(rig.cluster.leader.node).replica.appliedIndex
@@ -83,7 +84,7 @@ struct MinimumCopiesTests {
         #expect(sessions.clients.allSatisfy { sessions[$0]?.outcomes == [] })
     }
 
-    @Test func tooFewNodesRefuseOnlyWhatIsConfirmed() throws {
+    @Test(.slow) func tooFewNodesRefuseOnlyWhatIsConfirmed() throws {
         let rig = try Rig()
         rig.loseLastNode()
         try rig.client.call(.publish("unconfirmed", to: "strict"), .methods(.confirmSelect(noWait: false)))
@@ -93,7 +94,7 @@ struct MinimumCopiesTests {
         #expect(try rig.client.drain("strict") == ["unconfirmed"] && rig.client.drain() == ["a", "b"])
     }
 
-    @Test func aJobComesAgainIfTooFewNodesRefuseItsResult() throws {
+    @Test(.slow) func aJobComesAgainIfTooFewNodesRefuseItsResult() throws {
         let rig = try Rig()
         rig.loseLastNode()
         try rig.client.call(.publish("job"), .get, .methods(.confirmSelect(noWait: false)))
@@ -103,7 +104,7 @@ struct MinimumCopiesTests {
         #expect(try rig.client.drain("strict") == [] && rig.client.drain() == ["job"])
     }
 
-    @Test func theClustersSettingAppliesUnlessAPolicyOverridesIt() throws {
+    @Test(.slow) func theClustersSettingAppliesUnlessAPolicyOverridesIt() throws {
         let rig = try Rig()
         let change = ConfigChange(name: "min.insync.replicas", value: "5")
         rig.cluster.apply(.configuration(.set(.brokers, changes: [change], replacesAll: false)))
@@ -116,7 +117,7 @@ struct MinimumCopiesTests {
         #expect(try rig.confirms() == [false, true, true])
     }
 
-    @Test func aTransactionWithTooFewNodesClosesTheConnectionAndStoresNothing() throws {
+    @Test(.slow) func aTransactionWithTooFewNodesClosesTheConnectionAndStoresNothing() throws {
         let rig = try Rig()
         rig.loseLastNode()
         try rig.client.call(.methods(.txSelect), .publish("a"), .publish("b", to: "strict"))
@@ -126,7 +127,7 @@ struct MinimumCopiesTests {
     }
 
     /// Schedule 15. The last node is cut off before the leader has noticed that, so it never gets the message.
-    @Test(arguments: FailoverTests.Fault.allCases, steps)
+    @Test(.slow, arguments: FailoverTests.Fault.allCases, steps)
     func noLeaderConfirmsAMessageWithoutItsCopies(_ fault: FailoverTests.Fault, steps: Int) throws {
         let rig = try Rig()
         try rig.client.call(.methods(.confirmSelect(noWait: false)))
@@ -136,7 +137,7 @@ struct MinimumCopiesTests {
         #expect(try rig.confirms() == [false, true] && rig.client.drain() == ["b"])
     }
 
-    @Test(arguments: FailoverTests.Fault.allCases, steps)
+    @Test(.slow, arguments: FailoverTests.Fault.allCases, steps)
     func noLeaderConfirmsATransactionWithoutItsCopies(_ fault: FailoverTests.Fault, steps: Int) throws {
         let rig = try Rig()
         try rig.client.call(.methods(.txSelect), .publish("a", to: "strict"))
@@ -150,7 +151,7 @@ struct MinimumCopiesTests {
         #expect(reply.code == 320)
     }
 
-    @Test(arguments: steps) func aTransactionWithAllCopiesOutlivesABrokenLink(steps: Int) throws {
+    @Test(.slow, arguments: steps) func aTransactionWithAllCopiesOutlivesABrokenLink(steps: Int) throws {
         let rig = try Rig()
         try rig.client.call(
             .methods(.txSelect), .publish("a", to: "strict"), .publish("b", to: "none", isMandatory: true))

@@ -8,6 +8,7 @@ import HoldfastPorts
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// A client of the leader holds a message of the queue "q". The worker is at a follower.
@@ -27,7 +28,7 @@ struct PausedLimitTests {
     }
 
     /// The next leader waits 3 s for the stranger, and pauses the limits for one more second.
-    @Test(arguments: [4_500, 7_000]) func theWaitCountsForNoTimeToLive(milliseconds: Int) throws {
+    @Test(.slow, arguments: [4_500, 7_000]) func theWaitCountsForNoTimeToLive(milliseconds: Int) throws {
         try declare(["x-message-ttl": .int32(2_000)])
         try cluster.killLeader()
         try worker.call(.publish("new"))
@@ -35,7 +36,7 @@ struct PausedLimitTests {
         #expect(try worker.drain() == (milliseconds == 4_500 ? ["held", "new"] : []))
     }
 
-    @Test func theMessagesOfTheWaitCountForNoLengthLimit() throws {
+    @Test(.slow) func theMessagesOfTheWaitCountForNoLengthLimit() throws {
         try declare(["x-max-length": .int32(2)])
         try worker.call(.methods(.qos(size: 0, count: 1, isGlobal: false)), .consume())
         try cluster.killLeader()
@@ -47,7 +48,7 @@ struct PausedLimitTests {
         #expect(try worker.drain() == ["g", "h"])
     }
 
-    @Test(arguments: [true, false]) func theMessagesOfADeadProcessReturnAtOnce(isKnown: Bool) throws {
+    @Test(.slow, arguments: [true, false]) func theMessagesOfADeadProcessReturnAtOnce(isKnown: Bool) throws {
         try declare([:])
         try worker.call(.consume())
         cluster.nodes.crash(cluster.leader, losesPower: false)

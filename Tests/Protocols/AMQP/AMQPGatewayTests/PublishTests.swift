@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Confirms, transactions and `close-ok` wait for the commit, and keep their order.
@@ -87,7 +88,7 @@ struct PublishTests {
         #expect(try client.cluster.connect().drain() == ["b"])
     }
 
-    @Test func aLeaderWithoutAMajorityPromisesNothingAndCloses() throws {
+    @Test(.slow) func aLeaderWithoutAMajorityPromisesNothingAndCloses() throws {
         let cluster = try AMQPCluster(count: 3)
         let clients = try (0..<6).map { _ in try cluster.connect(declaring: "q") }
         try clients[1].call(.methods(.txSelect))

@@ -7,6 +7,7 @@ import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// A follower's client consumes from the auto-delete queue `q`, which is bound to the auto-delete exchange `news`.
@@ -38,7 +39,8 @@ struct RedeclarationTests {
 
     private func killNode() { cluster.nodes.crash(victim, losesPower: false) }
 
-    @Test(arguments: [false, true]) func aDeclaredQueueStaysUntilItsNextConsumerEnds(changesLeader: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aDeclaredQueueStaysUntilItsNextConsumerEnds(changesLeader: Bool) throws
+    {
         killNode()
         try new.call(Self.queue)
         try new.call(.publish("job"))
@@ -50,7 +52,8 @@ struct RedeclarationTests {
         #expect(!hasQueue && !hasExchange)
     }
 
-    @Test(arguments: [false, true]) func aDeclaredExchangeOutlivesTheOldSessionsQueue(changesLeader: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aDeclaredExchangeOutlivesTheOldSessionsQueue(changesLeader: Bool) throws
+    {
         killNode()
         try new.call(Self.exchange)
         if changesLeader { try cluster.killLeader() }
@@ -58,7 +61,7 @@ struct RedeclarationTests {
         #expect(!hasQueue && hasExchange)
     }
 
-    @Test func aDeclaredExchangeOutlivesTheOldSessionsExclusiveQueue() throws {
+    @Test(.slow) func aDeclaredExchangeOutlivesTheOldSessionsExclusiveQueue() throws {
         try old.declare("own", .exclusive)
         try old.call(.methods(.queueBind(queue: "own", exchange: "news", key: ""), .cancel(consumer: "q")))
         killNode()
@@ -68,7 +71,7 @@ struct RedeclarationTests {
         #expect(try new.ending(after: .methods(.queueBind(queue: "own", exchange: "news", key: ""))) == "open")
     }
 
-    @Test func aCutOffNodesLateCloseDeletesNothingThatWasDeclaredSince() throws {
+    @Test(.slow) func aCutOffNodesLateCloseDeletesNothingThatWasDeclaredSince() throws {
         cluster.setLinks(of: victim, up: false)
         old.disconnect()
         try new.call(Self.queue)
@@ -78,7 +81,7 @@ struct RedeclarationTests {
         #expect(hasQueue)
     }
 
-    @Test(arguments: [false, true]) func aDeclarationBeforeTheConsumersEndKeepsNothing(nodeDies: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aDeclarationBeforeTheConsumersEndKeepsNothing(nodeDies: Bool) throws {
         try new.call(Self.exchange)
         try new.call(Self.queue)
         if nodeDies {

@@ -7,6 +7,7 @@ import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// A device sends all its reports with one id. The window of the queue `q` is a second.
@@ -29,7 +30,7 @@ struct ReportTests {
         }
     }
 
-    @Test func reportsThatAreDueTogetherAreNoRepeats() throws {
+    @Test(.slow) func reportsThatAreDueTogetherAreNoRepeats() throws {
         for (body, delay) in [("a", 7_000), ("b", 4_000), ("c", 1_000)] as [(String, Int32)] {
             try client.call(report(body, delay: delay), report(body, delay: delay))
             cluster.nodes.run(milliseconds: 3_000)
@@ -37,7 +38,7 @@ struct ReportTests {
         #expect(try client.drain().sorted() == ["a", "b", "c"])
     }
 
-    @Test(arguments: [nil, 1_000] as [Int32?]) func aSpoolsReportsAreComparedByItsTimes(delay: Int32?) throws {
+    @Test(.slow, arguments: [nil, 1_000] as [Int32?]) func aSpoolsReportsAreComparedByItsTimes(delay: Int32?) throws {
         let now = cluster.gateway.hub.agreedMilliseconds
         let times = Outbox.value(ofTimes: [now - 9_000, now - 8_500, now - 6_000, now - 3_000])
         let progress = ByteSlice.publish("", to: "holdfast.spool.test") {

@@ -6,6 +6,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastRecords
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 struct RightsTests {
@@ -85,7 +86,7 @@ struct RightsTests {
         cluster.apply(.quotas(.set(QuotaEntity(user: .named("ann"), client: nil), changes: [change])))
     }
 
-    @Test(arguments: ["", "e"]) func aNewDenialStopsAThrottledPublish(exchange: String) throws {
+    @Test(.slow, arguments: ["", "e"]) func aNewDenialStopsAThrottledPublish(exchange: String) throws {
         limit(.producerByteRate)
         let (client, large) = (try cluster.connect(user: "ann"), String(repeating: "x", count: 12_000))
         try client.call(.publish(large, "late", by: ByteString(exchange)))
@@ -164,7 +165,7 @@ struct RightsTests {
     }
 
     /// With `isDenied`, the client first has all rights, and a deny rule arrives while its connection is open.
-    @Test(arguments: [false, true]) func everyMethodIsRefusedWithoutARight(isDenied: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func everyMethodIsRefusedWithoutARight(isDenied: Bool) throws {
         let requests = Self.allMethods.compactMap { method in Self.request(like: method).map { (method, $0) } }
         #expect(requests.count >= 12)
         let clients = try requests.map { _ in try cluster.connect(user: isDenied ? "ann" : "eve") }

@@ -10,6 +10,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastQueues
@@ -88,7 +89,7 @@ private struct TieredStream {
 }
 
 struct StreamPackTests {
-    @Test(arguments: [false, true]) func eachStartAndFilterReadsPacksExactly(isAtFollower: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func eachStartAndFilterReadsPacksExactly(isAtFollower: Bool) throws {
         let rig = try TieredStream()
         let node = isAtFollower ? rig.cluster.follower : nil
         try rig.publish(0..<10)
@@ -105,7 +106,7 @@ struct StreamPackTests {
     }
 
     /// Schedule 17. The next leader has nothing in its cache.
-    @Test(arguments: [ObjectStoreError.Kind.refused, .notFound, .unreachable])
+    @Test(.slow, arguments: [ObjectStoreError.Kind.refused, .notFound, .unreachable])
     func aConsumerWaitsForAFailingBucket(kind: ObjectStoreError.Kind) throws {
         let rig = try TieredStream()
         try rig.publish(0..<30)
@@ -120,7 +121,7 @@ struct StreamPackTests {
     }
 
     /// Schedule 18.
-    @Test func consumersThatWaitForTheBucketHoldNoReadPermit() throws {
+    @Test(.slow) func consumersThatWaitForTheBucketHoldNoReadPermit() throws {
         let rig = try TieredStream()
         try rig.publish(0..<4)
         rig.bucket.faults.latency = 1_000...1_000
@@ -136,7 +137,7 @@ struct StreamPackTests {
     }
 
     /// The other queue shares the batches, at other offsets, and keeps them in old segments.
-    @Test func batchesOfAFanOutKeepTheStreamsOffsets() throws {
+    @Test(.slow) func batchesOfAFanOutKeepTheStreamsOffsets() throws {
         let rig = try TieredStream(bodyBytes: 3_000, segmentBytes: 16 << 10)
         try rig.writer.declare("r")
         for queue in ["q", "r"] as [ByteString] {
@@ -148,7 +149,7 @@ struct StreamPackTests {
         #expect(try rig.writer.drain("r") == rig.bodies(1..<30))
     }
 
-    @Test func theStreamsRetentionRetiresItsPacks() throws {
+    @Test(.slow) func theStreamsRetentionRetiresItsPacks() throws {
         let rig = try TieredStream(["x-max-age": .text("5s")])
         try rig.publish(0..<10)
         let packs = try #require(rig.partition).packs
@@ -158,7 +159,7 @@ struct StreamPackTests {
         #expect(rig.partition?.logStartOffset == 10 && rig.retired == packs.map(\.id))
     }
 
-    @Test func onlyConsentEndsTheSetting() throws {
+    @Test(.slow) func onlyConsentEndsTheSetting() throws {
         let rig = try TieredStream()
         try rig.publish(0..<10)
         let packs = try #require(rig.partition).packs

@@ -8,6 +8,7 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 struct StreamTests {
@@ -26,7 +27,7 @@ struct StreamTests {
             .consume(queue: "q", consumer: "", arguments: arguments))
     }
 
-    @Test func eachConsumerReadsFromItsOwnPosition() throws {
+    @Test(.slow) func eachConsumerReadsFromItsOwnPosition() throws {
         let cluster = try AMQPCluster(count: 3)
         let writer = try cluster.connect()
         try writer.call(Self.declare(), .publish("0", "1"))
@@ -51,7 +52,7 @@ struct StreamTests {
         #expect(try readers[0].replies().count == 1 && manager.checkInvariants() == nil)
     }
 
-    @Test func skippedMessagesTakeNoCreditAndTheFilterOutlivesTheLeader() throws {
+    @Test(.slow) func skippedMessagesTakeNoCreditAndTheFilterOutlivesTheLeader() throws {
         let cluster = try AMQPCluster(count: 3)
         let node = try #require(cluster.follower)
         let (reader, writer) = (try cluster.connect(to: node), try cluster.connect(to: node))
@@ -74,7 +75,9 @@ struct StreamTests {
         #expect(try reader.call(.ack(1)).delivered == ["b"])
     }
 
-    @Test(arguments: [false, true], [0, 2, 4, 7]) func consumersOutliveTheirLeader(kills: Bool, steps: Int) throws {
+    @Test(.slow, arguments: [false, true], [0, 2, 4, 7]) func consumersOutliveTheirLeader(kills: Bool, steps: Int)
+        throws
+    {
         let cluster = try AMQPCluster(count: 3)
         let node = try #require(cluster.follower)
         let (reader, late) = (try cluster.connect(to: node), try cluster.connect(to: node))
@@ -94,7 +97,7 @@ struct StreamTests {
         #expect(try #require(cluster.nodes.leader?.node?.replica.leader?.queues).checkInvariants() == nil)
     }
 
-    @Test func retentionRemovesTheOldestMessages() throws {
+    @Test(.slow) func retentionRemovesTheOldestMessages() throws {
         let cluster = try AMQPCluster(node: { $0.tasks.retentionCheckInterval = .milliseconds(500) })
         let (writer, slow) = (try cluster.connect(), try cluster.connect())
         try writer.call(Self.declare(with: ["x-max-length-bytes": .int32(40_000), "x-max-age": .text("5s")]))

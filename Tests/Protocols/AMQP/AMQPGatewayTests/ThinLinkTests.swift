@@ -7,6 +7,7 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastQueueSessions
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 /// Links between nodes that need seconds for the clients' messages.
@@ -31,7 +32,7 @@ struct ThinLinkTests {
     }
 
     /// Case 281: each message needs two seconds to reach the followers.
-    @Test func largeMessagesDeposeNoLeader() throws {
+    @Test(.slow) func largeMessagesDeposeNoLeader() throws {
         try publisher.call(.methods(.confirmSelect(noWait: false)))
         let before = terms
         cluster.nodes.network.bandwidths[cluster.leader.id] = 500
@@ -44,7 +45,7 @@ struct ThinLinkTests {
     }
 
     /// Case 285: the follower needs 20 seconds to copy a burst.
-    @Test func clientsOfAFollowerThatCopiesKeepTheirExclusiveQueues() throws {
+    @Test(.slow) func clientsOfAFollowerThatCopiesKeepTheirExclusiveQueues() throws {
         let consumer = try cluster.connect(to: follower)
         try consumer.declare("replies", [.exclusive])
         try consumer.call(.consume("replies"))
@@ -61,7 +62,7 @@ struct ThinLinkTests {
         #expect(applied[0] + 30 < applied[1] && resumed == 0)
     }
 
-    @Test(arguments: [false, true])
+    @Test(.slow, arguments: [false, true])
     func aNewConnectionAtAFollowerThatCopiesWaitsOnlyForChangesOfAccess(isAccessChanged: Bool) throws {
         cluster.nodes.network.bandwidths[follower.id] = 1_000
         for _ in 1...20 { try publisher.call(.publish(body)) }
@@ -75,7 +76,7 @@ struct ThinLinkTests {
     }
 
     /// The messages before the session need twelve seconds to reach the followers.
-    @Test func aRefusalBehindSlowCommitsDoesNotSayThatTheLeaderIsGone() throws {
+    @Test(.slow) func aRefusalBehindSlowCommitsDoesNotSayThatTheLeaderIsGone() throws {
         cluster.nodes.network.bandwidths[cluster.leader.id] = 500
         for _ in 1...6 { publisher.send(.publish(body)) }
         cluster.nodes.run(milliseconds: 500)
@@ -89,7 +90,7 @@ struct ThinLinkTests {
     }
 
     /// The deliveries hold up the statuses of the follower's other channels for seconds.
-    @Test func aBusyRelayIsNotSilent() throws {
+    @Test(.slow) func aBusyRelayIsNotSilent() throws {
         let consumer = try cluster.connect(to: follower)
         for _ in 1...15 { try publisher.call(.publish(body)) }
         cluster.nodes.network.bandwidths[follower.id] = 2_000

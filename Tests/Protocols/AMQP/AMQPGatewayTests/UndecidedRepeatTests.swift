@@ -8,6 +8,7 @@ import HoldfastNode
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// An open Kafka transaction has a message with the id "a" in the queue "q".
@@ -60,7 +61,7 @@ struct UndecidedRepeatTests {
         cluster.nodes.run(milliseconds: 6000)
     }
 
-    @Test func anotherUsersTransactionDoesNotStopASpool() throws {
+    @Test(.slow) func anotherUsersTransactionDoesNotStopASpool() throws {
         try abortTransaction("a", by: .anonymous)
         try beginTransaction("b", by: .user("eve"))
         try commitAsSpool("b")
@@ -71,7 +72,7 @@ struct UndecidedRepeatTests {
         #expect(try client.drain() == ["spooled"])
     }
 
-    @Test func aSpoolOutwaitsATransactionOfItsOwnUser() throws {
+    @Test(.slow) func aSpoolOutwaitsATransactionOfItsOwnUser() throws {
         try commitAsSpool("a")
         #expect(try client.replies().isEmpty)
         try abortTransaction("a", by: .anonymous)
@@ -79,7 +80,7 @@ struct UndecidedRepeatTests {
         #expect(try client.replies().map(\.method) == [.txCommitOk])
     }
 
-    @Test func waitsForSeveralTransactionsAddUp() throws {
+    @Test(.slow) func waitsForSeveralTransactionsAddUp() throws {
         try beginTransaction("b", by: .user("eve"))
         try client.call(.methods(.confirmSelect(noWait: false)))
         #expect(try client.call(repeated, .publish("second") { $0.messageID = "b" }).isEmpty)
@@ -89,7 +90,7 @@ struct UndecidedRepeatTests {
         #expect(try client.replies().contains { if case .nack(2, _, _) = $0.method { true } else { false } })
     }
 
-    @Test func confirmedRepeatsGetTheirNacksAfterOneWait() throws {
+    @Test(.slow) func confirmedRepeatsGetTheirNacksAfterOneWait() throws {
         try client.call(.methods(.confirmSelect(noWait: false)))
         #expect(try client.call(repeated, repeated, .publish("later", to: "other")).isEmpty)
         cluster.nodes.run(milliseconds: 6000)
@@ -100,7 +101,7 @@ struct UndecidedRepeatTests {
         #expect(cluster.gateway.hub.replica.leader?.hasOpenTransactions == true)
     }
 
-    @Test(arguments: [false, true]) func aRepeatWithoutAConfirmClosesItsChannel(inTransaction: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aRepeatWithoutAConfirmClosesItsChannel(inTransaction: Bool) throws {
         if inTransaction { try client.call(.methods(.txSelect)) }
         #expect(try client.ending(after: repeated, inTransaction ? .methods(.txCommit) : .empty) == "open")
         cluster.nodes.run(milliseconds: 6000)

@@ -2,6 +2,7 @@ import HoldfastAMQPWire
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// A message becomes ready one commit after its publish. Clients must not be able to tell.
@@ -25,7 +26,7 @@ struct WaitingConsumerTests {
         }
     }
 
-    @Test func aRequestIsAnsweredWhileAConsumerWorksOffABacklog() throws {
+    @Test(.slow) func aRequestIsAnsweredWhileAConsumerWorksOffABacklog() throws {
         let cluster = try AMQPCluster()
         let (client, consumer) = (try cluster.connect(declaring: "q"), try cluster.connect())
         try consumer.call(.consume("q", .noAck))

@@ -8,6 +8,7 @@ import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// The delayed exchange "e" and "amq.fanout" lead to the queues "q" and "full". The latter holds two messages.
@@ -40,7 +41,8 @@ struct WaitingListTests {
         return [report?.ready, report?.waitingForRoom]
     }
 
-    @Test(arguments: [false, true]) func dueMessagesFollowInOrderAsSoonAsThereIsRoom(changesLeader: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func dueMessagesFollowInOrderAsSoonAsThereIsRoom(changesLeader: Bool) throws
+    {
         let bodies = (0..<20).map { "\($0)" }
         try client.call(.joined(bodies.map { delayed($0) }))
         cluster.nodes.run(milliseconds: 500)
@@ -53,14 +55,14 @@ struct WaitingListTests {
         #expect(counts == [0, 0])
     }
 
-    @Test(arguments: [(1_000, 50), (100, 20), (2_000, 1_100)] as [(Int32, Int32)])
+    @Test(.slow, arguments: [(1_000, 50), (100, 20), (2_000, 1_100)] as [(Int32, Int32)])
     func aShortDelayDoesNotWaitBehindALongerOne(long: Int32, short: Int32) throws {
         try client.call(delayed("long", by: long), delayed("short", by: short))
         cluster.nodes.run(milliseconds: 2_500)
         #expect(try client.drain() == ["short", "long"])
     }
 
-    @Test func aSpoolsMessagesReachTheOtherQueueAndWaitForTheFullOne() throws {
+    @Test(.slow) func aSpoolsMessagesReachTheOtherQueueAndWaitForTheFullOne() throws {
         try client.declare("holdfast.spool.test", [], [:])
         try client.call(.methods(.txSelect))
         let progress = ByteSlice.publish("", to: "holdfast.spool.test") { $0.headers = [Outbox.outcomeHeader: .void] }
@@ -74,7 +76,7 @@ struct WaitingListTests {
     }
 
     /// The window is over between the second and the third message with the id, but they would enter together.
-    @Test func repeatsAreJudgedWhenTheyEnterTheList() throws {
+    @Test(.slow) func repeatsAreJudgedWhenTheyEnterTheList() throws {
         try client.call(delayed("a"), delayed("b"), delayed("first", id: "x"), delayed("repeat", id: "x"))
         cluster.nodes.run(milliseconds: 5_000)
         try client.call(delayed("later", id: "x"))

@@ -11,6 +11,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// A worker takes a job from the queue "q", publishes a result to "r", and acks the job without waiting.
@@ -38,7 +39,8 @@ struct WorkerTests {
     // MARK: Nacks
 
     /// Schedule 16.
-    @Test(arguments: [false, true], [false, true]) func aJobComesAgainWithoutALeader(isLate: Bool, rejects: Bool) throws
+    @Test(.slow, arguments: [false, true], [false, true]) func aJobComesAgainWithoutALeader(isLate: Bool, rejects: Bool)
+        throws
     {
         let cluster = try AMQPCluster(count: 3, clients: { $0.sessionTimeouts.block = .seconds(1) })
         let node = try #require(cluster.follower)
@@ -108,7 +110,7 @@ struct WorkerTests {
     }
 
     /// Schedule 17.
-    @Test(arguments: [0, 2, 4, 6, 10, 16]) func aRefusalKeepsItsJobAtTheNextLeader(steps: Int) throws {
+    @Test(.slow, arguments: [0, 2, 4, 6, 10, 16]) func aRefusalKeepsItsJobAtTheNextLeader(steps: Int) throws {
         let cluster = try AMQPCluster(count: 3)
         let worker = try cluster.connect(to: cluster.follower, declaring: "q")
         try worker.declare("r", [], Self.oneMessage)
@@ -123,7 +125,9 @@ struct WorkerTests {
     // MARK: Low disks
 
     /// The ack waits at the leader. If `isDeferred`, an earlier publish of another channel keeps it in the gateway.
-    @Test(arguments: [false, true], [false, true]) func anAckWaitsForItsResult(isDeferred: Bool, leaves: Bool) throws {
+    @Test(.slow, arguments: [false, true], [false, true]) func anAckWaitsForItsResult(isDeferred: Bool, leaves: Bool)
+        throws
+    {
         let (cluster, worker) = try start()
         try worker.call(.publish("job"), .get, .methods(.channelOpen, on: 2))
         leave(kibibytes: 500, in: cluster)

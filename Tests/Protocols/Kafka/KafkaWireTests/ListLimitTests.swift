@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaWire
@@ -7,7 +8,7 @@ struct ListLimitTests {
     private static let zeros = ByteSlice([UInt8](repeating: 0, count: 8 << 20))
 
     /// Each list of each request gets a count just above its limit, and enough bytes for so many elements.
-    @Test(arguments: ApiCase.all) func everyListOfARequestIsLimited(_ api: ApiCase) {
+    @Test(.slow, arguments: ApiCase.all) func everyListOfARequestIsLimited(_ api: ApiCase) {
         for version in [api.versions.lowerBound, api.versions.upperBound] {
             for start in 0..<2 { checkLists(api.request, version: version, TestValues(counting: start)) }
         }

@@ -2,6 +2,7 @@ import Glibc
 import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Malformed bytes may cause an error, but must never stop the process.
@@ -14,7 +15,7 @@ struct MalformedBytesTests {
         }
     }
 
-    @Test(arguments: ApiCase.all) func truncationAtEveryByteIsRefused(_ api: ApiCase) {
+    @Test(.slow, arguments: ApiCase.all) func truncationAtEveryByteIsRefused(_ api: ApiCase) {
         for version in api.versions {
             truncate(api.request, version: version)
             truncate(api.response, version: version)
@@ -35,7 +36,7 @@ struct MalformedBytesTests {
     }
 
     /// If a mutated message can still be decoded, encoding and decoding it again must give the same value.
-    @Test(arguments: ApiCase.all) func mutatedBytesNeverTrap(_ api: ApiCase) throws {
+    @Test(.slow, arguments: ApiCase.all) func mutatedBytesNeverTrap(_ api: ApiCase) throws {
         var random = SplitMix64(seed: UInt64(api.key.rawValue))
         var accepted = 0
         let perVersion = 10_000 / api.versions.count + 1
@@ -85,7 +86,7 @@ struct MalformedBytesTests {
         return bytes
     }
 
-    @Test func randomFramesNeverTrap() {
+    @Test(.slow) func randomFramesNeverTrap() {
         var random = SplitMix64(seed: 99)
         var refused = 0
         for round in 0..<20_000 {
@@ -100,7 +101,7 @@ struct MalformedBytesTests {
     }
 
     /// Overwrites every position with extreme counts, because any position may hold a count or length.
-    @Test(arguments: ApiCase.all) func extremeCountsNeverTrap(_ api: ApiCase) {
+    @Test(.slow, arguments: ApiCase.all) func extremeCountsNeverTrap(_ api: ApiCase) {
         for version in api.versions {
             overwriteEverywhere(api.request, version: version)
             overwriteEverywhere(api.response, version: version)

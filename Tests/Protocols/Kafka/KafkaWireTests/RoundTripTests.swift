@@ -1,11 +1,12 @@
 import HoldfastBytes
 import HoldfastKafkaWire
+import HoldfastTestTiers
 import Testing
 
 /// Tests that decoding gives back what was encoded. They cannot find a field in the wrong place, because decoder and
 /// encoder share one description of each message. `GoldenFrameTests` finds such errors.
 struct RoundTripTests {
-    @Test(arguments: ApiCase.all) func everyVersionRoundTrips(_ api: ApiCase) throws {
+    @Test(.slow, arguments: ApiCase.all) func everyVersionRoundTrips(_ api: ApiCase) throws {
         for version in api.versions {
             for seed in 0..<20 {
                 try roundTrip(api.request, version: version, seed: seed)

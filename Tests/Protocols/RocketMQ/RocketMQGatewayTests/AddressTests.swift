@@ -3,6 +3,7 @@ import HoldfastNode
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -20,7 +21,7 @@ struct AddressTests {
     }
 
     /// The followers of `RocketMQCluster` know that node 1 advertises node1:9801, and so on.
-    @Test func aNodeWithoutALeaderClosesConnectionsOnlyIfItsAddressIsShared() throws {
+    @Test(.slow) func aNodeWithoutALeaderClosesConnectionsOnlyIfItsAddressIsShared() throws {
         let cluster = try cluster(at: Endpoint(host: "node1", port: 9801), ipv4: "10.0.0.1")
         let (alone, sharing) = (cluster.nodes.member(1), cluster.nodes.member(2))
         let clients = try [alone, sharing].map { try cluster.connect(to: $0) }

@@ -9,6 +9,7 @@ import HoldfastPorts
 import HoldfastRecords
 import HoldfastRocketMQWire
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -253,7 +254,7 @@ struct AdminTests {
         #expect(try text(client, .getAllTopicConfig, ["topicSeq": -1, "maxTopicNum": 2]) == "error 1")
     }
 
-    @Test func theSettingsOfManyTopicsAreListed() throws {
+    @Test(.slow) func theSettingsOfManyTopicsAreListed() throws {
         let cluster = try RocketMQCluster(count: 1, node: { $0.log.segmentBytes = 8 << 20 })
         let hub = try cluster.hub
         let commands = try (0..<20_000).map {

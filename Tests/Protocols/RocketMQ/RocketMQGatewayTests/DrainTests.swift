@@ -5,6 +5,7 @@ import HoldfastPorts
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -31,7 +32,7 @@ struct DrainTests {
         #expect(cluster.leader.node?.replica.membership.isLeaving(leaving.id) == false)
     }
 
-    @Test(arguments: [false, true]) func onlyASharedAddressMakesClientsConnectAgain(isShared: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func onlyASharedAddressMakesClientsConnectAgain(isShared: Bool) throws {
         let cluster = try RocketMQCluster(rocketMQ: {
             $0.drainTime = .seconds(4)
             guard isShared else { return }

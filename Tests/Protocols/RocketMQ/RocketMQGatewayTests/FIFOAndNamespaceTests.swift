@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastOperations
 import HoldfastRocketMQWire
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -77,7 +78,7 @@ struct FIFOAndNamespaceTests {
         return try JSONValue(body: config.body)["consumeMessageOrderly"]?.flag
     }
 
-    @Test func aFIFOTopicKeepsItsOrderAlsoForAnOrdinaryGroup() throws {
+    @Test(.slow) func aFIFOTopicKeepsItsOrderAlsoForAnOrdinaryGroup() throws {
         #expect(try update("orders", "+message.type=FIFO") == "FIFO")
         #expect(try updateGroup(isOrdered: false) == false)
         for step in ["created", "paid"] as [ByteString] { #expect(try send(step, to: "orders", key: "7") == .ok) }
@@ -128,7 +129,7 @@ struct FIFOAndNamespaceTests {
     }
 
     /// A consumer that has begun without order may connect again. It then ignores the flag in its settings.
-    @Test(arguments: [false, true]) func aPushConsumerGetsOneOrderedMessageAtATime(hasSettings: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aPushConsumerGetsOneOrderedMessageAtATime(hasSettings: Bool) throws {
         var (settings, request, headers) = (ProtobufWriter(), ProtobufWriter(), CallHeaders())
         settings.message(2) { own in
             own.integer(1, 2)
@@ -149,7 +150,7 @@ struct FIFOAndNamespaceTests {
         #expect(bodies == ["created"])
     }
 
-    @Test func namespacesShareNoMessages() throws {
+    @Test(.slow) func namespacesShareNoMessages() throws {
         for space in ["live", "staging"] as [ByteString] { try cluster.createTopic("\(space).t") }
         #expect(try send("order", in: "live") == .ok)
         #expect(try [receive(in: "staging"), receive()].allSatisfy { $0 == nil })

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastRocketMQWire
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 /// Each request and each call of the user "eve", with the ids of the user "shop". The switches have a case for each, so
@@ -119,7 +120,7 @@ struct ForeignIDTests {
         #expect(try shop.remoting.take { $0.requestCode == .checkTransactionState }.count > 1)
     }
 
-    @Test func noRequestReachesAnotherUserByItsIDs() throws {
+    @Test(.slow) func noRequestReachesAnotherUserByItsIDs() throws {
         let before = try shop.state()
         var clients: [RocketMQClient] = []
         for code in RequestCode.allCases {
@@ -138,7 +139,7 @@ struct ForeignIDTests {
         try shop.goOn()
     }
 
-    @Test func noCallReachesAnotherUserByItsIDs() throws {
+    @Test(.slow) func noCallReachesAnotherUserByItsIDs() throws {
         let before = try shop.state()
         var clients: [RocketMQClient] = []
         for method in GRPCMethod.allCases {

@@ -4,13 +4,14 @@ import HoldfastDigests
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRocketMQWire
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
 
 /// The cases that need a simulated clock or another host. cluster/tests has the others.
 @Suite struct GRPCTests {
-    @Test func aMessageIsRenewedUntilItsConsumerFallsSilent() throws {
+    @Test(.slow) func aMessageIsRenewedUntilItsConsumerFallsSilent() throws {
         let cluster = try RocketMQCluster(count: 1)
         let holder = try cluster.connectGRPC()
         var codes = [try holder.code(.sendMessage), try holder.code(.receiveMessage)]
@@ -80,7 +81,7 @@ import Testing
         #expect(headers.signedMilliseconds == 1_700_000_000_000)
     }
 
-    @Test func aStreamOutlivesItsSignature() throws {
+    @Test(.slow) func aStreamOutlivesItsSignature() throws {
         let cluster = try RocketMQCluster(count: 1)
         // This signature expires one minute after the start.
         let headers = try signedHeaders(cluster, date: "20231114T075920Z")

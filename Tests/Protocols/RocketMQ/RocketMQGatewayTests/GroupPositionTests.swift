@@ -8,6 +8,7 @@ import HoldfastQueues
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -171,7 +172,7 @@ struct GroupPositionTests {
         #expect(try cluster.hub.broker.position(ofGroup: "g", in: try cluster.key()) == nil)
     }
 
-    @Test func popGetsTheRetriesAndDeadLettersOfPullingUnderTheirOwnTopic() throws {
+    @Test(.slow) func popGetsTheRetriesAndDeadLettersOfPullingUnderTheirOwnTopic() throws {
         try cluster.createTopic("other")
         let locators = try client.call(.pull(from: 0)).pulled.map(\.locator)
         try client.call(.sendBack(locators[0], level: 1))
@@ -207,7 +208,7 @@ struct GroupPositionTests {
         #expect(try !hasMessages())
     }
 
-    @Test func aConsumerThatPullsItsRetriesPopsNone() throws {
+    @Test(.slow) func aConsumerThatPullsItsRetriesPopsNone() throws {
         try commit(5)
         try client.call(.sendBack(Locator(try cluster.key(), offset: 0).rawValue, level: -1))
         try client.call(.join("java") { $0.subscriptions.append(.init(topic: "%RETRY%g")) })
@@ -216,7 +217,7 @@ struct GroupPositionTests {
 
     // MARK: Redrives
 
-    @Test func aRedriveGivesACopyAlthoughTheOriginalIsGone() throws {
+    @Test(.slow) func aRedriveGivesACopyAlthoughTheOriginalIsGone() throws {
         try set("holdfast.delivery.limit", "1")
         try settle(try #require(try pop(1).first), .changeInvisibleTime)
         cluster.run(milliseconds: 1_500)
@@ -229,7 +230,9 @@ struct GroupPositionTests {
         #expect(try client.call(.pull(from: 1, of: "%RETRY%g")).pulled.first?.properties["RETRY_TOPIC"]?.text == "t")
     }
 
-    @Test(arguments: [false, true]) func aShareGroupKeepsADeadLetterWhoseOffsetHasAnotherRecord(isSame: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aShareGroupKeepsADeadLetterWhoseOffsetHasAnotherRecord(isSame: Bool)
+        throws
+    {
         try rejectFirst()
         try cluster.apply(.topics(.delete(try cluster.key().topic)))
         try cluster.createTopic("t", ["retention.ms": "-1"])
@@ -238,7 +241,8 @@ struct GroupPositionTests {
         #expect(try cluster.hub.broker.size(ofTopic: cluster.key(".DLQ.g").topic).records == (isSame ? 0 : 1))
     }
 
-    @Test(arguments: [false, true]) func aDeadLetterStaysIfOrdinaryConsumersHaveTakenOver(hasJoined: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aDeadLetterStaysIfOrdinaryConsumersHaveTakenOver(hasJoined: Bool) throws
+    {
         try cluster.apply(.topics(.delete(try cluster.key().topic)))
         try cluster.createTopic("t", ["retention.ms": "-1"])
         try cluster.append(kafka: .batch(["a"]))
@@ -249,7 +253,8 @@ struct GroupPositionTests {
         #expect(try redrive() == (hasJoined ? 0 : 1))
     }
 
-    @Test(arguments: Commit.allCases) func aCommitMakesARedrivenOriginalADeadLetterAgain(_ order: Commit) throws {
+    @Test(.slow, arguments: Commit.allCases) func aCommitMakesARedrivenOriginalADeadLetterAgain(_ order: Commit) throws
+    {
         try cluster.apply(.topics(.delete(try cluster.key().topic)))
         try cluster.createTopic("t", ["retention.ms": "-1"])
         try cluster.append(kafka: .batch(["a", "b", "c"]))
@@ -287,7 +292,7 @@ struct GroupPositionTests {
         #expect(try cluster.hub.broker.subscriptions.has(group: "g") == (order != .backward))
     }
 
-    @Test func kafkasConsumersCannotTakeOverAGroupWithPendingCopies() throws {
+    @Test(.slow) func kafkasConsumersCannotTakeOverAGroupWithPendingCopies() throws {
         try commit(5)
         try client.call(.sendBack(Locator(try cluster.key(), offset: 0).rawValue, level: -1))
         #expect(try redrive() == 1)
@@ -298,7 +303,7 @@ struct GroupPositionTests {
         try consumer.join()
     }
 
-    @Test(arguments: [false, true]) func aDeadLetterOfPullingStaysWhileKafkaUsesTheGroup(isShared: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aDeadLetterOfPullingStaysWhileKafkaUsesTheGroup(isShared: Bool) throws {
         try commit(5)
         try client.call(.sendBack(Locator(try cluster.key(), offset: 0).rawValue, level: -1))
         let consumer = try KafkaGroupClient(cluster)
@@ -306,7 +311,7 @@ struct GroupPositionTests {
         #expect(try redrive() == 0 && cluster.bodies(".DLQ.g") == ["a"])
     }
 
-    @Test func retentionDeletesOnlyFinishedRetries() throws {
+    @Test(.slow) func retentionDeletesOnlyFinishedRetries() throws {
         let cluster = try RocketMQCluster(node: { $0.tasks.retentionCheckInterval = .milliseconds(100) })
         let common = ConfigChange(name: "log.retention.ms", value: "1")
         try cluster.apply(.configuration(.set(.brokers, changes: [common], replacesAll: false)))
@@ -320,7 +325,7 @@ struct GroupPositionTests {
         #expect(try cluster.hub.broker.partition(key)?.logStartOffset == 1)
     }
 
-    @Test func eachLeaderCountsTheRetriesThatWaitForTheirDelay() throws {
+    @Test(.slow) func eachLeaderCountsTheRetriesThatWaitForTheirDelay() throws {
         for (offset, level) in [(0, 2), (1, 18), (2, 18)] as [(Int64, Int32)] {
             try client.call(.sendBack(Locator(try cluster.key(), offset: offset).rawValue, level: level))
         }
@@ -334,14 +339,14 @@ struct GroupPositionTests {
         #expect(try count(after: 5_000) == 2)
     }
 
-    @Test func aShareConsumerJoinsAgainAlthoughALateRetryHasCome() throws {
+    @Test(.slow) func aShareConsumerJoinsAgainAlthoughALateRetryHasCome() throws {
         #expect(try share().isEmpty)
         try cluster.createTopic(".RETRY.g")
         try cluster.append(kafka: .batch(["retry"]), to: ".RETRY.g")
         try KafkaGroupClient(cluster).joinShareGroup()
     }
 
-    @Test func theOwnerOfATopicCannotDropARedrivenOriginal() throws {
+    @Test(.slow) func theOwnerOfATopicCannotDropARedrivenOriginal() throws {
         try cluster.apply(.topics(.delete(try cluster.key().topic)))
         try cluster.createTopic("t", ["retention.ms": "-1"])
         try cluster.append(kafka: .batch(["a"]))
@@ -359,7 +364,7 @@ struct GroupPositionTests {
         #expect(try cluster.hub.broker.size(ofTopic: cluster.key(".DLQ.g").topic).records == 1)
     }
 
-    @Test func aDeadLetterStaysWhileAShareGroupHasNotReachedItsOriginal() throws {
+    @Test(.slow) func aDeadLetterStaysWhileAShareGroupHasNotReachedItsOriginal() throws {
         try cluster.apply(.topics(.delete(try cluster.key().topic)))
         try cluster.createTopic("t", ["retention.ms": "-1"])
         try cluster.append(kafka: .batch(["a"]))
@@ -368,7 +373,7 @@ struct GroupPositionTests {
         #expect(try redrive() == 0)
     }
 
-    @Test func aGroupThatReadsTheDeadLettersOfAnotherGetsItsRetries() throws {
+    @Test(.slow) func aGroupThatReadsTheDeadLettersOfAnotherGetsItsRetries() throws {
         try client.call(.sendBack(Locator(try cluster.key(), offset: 0).rawValue, level: -1))
         try cluster.createTopic(".DLQ.h")
         try client.call(.join("c"))
@@ -404,7 +409,7 @@ struct GroupPositionTests {
         #expect(isDone)
     }
 
-    @Test(arguments: Tool.allCases) func eachToolResetsAGroupThatPops(_ tool: Tool) throws {
+    @Test(.slow, arguments: Tool.allCases) func eachToolResetsAGroupThatPops(_ tool: Tool) throws {
         #expect(try work(3) == "abc")
         try reset(to: 0, with: tool)
         #expect(try client.offset(.queryOffset()) == 0 && work(2) == "ab")
@@ -412,7 +417,7 @@ struct GroupPositionTests {
         #expect(try client.offset(.queryOffset()) == 4 && work() == "e")
     }
 
-    @Test(arguments: [(1, "abcde"), (-1, "")] as [(Int64, String)])
+    @Test(.slow, arguments: [(1, "abcde"), (-1, "")] as [(Int64, String)])
     func aResetByTimeMovesAGroupOfGRPCConsumers(timestamp: Int64, expected: String) throws {
         let grpc = try cluster.connectGRPC()
         #expect(try work(2, by: grpc) == "ab")
@@ -421,7 +426,7 @@ struct GroupPositionTests {
         #expect(try work(9, by: grpc) == expected)
     }
 
-    @Test func kafkasToolForConsumerGroupsLetsAShareGroupSkipRecords() throws {
+    @Test(.slow) func kafkasToolForConsumerGroupsLetsAShareGroupSkipRecords() throws {
         try set("share.auto.offset.reset", "earliest")
         #expect(try share().count == 1)
         try cluster.append(kafka: .batch(["bad", "good"]))
@@ -429,7 +434,7 @@ struct GroupPositionTests {
         #expect(try share().flatMap(\.deliveries.ranges).map(\.offsets) == [6..<7])
     }
 
-    @Test func aResetThatHasWaitedInAStalledNodeIsRefused() throws {
+    @Test(.slow) func aResetThatHasWaitedInAStalledNodeIsRefused() throws {
         try work(3)
         cluster.nodes.clock.advance(milliseconds: 3_000)
         #expect(try client.code(.commit(0)) == .serviceNotAvailable)
@@ -448,7 +453,7 @@ struct GroupPositionTests {
         #expect(groups == #"{"groupList":["g"]}"#)
     }
 
-    @Test(arguments: [Tool.mqadmin, .kafkaCommit, .kafkaShareReset, .api])
+    @Test(.slow, arguments: [Tool.mqadmin, .kafkaCommit, .kafkaShareReset, .api])
     func theResetOfOnePartitionLeavesTheOthersToTheSettings(_ tool: Tool) throws {
         try cluster.append(kafka: .batch(["old"]), to: "t", 1)
         try set("share.auto.offset.reset", "latest")
@@ -459,7 +464,7 @@ struct GroupPositionTests {
 
     // MARK: Topics that are created anew
 
-    @Test func aRunningConsumerReadsANewTopicFromItsStart() throws {
+    @Test(.slow) func aRunningConsumerReadsANewTopicFromItsStart() throws {
         try client.call(.join("c"))
         try commit(2)
         try recreateTopic(with: .batch(["x", "y", "z"]))
@@ -472,7 +477,7 @@ struct GroupPositionTests {
         #expect(try cluster.committedOffset == 0 && client.pull(.pull(from: 2)) == "0 next 3 z")
     }
 
-    @Test func anOldOffsetOnANewConnectionSkipsNothingInANewTopic() throws {
+    @Test(.slow) func anOldOffsetOnANewConnectionSkipsNothingInANewTopic() throws {
         try commit(2)
         try recreateTopic(with: .batch(["x", "y", "z"]))
         let other = try cluster.connect(to: cluster.followers[1])
@@ -481,7 +486,7 @@ struct GroupPositionTests {
         #expect(try other.pull(.pull(from: 2)) == "21 next 0")
     }
 
-    @Test func aShareGroupReadsANewTopicFromItsStartAndADeletedGroupDoesNot() throws {
+    @Test(.slow) func aShareGroupReadsANewTopicFromItsStartAndADeletedGroupDoesNot() throws {
         #expect(try share().isEmpty)
         try recreateTopic(with: .batch(["x"]))
         let restored = try Broker(snapshot: .joined(cluster.hub.broker.encodeSnapshot()))

@@ -7,6 +7,7 @@ import HoldfastOperations
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -14,7 +15,7 @@ import Testing
 struct GroupTests {
     // MARK: Members
 
-    @Test func membersOfAllNodesAreListedAndToldOfChanges() throws {
+    @Test(.slow) func membersOfAllNodesAreListedAndToldOfChanges() throws {
         let cluster = try RocketMQCluster(rocketMQ: { $0.consumers.memberLifetime = .seconds(3) })
         let (a, b, b2) = (try cluster.connect(), try cluster.connect(to: cluster.leader), try cluster.connect())
         #expect(try a.code(.listMembers) == .systemError)
@@ -34,7 +35,7 @@ struct GroupTests {
         #expect(try !cluster.hub.offsets.hasMembers("g"))
     }
 
-    @Test func schedule13ANewLeaderWaitsForTheReportsOfOtherNodes() throws {
+    @Test(.slow) func schedule13ANewLeaderWaitsForTheReportsOfOtherNodes() throws {
         let cluster = try RocketMQCluster(count: 5, rocketMQ: { $0.consumers.reportWait = .seconds(2) })
         let (a, b) = (try cluster.connect(), try cluster.connect(to: cluster.followers[1]))
         for (client, id) in [(a, "a"), (b, "b")] { try client.call(.join(id)) }
@@ -64,7 +65,7 @@ struct GroupTests {
         #expect(Set(warnings.joined().split(separator: " ")).isSuperset(of: ["g", #""x||y""#, #""z""#]))
     }
 
-    @Test func withoutALeaderNoResponseMisleadsAClient() throws {
+    @Test(.slow) func withoutALeaderNoResponseMisleadsAClient() throws {
         let cluster = try RocketMQCluster()
         let client = try cluster.connect()
         try client.call(.join("a"))
@@ -103,7 +104,7 @@ struct GroupTests {
         }
     }
 
-    @Test func offsetsInPullsOnlyRiseAndRepeatsAreNotLogged() throws {
+    @Test(.slow) func offsetsInPullsOnlyRiseAndRepeatsAreNotLogged() throws {
         let cluster = try RocketMQCluster()
         let client = try cluster.connect()
         let pull = { (offset: Int64) in

@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRocketMQWire
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -19,7 +20,7 @@ struct HangUpTests {
         try client.call(.send("first"))
     }
 
-    @Test(arguments: [false, true]) func aCutOffNodeKeepsOnlyTheSendsOfClientsThatStay(hangsUp: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aCutOffNodeKeepsOnlyTheSendsOfClientsThatStay(hangsUp: Bool) throws {
         let follower = cluster.followers[0]
         cluster.isolate(follower)
         cluster.run(milliseconds: 2_000)
@@ -39,7 +40,7 @@ struct HangUpTests {
         #expect(try client.code(.send("old")) == .serviceNotAvailable)
     }
 
-    @Test(arguments: [false, true]) func aWaitForAQuotaCountsOnlyIfTheClientHasHungUp(hangsUp: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aWaitForAQuotaCountsOnlyIfTheClientHasHungUp(hangsUp: Bool) throws {
         let link = try #require(client.link)
         link.holdsForQuota = true
         link.hold(RemotingCommand.send("held").encoded.dropFirst(4))
@@ -67,7 +68,7 @@ struct HangUpTests {
         #expect(try cluster.bodies("d") == ["created", "paid"] + (isOn ? [] : ["created"]))
     }
 
-    @Test func aLinkThatPausesOftenAgesOnlyByItsLastPause() throws {
+    @Test(.slow) func aLinkThatPausesOftenAgesOnlyByItsLastPause() throws {
         let link = try #require(client.link)
         for _ in 0..<5 {
             (client.queuedBytes, client.hasUnreadInput) = (link.hub.settings.maximumQueuedBytes + 1, false)

@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastRocketMQWire
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -23,7 +24,7 @@ extension RocketMQClient {
 }
 
 struct LockTests {
-    @Test func schedule11ALockOutlivesItsLeaderAndEndsWithoutRenewals() throws {
+    @Test(.slow) func schedule11ALockOutlivesItsLeaderAndEndsWithoutRenewals() throws {
         let cluster = try RocketMQCluster(rocketMQ: { $0.consumers.lockLifetime = .seconds(2) })
         let (a, b) = (try cluster.connect(), try cluster.connect(to: cluster.followers[1]))
         #expect(try a.lock("a", [0, 7]) == [0])

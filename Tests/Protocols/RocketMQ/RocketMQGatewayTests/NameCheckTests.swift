@@ -8,6 +8,7 @@ import HoldfastQueues
 import HoldfastRocketMQWire
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -76,7 +77,7 @@ struct NameCheckTests {
         return shards
     }
 
-    @Test func aSendCreatesNoTopicThatAnotherShardHasJustCreated() throws {
+    @Test(.slow) func aSendCreatesNoTopicThatAnotherShardHasJustCreated() throws {
         let shards = try shardsWithOldStatuses()
         try shards[1].createTopic("one")
         try shards[1].declareQueue("jobs")
@@ -94,7 +95,7 @@ struct NameCheckTests {
         #expect(!overrides.contains { $0.name == ConfigEntry.notSpread.name })
     }
 
-    @Test(arguments: Creation.allCases, Creation.allCases)
+    @Test(.slow, arguments: Creation.allCases, Creation.allCases)
     func theLowerShardGoesFirstIfTwoWantOneName(first: Creation, second: Creation) throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
         let lower = begin(first, ["x"], at: try shards[0].hub)
@@ -107,7 +108,7 @@ struct NameCheckTests {
     }
 
     /// The creation in shard 1 has raised the tickets of shard 0, so shard 1 goes first.
-    @Test func aTopicIsNotSpreadWhileItGetsFIFO() throws {
+    @Test(.slow) func aTopicIsNotSpreadWhileItGetsFIFO() throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
         try shards[1].createTopic("x")
         shards.run()
@@ -121,7 +122,7 @@ struct NameCheckTests {
     }
 
     /// Overlapping requests keep the name reserved without a gap.
-    @Test(arguments: [0, 1]) func aStreamOfRequestsDoesNotStarveAnotherShard(busy: Int) throws {
+    @Test(.slow, arguments: [0, 1]) func aStreamOfRequestsDoesNotStarveAnotherShard(busy: Int) throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
         let hub = try shards[busy].hub
         var pending: Pending?
@@ -136,7 +137,7 @@ struct NameCheckTests {
 
     /// The requests of the other shards create nothing, like those over a quota. Each shard gets 100 in a second.
     /// A wrong query may have brought the highest ticket before.
-    @Test(arguments: [(0, 0), (3, 0), (3, .max)] as [(Int, UInt64)])
+    @Test(.slow, arguments: [(0, 0), (3, 0), (3, .max)] as [(Int, UInt64)])
     func streamsInSeveralShardsDelayARequestOnlyBriefly(victim: Int, ticket: UInt64) throws {
         let shards = try ShardRig(count: 4)
         let hubs = try (0..<4).map { try shards[$0].hub }
@@ -154,7 +155,7 @@ struct NameCheckTests {
         #expect(pending?.errors == [nil])
     }
 
-    @Test func oneUsersChangesDoNotMakeARoundLarge() throws {
+    @Test(.slow) func oneUsersChangesDoNotMakeARoundLarge() throws {
         let shards = try ShardRig()
         let hub = try shards[0].hub
         try shards[0].createTopic("x")
@@ -171,7 +172,7 @@ struct NameCheckTests {
     }
 
     /// Shard 1 has answers for its first names when shard 0 reserves all of them. So shard 1 goes first.
-    @Test func requestsWithManyNamesDoNotWaitForEachOther() throws {
+    @Test(.slow) func requestsWithManyNamesDoNotWaitForEachOther() throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 30)
         let names = (100..<170).map { ByteString("\($0)" + String(repeating: "n", count: 240)) }
         let higher = begin(.bySpool, names, at: try shards[1].hub)
@@ -182,7 +183,7 @@ struct NameCheckTests {
     }
 
     /// Each shard has more names that the other has reserved than fit one query.
-    @Test func reservedNamesDoNotKeepLaterOnesOutOfTheQueries() throws {
+    @Test(.slow) func reservedNamesDoNotKeepLaterOnesOutOfTheQueries() throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 30)
         let names = (100..<180).map { ByteString("\($0)" + String(repeating: "n", count: 240)) }
         let lower = begin(.bySpool, names, at: try shards[0].hub)
@@ -192,7 +193,7 @@ struct NameCheckTests {
     }
 
     /// The query of shard 0 could arrive between the two changes, and its answer would then show no FIFO.
-    @Test func aSettingIsNoRepeatWhileItsRemovalIsNotApplied() throws {
+    @Test(.slow) func aSettingIsNoRepeatWhileItsRemovalIsNotApplied() throws {
         let shards = try ShardRig()
         let hub = try shards[1].hub
         let name = SubscriptionSettings.messageTypeName
@@ -204,7 +205,7 @@ struct NameCheckTests {
     }
 
     /// The batch waits for the name "y". Its setting is a repeat at first, and no longer when the answer comes.
-    @Test func aSettingIsCheckedIfItsRemovalOvertakesIt() throws {
+    @Test(.slow) func aSettingIsCheckedIfItsRemovalOvertakesIt() throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
         let hub = try shards[1].hub
         let name = SubscriptionSettings.messageTypeName
@@ -218,13 +219,13 @@ struct NameCheckTests {
         #expect(pending.errors == [nil, nil])
     }
 
-    @Test func aCreationThatWouldBeRefusedReservesNoName() throws {
+    @Test(.slow) func aCreationThatWouldBeRefusedReservesNoName() throws {
         let shards = try ShardRig()
         try shards[0].createTopic("a_b")
         #expect(begin(.byKafkaUse, ["a.b"], at: try shards[0].hub).errors?.contains(nil) == false)
     }
 
-    @Test func oneAnswerCompletesOnlySomeOfManyRequests() throws {
+    @Test(.slow) func oneAnswerCompletesOnlySomeOfManyRequests() throws {
         let shards = try ShardRig()
         let hub = try shards[1].hub
         var completed = 0
@@ -240,7 +241,7 @@ struct NameCheckTests {
         #expect(completed == 500)
     }
 
-    @Test func aCreationOutlastsItsClientsTimeout() throws {
+    @Test(.slow) func aCreationOutlastsItsClientsTimeout() throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 100)
         let hub = try shards[0].hub
         let creation = try hub.topics.planCreation("x", partitions: 1, configs: []).command
@@ -249,7 +250,7 @@ struct NameCheckTests {
         #expect(try holders(of: "x", shards) == [0])
     }
 
-    @Test func theLeadersOwnPauseDoesNotCountAgainstAnotherShard() throws {
+    @Test(.slow) func theLeadersOwnPauseDoesNotCountAgainstAnotherShard() throws {
         let shards = try ShardRig()
         let hub = try shards[0].hub
         let pending = begin(.bySpool, ["x"], at: hub)
@@ -259,7 +260,7 @@ struct NameCheckTests {
         #expect(pending.errors == [nil])
     }
 
-    @Test func anAnswerCoversACreationThatIsNotCommittedYet() throws {
+    @Test(.slow) func anAnswerCoversACreationThatIsNotCommittedYet() throws {
         let shards = try shardsWithOldStatuses()
         let hub = try shards[1].hub
         var answer: Result<ByteSlice, ShardCallError>?
@@ -279,7 +280,7 @@ struct NameCheckTests {
     }
 
     /// A new leader of shard 0 may take an earlier ticket than it has answered. Shard 2 keeps the round waiting.
-    @Test(arguments: [false, true], [1, 9] as [UInt64])
+    @Test(.slow, arguments: [false, true], [1, 9] as [UInt64])
     func anEarlierRoundsQueryVoidsItsShardsAnswers(isAnswerLate: Bool, ticket: UInt64) throws {
         let shards = try ShardRig(count: 3)
         let hub = try shards[1].hub
@@ -297,7 +298,7 @@ struct NameCheckTests {
         #expect(pending.errors == (ticket < 5 ? nil : [nil]))
     }
 
-    @Test(arguments: [(1, false), (2, false), (3, true)] as [(UInt64, Bool)])
+    @Test(.slow, arguments: [(1, false), (2, false), (3, true)] as [(UInt64, Bool)])
     func aRoundPassesOnlyALaterReservation(reserved: UInt64, passes: Bool) throws {
         let shards = try ShardRig()
         let hub = try shards[1].hub
@@ -310,7 +311,7 @@ struct NameCheckTests {
         #expect(pending.errors == (passes ? [nil] : nil))
     }
 
-    @Test func racesStillEndAfterAQueryWithTheHighestTicket() throws {
+    @Test(.slow) func racesStillEndAfterAQueryWithTheHighestTicket() throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
         let hubs = try (0...1).map { try shards[$0].hub }
         for hub in hubs { _ = hub.shards?.nameChecks.onQuery(query([], ticket: .max)) }
@@ -319,7 +320,7 @@ struct NameCheckTests {
         #expect(try pending.allSatisfy { $0.errors != nil } && holders(of: "x", shards) == [0])
     }
 
-    @Test func aReservationEndsWithItsTerm() throws {
+    @Test(.slow) func aReservationEndsWithItsTerm() throws {
         let shards = try ShardRig()
         let hub = try shards[0].hub
         shards.heldQueries = []
@@ -329,7 +330,7 @@ struct NameCheckTests {
         #expect(pending.errors == [.notLeader] && !isReserved("x", at: hub))
     }
 
-    @Test func aLeaderThatIsCutOffDoesNotAnswer() throws {
+    @Test(.slow) func aLeaderThatIsCutOffDoesNotAnswer() throws {
         let shards = try shardsWithOldStatuses()
         let old = try shards[1].hub
         var answer: Result<ByteSlice, ShardCallError>?
@@ -339,7 +340,7 @@ struct NameCheckTests {
         #expect(answer == .failure(.unreachable("no leader answers")))
     }
 
-    @Test(arguments: [1, 2, 3] as [UInt32]) func aNodeThatHangsDelaysNoCreation(node: UInt32) throws {
+    @Test(.slow, arguments: [1, 2, 3] as [UInt32]) func aNodeThatHangsDelaysNoCreation(node: UInt32) throws {
         let shards = try ShardRig()
         shards.hangingNode = node
         let pending = begin(.bySpool, ["x"], at: try shards[0].hub)
@@ -347,7 +348,7 @@ struct NameCheckTests {
         #expect(pending.errors == [nil])
     }
 
-    @Test func aShardThatAnswersNoQueriesDelaysOnlyTheFirstCreationAndIsReported() throws {
+    @Test(.slow) func aShardThatAnswersNoQueriesDelaysOnlyTheFirstCreationAndIsReported() throws {
         let shards = try ShardRig()
         let hub = try shards[0].hub
         shards.delay = { request, _ in if case .names = request { nil } else { 0 } }
@@ -366,7 +367,7 @@ struct NameCheckTests {
 
     /// Three shards want the same names, while calls are late or lost, and leaders are cut off. With an even seed,
     /// wrong queries raise the tickets all the time.
-    @Test(arguments: 1...6 as ClosedRange<UInt64>) func noScheduleSpreadsATopicUnasked(seed: UInt64) throws {
+    @Test(.slow, arguments: 1...6 as ClosedRange<UInt64>) func noScheduleSpreadsATopicUnasked(seed: UInt64) throws {
         let shards = try ShardRig(count: 3)
         var random = SimulationRandom(seed: seed)
         var links = random.fork()

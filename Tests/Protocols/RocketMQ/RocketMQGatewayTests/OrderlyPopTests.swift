@@ -3,6 +3,7 @@ import HoldfastCompression
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -92,7 +93,7 @@ struct OrderlyPopTests {
         #expect(try text(pop()) == "b0")
     }
 
-    @Test func aRepeatedAttemptGetsTheSameMessagesAtAnyNode() throws {
+    @Test(.slow) func aRepeatedAttemptGetsTheSameMessagesAtAnyNode() throws {
         try send("a")
         let other = try cluster.connect(to: cluster.leader)
         #expect(try text(pop(attempt: "1", invisible: 1_000)) == "a0")
@@ -101,7 +102,7 @@ struct OrderlyPopTests {
         #expect(try text(pop(attempt: "2", wait: 3_000)) == "a1")
     }
 
-    @Test func messagesAfterAFailedOneComeAgainAfterIt() throws {
+    @Test(.slow) func messagesAfterAFailedOneComeAgainAfterIt() throws {
         try send("a", "b", "c", "d")
         let first = try pop(3)
         try #require(text(first) == "a0 b0 c0")
@@ -114,7 +115,7 @@ struct OrderlyPopTests {
         for message in second.reversed() { #expect(try ack(message) == .success) }
     }
 
-    @Test(arguments: [false, true]) func aBatchSettlesExactlyItsMessages(isOrdered: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aBatchSettlesExactlyItsMessages(isOrdered: Bool) throws {
         try cluster.append(kafka: .batch((0..<70).map { "m\($0)-" }))
         try send("other", partition: 1)
         var held: [StoredMessage] = []
@@ -126,7 +127,7 @@ struct OrderlyPopTests {
         #expect(try [ack(batch: held), ack(batch: again)] == [.noMessage, .success])
     }
 
-    @Test(arguments: [false, true]) func aDerivedReceiptSettlesItsMessage(isOrdered: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aDerivedReceiptSettlesItsMessage(isOrdered: Bool) throws {
         try send("a", "b", "c")
         let held = try pop(isOrdered: isOrdered)
         try #require(text(held) == "a0 b0 c0")
@@ -170,7 +171,7 @@ struct OrderlyPopTests {
         #expect(codes == [.noMessage, .systemError, .systemError])
     }
 
-    @Test func aNotificationTellsWhetherAPopWouldGetAMessage() throws {
+    @Test(.slow) func aNotificationTellsWhetherAPopWouldGetAMessage() throws {
         #expect(try !hasMessages(notification()))
         let waiting = notification(wait: 60_000)
         cluster.settle()

@@ -12,6 +12,7 @@ import HoldfastRocketMQWire
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -57,7 +58,7 @@ struct PackTests {
         return try #require(result).get()
     }
 
-    @Test func aPullFailsWithTheBucketAndThenContinuesAtItsOffset() throws {
+    @Test(.slow) func aPullFailsWithTheBucketAndThenContinuesAtItsOffset() throws {
         bucket.faults.outage = .refused
         #expect(try client.code(.pull(from: 0, of: "old")) == .serviceNotAvailable)
         bucket.faults.outage = nil
@@ -66,7 +67,7 @@ struct PackTests {
         #expect(try client.pull(.pull(from: 3, of: "old")) == "0 next 4 d")
     }
 
-    @Test func pullsThatWaitForTheBucketHoldUpNoOther() throws {
+    @Test(.slow) func pullsThatWaitForTheBucketHoldUpNoOther() throws {
         bucket.faults.latency = 500...500
         let slow = try cluster.connect()
         let pulls = (0..<20).map { _ in slow.post(.pull(from: 0, of: "old")) }
@@ -75,13 +76,13 @@ struct PackTests {
         for pull in pulls { #expect(try slow.response(to: pull).pullSummary == "0 next 3 a b c") }
     }
 
-    @Test func aPullEndsBeforeASilentBucketAnswers() throws {
+    @Test(.slow) func aPullEndsBeforeASilentBucketAnswers() throws {
         bucket.faults.isSilent = true
         let pull = client.post(.pull(from: 0, of: "old"))
         #expect(try client.response(to: pull, withinMilliseconds: 6_000).responseCode == .serviceNotAvailable)
     }
 
-    @Test func aFailingBucketCostsASubscriptionNoMessageAndNoAttempt() throws {
+    @Test(.slow) func aFailingBucketCostsASubscriptionNoMessageAndNoAttempt() throws {
         let topic = try cluster.key("old").topic
         try cluster.hub.subscriptionManager().reset(group: "g", topic: topic, .kafka, to: .earliest, by: .user("ann")) {
             _ in
@@ -97,7 +98,7 @@ struct PackTests {
         #expect(taken.first?.deliveries[0]?.count == 1)
     }
 
-    @Test func toolsFindOldMessagesByIDAndByKey() throws {
+    @Test(.slow) func toolsFindOldMessagesByIDAndByKey() throws {
         let query: HeaderFields = [
             "topic": "old", "key": "kb", "maxNum": 9, "beginTimestamp": 0, "endTimestamp": Int64.max,
         ]
@@ -127,7 +128,7 @@ struct PackTests {
         #expect(try client.response(to: client.post(search("t")), withinMilliseconds: 100).responseCode == .success)
     }
 
-    @Test func aSubscriptionThatSearchesTheBucketHoldsUpNoOther() throws {
+    @Test(.slow) func aSubscriptionThatSearchesTheBucketHoldsUpNoOther() throws {
         bucket.faults.isSilent = true
         var ended: [ByteString] = []
         for name in ["old", "t"] as [ByteString] {
@@ -140,7 +141,7 @@ struct PackTests {
         #expect(ended == ["t"])
     }
 
-    @Test func aSendBackWaitsForItsOriginal() throws {
+    @Test(.slow) func aSendBackWaitsForItsOriginal() throws {
         bucket.faults.outage = .refused
         let sendBack = client.post(.sendBack(try locator(1), level: -1))
         cluster.run(milliseconds: 500)

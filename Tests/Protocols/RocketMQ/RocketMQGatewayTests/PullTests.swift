@@ -8,6 +8,7 @@ import HoldfastRecords
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -103,7 +104,7 @@ struct PullTests {
         #expect(try client.pull(.pull(from: 0)) == "0 next 3 plain")
     }
 
-    @Test func schedule3OnlyTheLeaderCallsAnOffsetTooLarge() throws {
+    @Test(.slow) func schedule3OnlyTheLeaderCallsAnOffsetTooLarge() throws {
         let cluster = try RocketMQCluster()
         cluster.isolate(cluster.followers[0])
         try cluster.append(kafka: .batch(["a", "b", "c"]))

@@ -8,6 +8,7 @@ import HoldfastRecords
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -40,7 +41,7 @@ struct RetryTests {
         return try client.message(at: 0)
     }
 
-    @Test func aMessageIsRetried16TimesWithoutGrowingAndIsThenADeadLetter() throws {
+    @Test(.slow) func aMessageIsRetried16TimesWithoutGrowingAndIsThenADeadLetter() throws {
         var message = try sendOriginal()
         let origin = OffsetMessageID(host: message.storeHost, locator: message.locator).description
         var sizes: Set<Int> = []
@@ -60,7 +61,7 @@ struct RetryTests {
         #expect(sizes.count == 1)
     }
 
-    @Test func schedule5ASendBackOutlivesItsConnectionAndHoldsBackTheGroupsOffsets() throws {
+    @Test(.slow) func schedule5ASendBackOutlivesItsConnectionAndHoldsBackTheGroupsOffsets() throws {
         let locator = try sendOriginal().locator
         cluster.isolate(cluster.followers[0])
         client.post(.sendBack(locator, level: 4))
@@ -91,7 +92,7 @@ struct RetryTests {
         #expect(try client.response(to: again).code == 0 && cluster.bodies(".DLQ.g") == ["ahead"])
     }
 
-    @Test func aFloodOfTheLargestMessageTakesLimitedMemory() throws {
+    @Test(.slow) func aFloodOfTheLargestMessageTakesLimitedMemory() throws {
         try cluster.createTopic("large", ["max.message.bytes": "5242880"])
         let body = ByteSlice([UInt8](repeating: 7, count: 4 << 20))
         try client.call(.send(bytes: body, to: "large", ["p": String(repeating: "v", count: 32_760)]))

@@ -6,6 +6,7 @@ import HoldfastNode
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -73,7 +74,9 @@ struct RewindTests {
         }
     }
 
-    @Test(arguments: Obstacle.allCases) func aMessageComesAgainAfterItsSendBackHasFailed(obstacle: Obstacle) throws {
+    @Test(.slow, arguments: Obstacle.allCases) func aMessageComesAgainAfterItsSendBackHasFailed(obstacle: Obstacle)
+        throws
+    {
         let (client, second) = (try connect(), try connect())
         #expect(try client.pull(.push(from: 0)) == "0 next 3 a b c")
         let remove = try set(obstacle, at: client.gateway)
@@ -142,7 +145,9 @@ struct RewindTests {
         #expect(try second.pull(.push(from: marker, done: marker)) == "20 next 1")
     }
 
-    @Test(arguments: [false, true]) func noMessageComesAgainWhileItsFirstCopyIsUnfinished(hasCeiling: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func noMessageComesAgainWhileItsFirstCopyIsUnfinished(hasCeiling: Bool)
+        throws
+    {
         let (client, marker) = (try connect(), 3 + Replay.markerDistance)
         try client.call(.commit(1))
         if hasCeiling {

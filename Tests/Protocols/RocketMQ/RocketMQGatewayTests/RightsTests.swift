@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastRocketMQWire
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -132,7 +133,7 @@ struct RightsTests {
         return client
     }
 
-    @Test(arguments: [false, true]) func everyCallIsRefusedWithoutARight(isDenied: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func everyCallIsRefusedWithoutARight(isDenied: Bool) throws {
         let client = try connectGRPC()
         if isDenied {
             try addRules(isDenial: false)
@@ -153,7 +154,9 @@ struct RightsTests {
         #expect(try client.response(to: pull).responseCode == .noPermission)
     }
 
-    @Test(arguments: [RequestCode.pullMessage, .popMessage, .viewMessageByID, .queryMessage, .consumerSendMessageBack])
+    @Test(
+        .slow,
+        arguments: [RequestCode.pullMessage, .popMessage, .viewMessageByID, .queryMessage, .consumerSendMessageBack])
     func messagesCountTowardsTheQuotaOfAllConnections(code: RequestCode) throws {
         try addRules(isDenial: false)
         let kind: QuotaKind = code == .consumerSendMessageBack ? .producerByteRate : .consumerByteRate

@@ -8,6 +8,7 @@ import HoldfastPorts
 import HoldfastQueues
 import HoldfastRocketMQWire
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -55,7 +56,7 @@ struct ShardTests {
 
     // MARK: Routes
 
-    @Test func everyNameServerKnowsAllShards() throws {
+    @Test(.slow) func everyNameServerKnowsAllShards() throws {
         let shards = try ShardRig()
         try shards[1].createTopic("one", partitions: 3)
         shards.run()
@@ -75,7 +76,7 @@ struct ShardTests {
         #expect(try !hasMark("one", shards[1]))
     }
 
-    @Test(arguments: ["DefaultCluster", "holdfast-0"] as [ByteString])
+    @Test(.slow, arguments: ["DefaultCluster", "holdfast-0"] as [ByteString])
     func aTopicWithTheNameOfABrokerHasOneRoute(name: ByteString) throws {
         let shards = try ShardRig()
         try shards[1].createTopic(name)
@@ -84,7 +85,7 @@ struct ShardTests {
     }
 
     /// Schedule 1: a producer must not retry at a second name of a shard that hangs.
-    @Test func onlyATopicInOneShardHasASecondName() throws {
+    @Test(.slow) func onlyATopicInOneShardHasASecondName() throws {
         let shards = try ShardRig()
         try shards[1].createTopicWithSecondName()
         shards.run()
@@ -94,7 +95,7 @@ struct ShardTests {
         for shard in 0...1 { #expect(try names("two", at: shards[shard]) == Self.both) }
     }
 
-    @Test func aShardWithoutAMajorityRefusesAtOnceAndLeavesTheRoutes() throws {
+    @Test(.slow) func aShardWithoutAMajorityRefusesAtOnceAndLeavesTheRoutes() throws {
         let shards = try ShardRig()
         try shards[1].createTopic("one")
         shards.run()
@@ -112,7 +113,7 @@ struct ShardTests {
     }
 
     /// Schedule 6: the cut-off node is the old leader.
-    @Test func aCutOffNodeNeitherSilencesItsShardNorStaysInRoutes() throws {
+    @Test(.slow) func aCutOffNodeNeitherSilencesItsShardNorStaysInRoutes() throws {
         let shards = try ShardRig()
         let old = shards[1].leader
         shards[1].isolate(old)
@@ -125,7 +126,7 @@ struct ShardTests {
     }
 
     /// Schedule 4.
-    @Test(arguments: [0, 1]) func popAndGRPCConsumersGetAQueueOfEachShard(asked: Int) throws {
+    @Test(.slow, arguments: [0, 1]) func popAndGRPCConsumersGetAQueueOfEachShard(asked: Int) throws {
         let shards = try ShardRig()
         let body = ByteSlice(utf8: #"{"topic":"t","consumerGroup":"g","clientId":"c"}"#)
         let json = try JSONValue(body: try shards[asked].connect().call(.init(.queryAssignment, body: body)).body)
@@ -145,7 +146,7 @@ struct ShardTests {
         }
     }
 
-    @Test func receiptsAndTablesNameTheirOwnShard() throws {
+    @Test(.slow) func receiptsAndTablesNameTheirOwnShard() throws {
         let shards = try ShardRig()
         let client = try shards[1].connect()
         try client.call(.send("m"))
@@ -156,7 +157,7 @@ struct ShardTests {
     }
 
     /// `mqadmin consumerProgress` asks only the shards in the route of the group's retry topic.
-    @Test func aHeartbeatAddsItsShardToTheRouteOfTheRetryTopic() throws {
+    @Test(.slow) func aHeartbeatAddsItsShardToTheRouteOfTheRetryTopic() throws {
         let shards = try ShardRig()
         #expect(try names("%RETRY%g", at: shards[0]) == ["holdfast-0"])
         let client = try shards[1].connect()
@@ -171,7 +172,7 @@ struct ShardTests {
     // MARK: Topics
 
     /// Schedule 5: shard 0 has had no status, and "one" exists in shard 1.
-    @Test func aSendCreatesATopicOnlyInShard0AndAfterAllStatuses() throws {
+    @Test(.slow) func aSendCreatesATopicOnlyInShard0AndAfterAllStatuses() throws {
         let shards = try ShardRig(unreachable: [1])
         try shards[1].createTopic("one")
         for request in [RemotingCommand.route("one"), .send("m", to: "one")] {
@@ -192,7 +193,7 @@ struct ShardTests {
     }
 
     /// Schedule 5 with an old status: shard 1 is only cut off, and creates "one" meanwhile.
-    @Test func noUseCreatesATopicWhileAShardIsSilent() throws {
+    @Test(.slow) func noUseCreatesATopicWhileAShardIsSilent() throws {
         let shards = try ShardRig()
         let topics = try shards[0].hub.topics
         try shards[0].createTopic("plain")
@@ -219,7 +220,7 @@ struct ShardTests {
         #expect(try names("one", at: shards[0]) == ["holdfast-1"] && client.code(.send("m", to: "new")) == .success)
     }
 
-    @Test func everyNameServerLeadsToAQueueAndNoUseCreatesATopicWithItsName() throws {
+    @Test(.slow) func everyNameServerLeadsToAQueueAndNoUseCreatesATopicWithItsName() throws {
         let shards = try ShardRig()
         try shards[1].declareQueue("jobs")
         shards.run(milliseconds: 1000)
@@ -233,7 +234,7 @@ struct ShardTests {
         for shard in 0...1 { #expect(try names("jobs", at: shards[shard]) == ["holdfast-0"]) }
     }
 
-    @Test func aQueueDoesNotTakeTheRouteOfATopicInAnotherShard() throws {
+    @Test(.slow) func aQueueDoesNotTakeTheRouteOfATopicInAnotherShard() throws {
         let shards = try ShardRig()
         try shards[1].createTopic("one")
         try shards[0].declareQueue("one")
@@ -242,7 +243,7 @@ struct ShardTests {
     }
 
     /// Shard 0 has had no status, and the producers mean the topic in shard 1.
-    @Test func aQueueHasNoRouteBeforeAStatusFromEachShard() throws {
+    @Test(.slow) func aQueueHasNoRouteBeforeAStatusFromEachShard() throws {
         let shards = try ShardRig(unreachable: [1])
         try shards[1].createTopic("one")
         try shards[0].declareQueue("one")
@@ -250,7 +251,8 @@ struct ShardTests {
     }
 
     /// Schedule 2, and the same for order by key.
-    @Test(arguments: [fifo, window]) func orderAndDeduplicationNeedATopicInOneShard(setting: ConfigChange) throws {
+    @Test(.slow, arguments: [fifo, window]) func orderAndDeduplicationNeedATopicInOneShard(setting: ConfigChange) throws
+    {
         let shards = try ShardRig()
         let (first, second) = (try shards[0].hub.topics, try shards[1].hub.topics)
         for replacesAll in [false, true] {
@@ -268,7 +270,7 @@ struct ShardTests {
         #expect(!ConfigCatalog.brokerNames.contains { $0.topic == setting.name })
     }
 
-    @Test func mqadminMakesAFIFOTopicInOneShardOnly() throws {
+    @Test(.slow) func mqadminMakesAFIFOTopicInOneShardOnly() throws {
         let shards = try ShardRig()
         let (first, second) = (try shards[0].connect(), try shards[1].connect())
         #expect(try first.code(update("t", isFIFO: true)) == .systemError)
@@ -278,7 +280,7 @@ struct ShardTests {
     }
 
     /// Shard 1 has had no status from shard 0, as after a restart.
-    @Test(arguments: [[], [.spreadMark]] as [[ConfigEntry]])
+    @Test(.slow, arguments: [[], [.spreadMark]] as [[ConfigEntry]])
     func noCommandCreatesATopicThatASilentShardMayHaveWithFIFO(configs: [ConfigEntry]) throws {
         let shards = try ShardRig(unreachable: [0])
         try shards[0].createTopic("r", [Self.fifo.name: "fifo"])
@@ -289,7 +291,7 @@ struct ShardTests {
         #expect(try shards[1].connect().code(update("t")) == .success)
     }
 
-    @Test(arguments: [".RETRY.g", ".DLQ.g", "TRANS_CHECK_MAX_TIME_TOPIC", "holdfast.spool.1"] as [ByteString])
+    @Test(.slow, arguments: [".RETRY.g", ".DLQ.g", "TRANS_CHECK_MAX_TIME_TOPIC", "holdfast.spool.1"] as [ByteString])
     func aShardsOwnTopicNeedsNoOtherShardAndGetsNoFIFO(name: ByteString) throws {
         let shards = try ShardRig(unreachable: [0])
         for shard in 0...1 {
@@ -314,7 +316,7 @@ struct ShardTests {
         return shards
     }
 
-    @Test func anUncheckedTopicRefusesSendsUntilTheSettingIsRemoved() throws {
+    @Test(.slow) func anUncheckedTopicRefusesSendsUntilTheSettingIsRemoved() throws {
         let shards = try shardsWithAConflict()
         for shard in 0...1 {
             #expect(try shards[shard].hub.shards?.spreadTopics.conflicts == ["r"])
@@ -332,7 +334,7 @@ struct ShardTests {
         }
     }
 
-    @Test func sendsAreRefusedFromTheFirstStatusThatShowsAConflict() throws {
+    @Test(.slow) func sendsAreRefusedFromTheFirstStatusThatShowsAConflict() throws {
         let shards = try ShardRig()
         try shards[0].createTopic("r", [Self.fifo.name: "fifo"])
         let (hub, other) = (try shards[0].hub, try shards[1].hub)
@@ -346,7 +348,7 @@ struct ShardTests {
     }
 
     /// Shard 1 gets many topics without a check. The last one has FIFO in shard 0.
-    @Test func aConflictIsLoggedBeforeOtherMarks() throws {
+    @Test(.slow) func aConflictIsLoggedBeforeOtherMarks() throws {
         let shards = try ShardRig()
         let names = (100..<600).map { ByteString("n\($0)") } + ["z"]
         let hubs = try (0...1).map { try shards[$0].hub }
@@ -368,7 +370,7 @@ struct ShardTests {
         #expect(try hasMark("n599", shards[1]))
     }
 
-    @Test func aConflictOutlastsTheStatusesUntilAUserEndsIt() throws {
+    @Test(.slow) func aConflictOutlastsTheStatusesUntilAUserEndsIt() throws {
         let shards = try shardsWithAConflict()
         shards.unreachable = [0]
         shards.forgetStatuses(in: 1)
@@ -382,7 +384,7 @@ struct ShardTests {
     }
 
     /// The last status of shard 1 still lists "t". The topic has got FIFO after its deletion there.
-    @Test func theStatusOfASilentShardBeginsNoConflict() throws {
+    @Test(.slow) func theStatusOfASilentShardBeginsNoConflict() throws {
         let shards = try ShardRig()
         shards.unreachable = [1]
         shards.run(milliseconds: 5000)
@@ -397,7 +399,7 @@ struct ShardTests {
 
     /// Schedule 3. Both shards have created "t" before they knew of each other. Its partition is not young, so a new
     /// group would begin at the end.
-    @Test(arguments: [0, 1]) func aGroupWithoutAnOffsetBeginsAtTheLogStartOfASpreadTopic(shard: Int) throws {
+    @Test(.slow, arguments: [0, 1]) func aGroupWithoutAnOffsetBeginsAtTheLogStartOfASpreadTopic(shard: Int) throws {
         let shards = try ShardRig()
         let (cluster, other) = (shards[shard], shards[1 - shard])
         let client = try cluster.connect()
@@ -412,7 +414,7 @@ struct ShardTests {
     }
 
     /// Schedule 3: the mark comes with the creation, and stays while the other shard may have the topic.
-    @Test func aSpreadTopicIsMarkedAtItsCreation() throws {
+    @Test(.slow) func aSpreadTopicIsMarkedAtItsCreation() throws {
         let shards = try ShardRig()
         shards.delay = { request, _ in if case .status = request { nil } else { 0 } }
         try shards[0].createTopic("x")

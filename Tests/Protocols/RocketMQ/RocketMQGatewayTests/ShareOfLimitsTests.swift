@@ -5,6 +5,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRocketMQWire
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Real requests fill each resource of the ledger. A new resource needs its case in `Tenant.take`.
@@ -31,7 +32,7 @@ struct ShareOfLimitsTests {
         return (try Setup { $0.limits[resource] = limit }, limit, use.own)
     }
 
-    @Test(arguments: Resource.allCases.filter { $0 != .queueGaps })
+    @Test(.slow, arguments: Resource.allCases.filter { $0 != .queueGaps })
     func oneUserLeavesRoomForOthers(_ resource: Resource) throws {
         let (setup, limit, piece) = try setUp(resource)
         let tenants = ["eve", "ann", "bob"].map { Tenant($0, in: setup.cluster) }
@@ -46,10 +47,12 @@ struct ShareOfLimitsTests {
         }
     }
 
-    @Test(arguments: [
-        Resource.topics, .groups, .transactions, .queues, .groupMembers, .halfMessages, .pulls, .waitingRequests,
-        .proxyMemory, .amqpMemory, .unreadResponses, .unsettled, .metadata,
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            Resource.topics, .groups, .transactions, .queues, .groupMembers, .halfMessages, .pulls, .waitingRequests,
+            .proxyMemory, .amqpMemory, .unreadResponses, .unsettled, .metadata,
+        ])
     func aClusterWithoutLoginsUsesAllOfALimit(_ resource: Resource) throws {
         let (setup, limit, piece) = try setUp(resource)
         let tenant = Tenant(nil, in: setup.cluster)

@@ -8,6 +8,7 @@ import HoldfastQueues
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -77,7 +78,8 @@ struct SharedGroupTests {
         cluster.run(milliseconds: 1_500)
     }
 
-    @Test(arguments: Beginning.allCases) func aLaterUserCannotLockOutAnEarlierOne(_ beginning: Beginning) throws {
+    @Test(.slow, arguments: Beginning.allCases) func aLaterUserCannotLockOutAnEarlierOne(_ beginning: Beginning) throws
+    {
         switch beginning {
         case .commit: try ann.call(.commit(1))
         case .sendBack: try ann.call(try sendBack("t", level: 1))
@@ -106,7 +108,7 @@ struct SharedGroupTests {
         #expect(earlier.contains(.user("ann")) && earlier == broker.users(ofGroup: "g", before: .user("eve")))
     }
 
-    @Test func aRefusedDeadLetterWaitsUntilTheEarlierUserMayReadIt() throws {
+    @Test(.slow) func aRefusedDeadLetterWaitsUntilTheEarlierUserMayReadIt() throws {
         try ann.call(.commit(1))
         try rejectFirst(of: "own", by: "eve")
         let stored = try #require(try cluster.hub.broker.subscriptions.all.first)
@@ -195,7 +197,7 @@ struct SharedGroupTests {
         #expect(try ann.code(.commit(1)) == .success && eve.gateway.consumers.sendBacks.count == 1)
     }
 
-    @Test func anAddedPartitionWaitsForRoomInTheSubscribersShare() throws {
+    @Test(.slow) func anAddedPartitionWaitsForRoomInTheSubscribersShare() throws {
         try subscribe("t", by: .user("ann"))
         try take("t", by: "ann")
         let ledger = try cluster.hub.replica.ledger

@@ -5,6 +5,7 @@ import HoldfastDigests
 import HoldfastGatewayCore
 import HoldfastRocketMQWire
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -48,7 +49,7 @@ struct SignatureTests {
         #expect(Set(log.split(separator: " ")).isSuperset(of: ["User:bob", "'write'", "signed"]))
     }
 
-    @Test func eachRequestRunsAsTheUserWhoHasSignedIt() throws {
+    @Test(.slow) func eachRequestRunsAsTheUserWhoHasSignedIt() throws {
         let client = try connect()
         #expect(try client.code(.send("a").signed()) == .success)
         #expect(try client.code(.send("b").signed("bob")) == .noPermission)

@@ -4,6 +4,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastRocketMQWire
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -34,7 +35,7 @@ struct StallTests {
         #expect(client.closeReason == nil && metrics.stalls == 1 && metrics.lateRequests == (isLate ? 1 : 0))
     }
 
-    @Test func aOnewaySendOutlivesAStallAndACut() throws {
+    @Test(.slow) func aOnewaySendOutlivesAStallAndACut() throws {
         stall(milliseconds: 60_000)
         client.post(.send("stalled", isOneway: true))
         cluster.settle()
@@ -46,7 +47,7 @@ struct StallTests {
         #expect(try cluster.bodies() == ["first", "stalled", "cut"])
     }
 
-    @Test(arguments: [true, false]) func inputIsOldUntilItIsReadOrForAWhile(isRead: Bool) throws {
+    @Test(.slow, arguments: [true, false]) func inputIsOldUntilItIsReadOrForAWhile(isRead: Bool) throws {
         client.hasUnreadInput = true
         stall(milliseconds: 4_000)
         cluster.run(milliseconds: 500)
@@ -65,7 +66,7 @@ struct StallTests {
         #expect(try waiting.code(.send("m")) == (milliseconds == 10 ? .serviceNotAvailable : .success))
     }
 
-    @Test func aSendGrowsOldWhileItsLinkHoldsIt() throws {
+    @Test(.slow) func aSendGrowsOldWhileItsLinkHoldsIt() throws {
         let link = try #require(client.link)
         link.hold(RemotingCommand.send("held").encoded.dropFirst(4))
         cluster.run(milliseconds: 3_000)
@@ -74,7 +75,7 @@ struct StallTests {
         #expect(try client.code(.send("new")) == .success && cluster.bodies() == ["first", "new"])
     }
 
-    @Test(arguments: [(3_000, 1, 4), (3_000, 5, 5), (12_000, 5, 4)] as [(UInt64, Int64, Int64)])
+    @Test(.slow, arguments: [(3_000, 1, 4), (3_000, 5, 5), (12_000, 5, 4)] as [(UInt64, Int64, Int64)])
     func anOldOffsetNeverSetsItsGroupBack(milliseconds: UInt64, offset: Int64, expected: Int64) throws {
         try cluster.connect(to: cluster.leader).call(.commit(4))
         stall(milliseconds: milliseconds)

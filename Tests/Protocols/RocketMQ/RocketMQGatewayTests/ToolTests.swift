@@ -5,6 +5,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastRocketMQWire
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -82,7 +83,7 @@ struct ToolTests {
         #expect(try search("t", MessageHost(ipv4: 0x0a00_0001, port: 1 << 16)).isEmpty)
     }
 
-    @Test func aSilentConsumerHoldsFewRequestsAndOnlyForAWhile() throws {
+    @Test(.slow) func aSilentConsumerHoldsFewRequestsAndOnlyForAWhile() throws {
         let requests = (0..<13).map { _ in root.post(state()) }
         #expect(try questions().count == 12)
         #expect(try root.response(to: requests[12]).responseCode == .serviceNotAvailable)
@@ -111,7 +112,7 @@ struct ToolTests {
 }
 
 struct FlowTests {
-    @Test func beyondTheLimitOfFlowsTheTotalStaysRightAndAMissingFlowIsAnError() throws {
+    @Test(.slow) func beyondTheLimitOfFlowsTheTotalStaysRightAndAMissingFlowIsAnError() throws {
         let cluster = try RocketMQCluster()
         let tool = try cluster.connect()
         let topic = try cluster.key().topic

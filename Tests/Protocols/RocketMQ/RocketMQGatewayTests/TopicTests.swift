@@ -7,6 +7,7 @@ import HoldfastPorts
 import HoldfastRecords
 import HoldfastRocketMQWire
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -23,7 +24,7 @@ struct TopicTests {
             + (second.map { ["holdfast-0-w node\($0.id):980\($0.id) \(partitions) 2"] } ?? [])
     }
 
-    @Test func aRouteHasOneBrokerNameWhateverFails() throws {
+    @Test(.slow) func aRouteHasOneBrokerNameWhateverFails() throws {
         let cluster = try RocketMQCluster()
         let (first, client) = (cluster.followers[0], try cluster.connect())
         let fifo = SubscriptionSettings.messageTypeName
@@ -34,7 +35,7 @@ struct TopicTests {
         #expect(try [names(cluster.leader), names(cluster.followers[1])].contains(route(client, "t")))
     }
 
-    @Test func theSecondNameIsAnotherNodeThatWorks() throws {
+    @Test(.slow) func theSecondNameIsAnotherNodeThatWorks() throws {
         let cluster = try RocketMQCluster()
         try cluster.createTopicWithSecondName()
         let (leader, first, second) = (cluster.leader, cluster.followers[0], cluster.followers[1])

@@ -9,6 +9,7 @@ import HoldfastRecords
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -85,7 +86,7 @@ final class TurnTests {
         #expect(answers == [[0], [1], [2]])
     }
 
-    @Test func aShareConsumerGetsWholeBatchesAsStored() throws {
+    @Test(.slow) func aShareConsumerGetsWholeBatchesAsStored() throws {
         for _ in 0..<4 { try append(40, to: 0, .zstd) }
         #expect(try batches(take(50)) == ["40 compressed"])
         // The limit counts the stored bytes.
@@ -110,7 +111,7 @@ final class TurnTests {
         #expect(client.gateway.grpc.consumers.renewals.count == renewed)
     }
 
-    @Test func anAnswerThatIsNeverSettledReturnsAfterItsLastRenewal() throws {
+    @Test(.slow) func anAnswerThatIsNeverSettledReturnsAfterItsLastRenewal() throws {
         let cluster = try RocketMQCluster(count: 1, rocketMQ: { $0.grpc.maximumRenewalAge = .seconds(15) })
         let client = try cluster.connectGRPC()
         #expect(try [client.code(.sendMessage), client.code(.receiveMessage)] == [.ok, .ok])
@@ -121,7 +122,7 @@ final class TurnTests {
         #expect(try client.code(.receiveMessage) == .ok)
     }
 
-    @Test(arguments: [(Int32(1), GRPCCode.ok), (3, .messageNotFound)])
+    @Test(.slow, arguments: [(Int32(1), GRPCCode.ok), (3, .messageNotFound)])
     func theAnswerOfACancelledCallIsNotRenewed(cancelled: Int32, code: GRPCCode) throws {
         let client = try cluster.connectGRPC()
         #expect(try [client.code(.sendMessage), client.code(.receiveMessage)] == [.ok, .ok])

@@ -10,6 +10,7 @@ import HoldfastRecords
 import HoldfastRocketMQWire
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -54,7 +55,7 @@ struct WaitingSendTests {
         }
     }
 
-    @Test func eachKindOfDelayEndsOnTime() throws {
+    @Test(.slow) func eachKindOfDelayEndsOnTime() throws {
         let cluster = try Self.cluster()
         let client = try cluster.connect()
         let due = "\(cluster.nodes.clock.wallMilliseconds + 2000)"
@@ -76,7 +77,7 @@ struct WaitingSendTests {
         #expect(try client.call(.pull(from: 0)).pulled.compactMap { $0.properties["DELAY"]?.text } == ["1", "99"])
     }
 
-    @Test func theFirstEndOfAHalfMessageWins() throws {
+    @Test(.slow) func theFirstEndOfAHalfMessageWins() throws {
         let cluster = try Self.cluster()
         let (client, other) = (try cluster.connect(), try cluster.connect(to: cluster.followers[1]))
         let (kept, dropped) = (try prepare("kept", client), try prepare("dropped", client))
@@ -105,7 +106,7 @@ struct WaitingSendTests {
         #expect(busy.gateway.heldBytes == 0)
     }
 
-    @Test func checksGoToTheSenderFirstAndWaitForAProducer() throws {
+    @Test(.slow) func checksGoToTheSenderFirstAndWaitForAProducer() throws {
         let cluster = try Self.cluster()
         let (older, sender) = (try cluster.connect(), try cluster.connect())
         try older.call(Self.heartbeat)
@@ -124,7 +125,7 @@ struct WaitingSendTests {
         #expect(try cluster.bodies("TRANS_CHECK_MAX_TIME_TOPIC") == ["m"] && cluster.bodies().isEmpty)
     }
 
-    @Test func commitsThatALowDiskRefusesUseUpNoChecks() throws {
+    @Test(.slow) func commitsThatALowDiskRefusesUseUpNoChecks() throws {
         let cluster = try RocketMQCluster(count: 1) {
             $0.minimumFreeBytes = 1 << 20
         } rocketMQ: {
@@ -156,7 +157,7 @@ struct WaitingSendTests {
         #expect(try owner.code(end("m", offset, .commit)) == .success && cluster.bodies() == ["m"])
     }
 
-    @Test func anotherWriterOfTheTopicNeitherSeesNorEndsAHalfMessage() throws {
+    @Test(.slow) func anotherWriterOfTheTopicNeitherSeesNorEndsAHalfMessage() throws {
         let cluster = try Self.cluster(isEnforced: true)
         for user in ["shop", "eve", "root"] as [ByteString] { try cluster.allow(user, .write, .topic, "t") }
         try cluster.allow("root", .alter, .cluster, AclResource.clusterName)
@@ -171,7 +172,7 @@ struct WaitingSendTests {
         #expect(try cluster.bodies() == ["m", "n"])
     }
 
-    @Test func aProducerWithoutTheRightUsesUpNoChecks() throws {
+    @Test(.slow) func aProducerWithoutTheRightUsesUpNoChecks() throws {
         let cluster = try Self.cluster(isEnforced: true)
         try cluster.allow("owner", .write, .topic, "t")
         try cluster.allow("other", .write, .topic, "u")
@@ -186,7 +187,7 @@ struct WaitingSendTests {
         #expect(try checks(restarted).first == "m p 1" && checks(other).isEmpty)
     }
 
-    @Test func aFewConnectionsCannotUseUpTheProducerGroups() throws {
+    @Test(.slow) func aFewConnectionsCannotUseUpTheProducerGroups() throws {
         let cluster = try Self.cluster(count: 1)
         let clients = try (0...20).map { _ in try cluster.connect() }
         for (number, client) in clients.enumerated() {
@@ -231,7 +232,7 @@ struct WaitingSendTests {
     }
 
     /// A repeated commit finds no message. Before the first check, gRPC reports that as success.
-    @Test func aRepeatedGRPCCommitNeedsTheCopiesToo() throws {
+    @Test(.slow) func aRepeatedGRPCCommitNeedsTheCopiesToo() throws {
         let cluster = try Self.cluster()
         let client = try cluster.connect()
         let offset = try prepare("a", client)
@@ -252,7 +253,9 @@ struct WaitingSendTests {
         #expect(try cluster.connectGRPC().code(.endTransaction, message: commit) == .ok)
     }
 
-    @Test(arguments: [true, false]) func aQueueReplacesNoTopicWithAnAcknowledgedWaitingMessage(isRace: Bool) throws {
+    @Test(.slow, arguments: [true, false]) func aQueueReplacesNoTopicWithAnAcknowledgedWaitingMessage(isRace: Bool)
+        throws
+    {
         let cluster = try Self.cluster()
         let (client, hub) = (try cluster.connect(), try cluster.hub)
         try client.call(.send("makes the delay queue", ["DELAY": "1"]))
@@ -298,7 +301,7 @@ struct WaitingSendTests {
     }
 
     /// The greedy client has more sends on their way than there is room for, and they share batches with the others.
-    @Test func noUserTakesAllPlacesForHalfMessages() throws {
+    @Test(.slow) func noUserTakesAllPlacesForHalfMessages() throws {
         let cluster = try RocketMQCluster(node: { $0.limits[.halfMessages] = 16 })
         try cluster.createTopic("u")
         let greedy = try cluster.connect(user: "greedy")
@@ -318,7 +321,7 @@ struct WaitingSendTests {
         #expect(try modest.code(shared) == .success && cluster.hub.waitingCounts.open == 10)
     }
 
-    @Test func copiesOfParkedMessagesNeedTheClustersRightAndTheirLossLosesNoMessage() throws {
+    @Test(.slow) func copiesOfParkedMessagesNeedTheClustersRightAndTheirLossLosesNoMessage() throws {
         let (cluster, copies) = (try Self.cluster(count: 1, isEnforced: true), RocketMQTopic.parked.name)
         try cluster.allow("user", .all, .topic, "*")
         try cluster.allow("user", .create, .cluster, AclResource.clusterName)

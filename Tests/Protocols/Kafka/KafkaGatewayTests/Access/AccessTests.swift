@@ -8,6 +8,7 @@ import HoldfastOperations
 import HoldfastRaft
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -353,7 +354,7 @@ struct AccessTests {
         #expect(answer.records.isEmpty == !mayReadSource)
     }
 
-    @Test func aNewDenialReachesAWaitingJoin() throws {
+    @Test(.slow) func aNewDenialReachesAWaitingJoin() throws {
         let cluster = try Self.cluster()
         let (root, alice) = (try cluster.connect(user: "root"), try cluster.connect(user: "alice"))
         try add(Self.acl("alice", .read, .group, "g"), by: root)

@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastDigests
 import HoldfastKafkaWire
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -168,7 +169,7 @@ struct LoginTests {
         #expect((clients + [certified, admin]).map(\.connection.closeReason) == [deleted, deleted, changed, nil, nil])
     }
 
-    @Test(arguments: 0..<3) func aUserWhoChangesItsOwnPasswordGetsTheAnswer(node: Int) throws {
+    @Test(.slow, arguments: 0..<3) func aUserWhoChangesItsOwnPasswordGetsTheAnswer(node: Int) throws {
         let cluster = try TestCluster.ready(nodes: 3)
         #expect(try setPassword(try cluster.connect(), "alice", "secret") == .none)
         cluster.run(milliseconds: 200)
@@ -189,7 +190,7 @@ struct LoginTests {
         #expect(client.connection.closeReason == "the client has chosen a SASL mechanism before")
     }
 
-    @Test func aClientWithoutALoginIsDisconnected() throws {
+    @Test(.slow) func aClientWithoutALoginIsDisconnected() throws {
         let cluster = try TestCluster.ready()
         let hasty = try cluster.connect(by: Self.door)
         try hasty.send(MetadataRequest(topics: nil), isAnswered: false)

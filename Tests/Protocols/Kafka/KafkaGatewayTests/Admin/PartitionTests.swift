@@ -3,6 +3,7 @@ import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// DescribeTopicPartitions and DescribeLogDirs requests.
@@ -106,7 +107,7 @@ struct PartitionTests {
         #expect(rest.nextCursor == nil)
     }
 
-    @Test func withoutALeaderPartitionsHaveARetriableError() throws {
+    @Test(.slow) func withoutALeaderPartitionsHaveARetriableError() throws {
         let cluster = try TestCluster(nodes: 3)
         let answer = try ask(try cluster.connect(to: 0))
         #expect(answer.topics.isEmpty)

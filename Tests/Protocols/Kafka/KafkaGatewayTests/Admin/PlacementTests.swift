@@ -2,6 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
+import HoldfastTestTiers
 import Testing
 
 /// Requests about the placement of partitions, about the quorum, and about resources with settings.
@@ -79,7 +80,7 @@ struct PlacementTests {
             ])
     }
 
-    @Test(arguments: VersionTests.versions(.describeQuorum)) func everyNodeReturnsTheLeadersViewOfTheQuorum(
+    @Test(.slow, arguments: VersionTests.versions(.describeQuorum)) func everyNodeReturnsTheLeadersViewOfTheQuorum(
         version: Int16
     ) throws {
         let (cluster, _) = try begin()

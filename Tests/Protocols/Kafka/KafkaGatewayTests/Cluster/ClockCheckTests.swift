@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -14,7 +15,7 @@ struct ClockCheckTests {
     private static let appendTime = CreateTopicsRequest.Config(name: "message.timestamp.type", value: "LogAppendTime")
 
     /// Case 287: the leader's clock is wrong for three seconds. Then another node takes over.
-    @Test(arguments: [hours, -hours]) func aShortJumpOfTheLeadersClockLeavesNoTrace(jump: Int64) throws {
+    @Test(.slow, arguments: [hours, -hours]) func aShortJumpOfTheLeadersClockLeavesNoTrace(jump: Int64) throws {
         let cluster = try TestCluster.ready(nodes: 3, node: { $0.tasks.retentionCheckInterval = .milliseconds(500) })
         let (leader, time) = (cluster.cluster.members[try cluster.elect()], cluster.cluster.clock)
         var client = try cluster.connect()
@@ -61,7 +62,7 @@ struct ClockCheckTests {
         #expect(replica.broker.unconfirmedSince == nil)
     }
 
-    @Test func producersAreForgottenAfterADay() throws {
+    @Test(.slow) func producersAreForgottenAfterADay() throws {
         let cluster = try TestCluster.ready(nodes: 3, node: { $0.tasks.expirationCheckInterval = .milliseconds(500) })
         let client = try cluster.connect()
         try client.create("t")

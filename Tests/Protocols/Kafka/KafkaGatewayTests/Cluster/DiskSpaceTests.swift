@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Nodes that are low on disk space refuse new records and serve all other requests.
@@ -25,7 +26,7 @@ struct DiskSpaceTests {
         cluster.run(milliseconds: 1_000)
     }
 
-    @Test(arguments: [1, -1] as [Int16]) func recordsAreRefusedUntilThereIsSpaceAgain(acks: Int16) throws {
+    @Test(.slow, arguments: [1, -1] as [Int16]) func recordsAreRefusedUntilThereIsSpaceAgain(acks: Int16) throws {
         let (cluster, client) = try begin()
         let leader = try #require(cluster.leader)
         leave(Self.minimum - 1, cluster)

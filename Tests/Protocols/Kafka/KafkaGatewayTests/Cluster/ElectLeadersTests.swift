@@ -4,6 +4,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastRaft
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 /// ElectLeaders requests. The preferred leader of every partition is the voter with the lowest id.
@@ -39,7 +40,9 @@ struct ElectLeadersTests {
         response.replicaElectionResults.flatMap { $0.partitions.map(\.errorCode) }
     }
 
-    @Test(arguments: VersionTests.versions(.electLeaders)) func thePreferredLeaderTakesOver(version: Int16) throws {
+    @Test(.slow, arguments: VersionTests.versions(.electLeaders)) func thePreferredLeaderTakesOver(version: Int16)
+        throws
+    {
         let (cluster, _, _) = try begin()
         try move(cluster, to: 2)
         let client = try cluster.connect(to: 2)
@@ -125,7 +128,7 @@ struct ElectLeadersTests {
         #expect(cluster.leader == 2)
     }
 
-    @Test func withoutALeaderTheErrorIsRetriable() throws {
+    @Test(.slow) func withoutALeaderTheErrorIsRetriable() throws {
         let (cluster, client, leader) = try begin()
         cluster.isolate(leader)
         try client.send(request([0]))

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Administration while a node is down, and at a follower.
@@ -36,7 +37,7 @@ struct OutageTests {
         }
     }
 
-    @Test func everyNodeGivesTheLeadersViewOfTheBrokers() throws {
+    @Test(.slow) func everyNodeGivesTheLeadersViewOfTheBrokers() throws {
         cluster.run(milliseconds: 9_000)
         for position in [leader, follower] {
             let answer = try metadata(at: position)
@@ -59,7 +60,7 @@ struct OutageTests {
     }
 
     /// Clients combine the lists of all nodes. Empty lists without an error would say that there is nothing.
-    @Test func aNodeWithoutALeaderListsNothingAndSaysSo() throws {
+    @Test(.slow) func aNodeWithoutALeaderListsNothingAndSaysSo() throws {
         cluster.run(milliseconds: 2_000)
         for (position, code) in [(follower, KafkaErrorCode.none), (dead, .coordinatorLoadInProgress)] {
             let client = try cluster.connect(to: position)
@@ -102,7 +103,7 @@ struct OutageTests {
         }
     }
 
-    @Test(arguments: [nil, ""]) func aTopicIsFoundByItsID(name: ByteString?) throws {
+    @Test(.slow, arguments: [nil, ""]) func aTopicIsFoundByItsID(name: ByteString?) throws {
         let client = try cluster.connect(to: follower)
         let ids = [try client.topicID("t"), KafkaUUID(high: 5, low: 5)]
         let request = MetadataRequest(topics: ids.map { .init(topicId: $0, name: name) })

@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastRaft
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Responses in a cluster of three nodes: from followers, without a majority, and after a loss of leadership.
@@ -57,7 +58,7 @@ struct QuorumTests {
         }
     }
 
-    @Test func theLeaderReportsWhichReplicasAreInSync() throws {
+    @Test(.slow) func theLeaderReportsWhichReplicasAreInSync() throws {
         let (cluster, leader, client) = try begin()
         let lost = followers(of: leader)[0]
         cluster.isolate(lost)
@@ -96,7 +97,7 @@ struct QuorumTests {
 
     /// Found by the fault suite: a new node reported a consumer's topic as missing. librdkafka then stopped looking for
     /// the leader.
-    @Test func metadataReportsATopicAsMissingOnlyIfTheLeaderDoes() throws {
+    @Test(.slow) func metadataReportsATopicAsMissingOnlyIfTheLeaderDoes() throws {
         let named = MetadataRequest(topics: [.init(name: "new"), .init(name: "none")], allowAutoTopicCreation: false)
         let (created, client) = try expectNoDenialWhileCutOff(named) { (response: MetadataResponse) in
             response.topics.map(\.errorCode)
@@ -107,7 +108,7 @@ struct QuorumTests {
         #expect(try client.call(byID, as: MetadataResponse.self).topics.map(\.errorCode) == [.none, .unknownTopicId])
     }
 
-    @Test func describeTopicPartitionsReportsATopicAsMissingOnlyIfTheLeaderDoes() throws {
+    @Test(.slow) func describeTopicPartitionsReportsATopicAsMissingOnlyIfTheLeaderDoes() throws {
         let named = DescribeTopicPartitionsRequest.with {
             $0.topics = [.with { $0.name = "new" }, .with { $0.name = "none" }]
         }
@@ -121,7 +122,7 @@ struct QuorumTests {
 
     /// A follower learns only from the leader's next message what is committed. Found by the suite of kafka-python: new
     /// ACLs were missing in a response.
-    @Test func everyNodeReturnsTheNewestSettings() throws {
+    @Test(.slow) func everyNodeReturnsTheNewestSettings() throws {
         let (cluster, leader, client) = try begin()
         let asker = try cluster.connect(to: followers(of: leader)[0])
         for number in 0..<5 {
@@ -216,7 +217,7 @@ struct QuorumTests {
     /// 1. Node 1 leads and is stopped. Node 2 takes over and creates a topic.
     /// 2. Node 1 continues, and a client asks it to delete the topic. Node 1 wrongly reports the topic as missing, so
     ///    the client takes it for deleted.
-    @Test func aDeposedLeaderDoesNotReportTopicsAsMissing() throws {
+    @Test(.slow) func aDeposedLeaderDoesNotReportTopicsAsMissing() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
         try client.send(DeleteTopicsRequest(topics: [.init(name: "unknown")], timeoutMs: 300))
@@ -233,7 +234,7 @@ struct QuorumTests {
     }
 
     /// All waiting requests get a retriable error, in the order of the requests.
-    @Test func recordsAreNotAcknowledgedAfterALossOfLeadership() throws {
+    @Test(.slow) func recordsAreNotAcknowledgedAfterALossOfLeadership() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
         for value in ["a", "b"] { try client.send(.one(.batch([value]), to: "t", timeoutMs: 60_000)) }
@@ -279,7 +280,7 @@ struct QuorumTests {
     }
 
     /// Otherwise a client that is connected to a node without a leader would never find the new leader.
-    @Test func aNodeThatIsCutOffSendsItsClientsToOtherNodes() throws {
+    @Test(.slow) func aNodeThatIsCutOffSendsItsClientsToOtherNodes() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
         cluster.run(milliseconds: 2200)
@@ -314,7 +315,7 @@ struct QuorumTests {
         #expect(try client.receive(CreateTopicsResponse.self).topics[0].errorCode.isRetriable)
     }
 
-    @Test func withoutAMajorityEveryAnswerIsRetriable() throws {
+    @Test(.slow) func withoutAMajorityEveryAnswerIsRetriable() throws {
         let (cluster, leader, client) = try begin()
         let producer: InitProducerIdResponse = try client.call(
             InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: 0))
@@ -379,7 +380,7 @@ struct QuorumTests {
 
     /// The epoch shows clients which of two nodes has the newer metadata. Found by the fault suite: a consumer asked
     /// both the new leader and the old one, and lost the leader with every second response.
-    @Test func aNodeWithoutALeaderReturnsTheEpochOfTheLastOne() throws {
+    @Test(.slow) func aNodeWithoutALeaderReturnsTheEpochOfTheLastOne() throws {
         let (cluster, old, client) = try begin()
         let epoch = Int32(cluster.gateways[old].node.replica.term)
         cluster.isolate(old)
@@ -442,7 +443,7 @@ struct QuorumTests {
     }
 
     /// A deposed leader could return an end of the log that lies before acknowledged records.
-    @Test func aDeposedLeaderDoesNotListOffsets() throws {
+    @Test(.slow) func aDeposedLeaderDoesNotListOffsets() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
         try client.send(.one(-1, in: "t"))

@@ -8,6 +8,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -53,7 +54,7 @@ struct CompactionTests {
     }
 
     /// With memory for all keys, and for only some at a time.
-    @Test(arguments: [64 << 20, 5_000]) func theLastRecordOfEachKeyKeepsItsOffset(keyBytes: Int) throws {
+    @Test(.slow, arguments: [64 << 20, 5_000]) func theLastRecordOfEachKeyKeepsItsOffset(keyBytes: Int) throws {
         let cluster = try begin(nodes: 3) { $0.cleaningKeyBytes = keyBytes }
         let client = try cluster.connect()
         try create(client, "t", ["min.cleanable.dirty.ratio": "0.01"])
@@ -82,7 +83,7 @@ struct CompactionTests {
         }
     }
 
-    @Test func deleteMarkersStayForTheirTime() throws {
+    @Test(.slow) func deleteMarkersStayForTheirTime() throws {
         let cluster = try begin()
         let client = try cluster.connect()
         try create(client, "t", ["min.cleanable.dirty.ratio": "0.1"])
@@ -106,7 +107,7 @@ struct CompactionTests {
     }
 
     /// Kafka does not compact the active segment. Here, records younger than `segment.ms` stand for it.
-    @Test func theNewestRecordsAreLeftAlone() throws {
+    @Test(.slow) func theNewestRecordsAreLeftAlone() throws {
         let cluster = try begin()
         let client = try cluster.connect()
         try create(client, "t", ["min.cleanable.dirty.ratio": "0.01", "segment.ms": "30000"])
@@ -136,7 +137,7 @@ struct CompactionTests {
     }
 
     /// Markers of committed transactions are removed, except the last one before the end or before an open transaction.
-    @Test func consumersReachTheEndBehindACommitMarker() throws {
+    @Test(.slow) func consumersReachTheEndBehindACommitMarker() throws {
         let cluster = try begin()
         let one = try TransactionClient(cluster)
         try create(one.client, "t", ["min.cleanable.dirty.ratio": "0.01"])
@@ -166,7 +167,7 @@ struct CompactionTests {
         #expect(try filledOffsets(one.client, isolation: 1).last == 13)
     }
 
-    @Test func recordsWithinTheMinimumLagAreLeftAlone() throws {
+    @Test(.slow) func recordsWithinTheMinimumLagAreLeftAlone() throws {
         let cluster = try begin()
         let client = try cluster.connect()
         try create(client, "t", ["min.compaction.lag.ms": "60000"])
@@ -177,7 +178,7 @@ struct CompactionTests {
         #expect(texts(try read(client, "t")) == ["9 a 9"])
     }
 
-    @Test func withARatioOfOneOnlyTheMaximumLagCausesCleaning() throws {
+    @Test(.slow) func withARatioOfOneOnlyTheMaximumLagCausesCleaning() throws {
         let cluster = try begin()
         let client = try cluster.connect()
         try create(client, "t", ["min.cleanable.dirty.ratio": "1", "max.compaction.lag.ms": "30000"])
@@ -221,7 +222,7 @@ struct CompactionTests {
     }
 
     /// There is a limit for each batch, and another one for all batches of a request.
-    @Test func theDecompressedSizeIsLimited() throws {
+    @Test(.slow) func theDecompressedSizeIsLimited() throws {
         func zeros(_ megabytes: Int) throws -> ByteSlice {
             var builder = RecordBatchBuilder()
             let value = ByteSlice([UInt8](repeating: 0, count: megabytes << 20))
@@ -246,7 +247,7 @@ struct CompactionTests {
     private func code(_ error: BrokerError?) throws -> KafkaErrorCode { KafkaErrorCode(try #require(error)) }
 
     /// Cleaning writes new entries, which need disk space at first.
-    @Test(arguments: [false, true]) func lowDisksAreCleanedOnlyWithAGain(hasOneKey: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func lowDisksAreCleanedOnlyWithAGain(hasOneKey: Bool) throws {
         let cluster = try begin { $0.minimumFreeBytes = 64 << 10 }
         let client = try cluster.connect()
         try create(client, "t", ["min.cleanable.dirty.ratio": "0.01", "min.compaction.lag.ms": "3000"])
@@ -265,7 +266,7 @@ struct CompactionTests {
     }
 
     /// Half of the records stay, and they are larger than a spare file.
-    @Test func aCleaningThatDoesNotFitBeginsWhenTheMissingBytesAreFree() throws {
+    @Test(.slow) func aCleaningThatDoesNotFitBeginsWhenTheMissingBytesAreFree() throws {
         let cluster = try begin { ($0.minimumFreeBytes, $0.log.segmentBytes) = (1 << 30, 16 << 10) }
         let client = try cluster.connect()
         try create(client, "t", ["min.cleanable.dirty.ratio": "0.01", "min.compaction.lag.ms": "3000"])
@@ -309,7 +310,7 @@ struct CompactionTests {
     }
 
     /// One topic has few records, which stay. Another one has many, which are deleted.
-    @Test func fewRecordsDoNotKeepOldSegments() throws {
+    @Test(.slow) func fewRecordsDoNotKeepOldSegments() throws {
         let cluster = try begin(nodes: 3)
         let client = try cluster.connect()
         try client.create("long")
@@ -341,7 +342,7 @@ struct CompactionTests {
     /// After the move, one index row has an aborted transaction and later committed records of the same producer. A
     /// fetch from the middle gets only the batches from there on. It gets the aborted transaction only if the marker of
     /// that transaction is among them.
-    @Test func movedTransactionsCanBeReadFromAnyOffset() throws {
+    @Test(.slow) func movedTransactionsCanBeReadFromAnyOffset() throws {
         let cluster = try begin()
         let one = try TransactionClient(cluster)
         for topic in ["long", "short"] { try one.client.create(ByteString(topic)) }

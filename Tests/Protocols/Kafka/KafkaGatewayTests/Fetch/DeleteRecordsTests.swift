@@ -6,6 +6,7 @@ import HoldfastNode
 import HoldfastRaft
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// DeleteRecords requests, which move the start of a partition's log.
@@ -122,7 +123,7 @@ struct DeleteRecordsTests {
         #expect(response.topics[0].partitions.map(\.errorCode) == [.none, .none, .policyViolation])
     }
 
-    @Test func onlyTheLeaderAcceptsADeletionAndEveryNodeAppliesIt() throws {
+    @Test(.slow) func onlyTheLeaderAcceptsADeletionAndEveryNodeAppliesIt() throws {
         let (cluster, client) = try begin(nodes: 3)
         let leader = try cluster.elect()
         let follower = try cluster.connect(to: (leader + 1) % 3)
@@ -145,7 +146,7 @@ struct DeleteRecordsTests {
     }
 
     /// A leader that is cut off must not report an offset as out of range. Its successor may have newer records.
-    @Test func aLeaderThatIsCutOffReturnsOnlyRetriableErrors() throws {
+    @Test(.slow) func aLeaderThatIsCutOffReturnsOnlyRetriableErrors() throws {
         let (cluster, client) = try begin(nodes: 3)
         cluster.isolate(try cluster.elect())
         try client.send(request([(1, 11)]))

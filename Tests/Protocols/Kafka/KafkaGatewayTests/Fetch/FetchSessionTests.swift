@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -92,7 +93,7 @@ struct FetchSessionTests {
         #expect(served.map(\.index) == [0, 1, 2, 0, 1, 2])
     }
 
-    @Test func aChangeAmongVeryManyIsNoticed() throws {
+    @Test(.slow) func aChangeAmongVeryManyIsNoticed() throws {
         try admin.create("wide", partitions: 1100)
         try consumer.open(3)
         var request = ProduceRequest.one(.batch(["a"]), to: "t", partition: 2)
@@ -167,7 +168,7 @@ struct FetchSessionTests {
         #expect(try consumer.poll().errorCode == .fetchSessionIdNotFound)
     }
 
-    @Test func sessionsOfIdleClientsAndOfLargerUsersMakeRoom() throws {
+    @Test(.slow) func sessionsOfIdleClientsAndOfLargerUsersMakeRoom() throws {
         try consumer.open(90)
         let (second, other) = (try SessionConsumer(cluster), try SessionConsumer(cluster, user: "bob"))
         #expect(try second.open(20).partitions.count == 20 && second.id == 0)

@@ -5,6 +5,7 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Fetch on one node: long polls, errors, topic ids and size limits.
@@ -190,7 +191,7 @@ struct FetchTests {
     }
 
     /// Reads batches of all sizes with random limits. Small batches share index rows, large ones have their own.
-    @Test(arguments: [0, 64 << 20]) func onlyTheFirstBatchExceedsALimit(cacheBytes: Int) throws {
+    @Test(.slow, arguments: [0, 64 << 20]) func onlyTheFirstBatchExceedsALimit(cacheBytes: Int) throws {
         let cluster = try TestCluster.ready(node: {
             $0.cacheBytes = cacheBytes
             $0.log.segmentBytes = 4 << 20

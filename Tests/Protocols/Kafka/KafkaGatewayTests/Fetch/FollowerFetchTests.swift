@@ -7,6 +7,7 @@ import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -60,7 +61,7 @@ struct FollowerFetchTests {
         }
     }
 
-    @Test func theLeaderServesAConsumerThatKeepsReturning() throws {
+    @Test(.slow) func theLeaderServesAConsumerThatKeepsReturning() throws {
         var request = FetchRequest.one("t", from: 0)
         request.rackId = "\(follower)"
         let served = try [0, 500, 500, 500, 500, 10_000].map { (pause: Int) -> Bool in
@@ -70,7 +71,7 @@ struct FollowerFetchTests {
         #expect(served == [false, false, false, true, true, false])
     }
 
-    @Test func aFollowerServesOldRecordsAndLeavesThemToTheLeaderWhileItsDownloadsFail() throws {
+    @Test(.slow) func aFollowerServesOldRecordsAndLeavesThemToTheLeaderWhileItsDownloadsFail() throws {
         let rig = try Self(hasBucket: true)
         let bucket = try #require(rig.cluster.cluster.bucket)
         try rig.producer.create(
@@ -114,7 +115,7 @@ struct FollowerFetchTests {
         #expect(try fetch(at: follower, from: 3) { _ = try producer.produce(.batch(["c"]), to: "t") }.values() == ["c"])
     }
 
-    @Test func aFollowerThatIsCutOffSendsConsumersBack() throws {
+    @Test(.slow) func aFollowerThatIsCutOffSendsConsumersBack() throws {
         cluster.isolate(follower)
         _ = try producer.produce(.batch(["b"]), to: "t")
         for _ in 0..<40 {
@@ -129,7 +130,7 @@ struct FollowerFetchTests {
         #expect(redirects(try fetch(at: leader), to: follower))
     }
 
-    @Test func aFollowerWhoseDiskHangsSendsConsumersBack() throws {
+    @Test(.slow) func aFollowerWhoseDiskHangsSendsConsumersBack() throws {
         let nodes = cluster.cluster
         // The follower applies entries from memory, until the leader stops sending more.
         let entries = nodes.settings.raft.maximumInflightAppends + 10

@@ -5,6 +5,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -69,7 +70,7 @@ struct OffsetTests {
 
     /// Random timestamps and all codecs, in memory and in sealed segments. The log start moves into the middle of a
     /// batch. Compares each offset with that from a search through all records.
-    @Test(arguments: [UInt64(1), 2, 3, 4]) func theExactRecordIsFound(seed: UInt64) throws {
+    @Test(.slow, arguments: [UInt64(1), 2, 3, 4]) func theExactRecordIsFound(seed: UInt64) throws {
         var dice = SplitMix64(seed: seed)
         let cluster = try TestCluster.ready(node: TestCluster.sealsEarly)
         let client = try cluster.connect()
@@ -135,7 +136,7 @@ struct OffsetTests {
     }
 
     /// 1.3 kB that decompress to 40 MiB, more than a lookup may decompress.
-    @Test func aBatchThatIsTooLargeToDecompressIsFoundByItsHeader() throws {
+    @Test(.slow) func aBatchThatIsTooLargeToDecompressIsFoundByItsHeader() throws {
         let (_, client) = try begin()
         var builder = RecordBatchBuilder()
         builder.append(key: nil, value: ByteSlice(utf8: "a"), timestamp: 10)

@@ -9,6 +9,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Fetch and ListOffsets for records in the bucket. Topic "t" keeps only its last batch in the log. A batch has about
@@ -167,7 +168,7 @@ struct PackFetchTests {
     }
 
     /// Each index has about 600 bytes, and their share of the cache is 2 KiB. So only the minimum of eight fit.
-    @Test func waitingDownloadsHoldOnlyFewIndexes() throws {
+    @Test(.slow) func waitingDownloadsHoldOnlyFewIndexes() throws {
         for partition in Int32(0)..<12 { try fill(24, partition: partition) }
         let reader = replica.reader
         let topic = try #require(replica.broker.topicNumber(named: "t"))
@@ -208,7 +209,7 @@ struct PackFetchTests {
     }
 
     /// Schedule 17.
-    @Test(arguments: [ObjectStoreError.Kind.refused, .notFound, .unreachable])
+    @Test(.slow, arguments: [ObjectStoreError.Kind.refused, .notFound, .unreachable])
     func aFailingBucketGivesARetriableErrorAndAnAlarmThatEndsByItself(kind: ObjectStoreError.Kind) throws {
         try fill()
         bucket.faults.outage = kind
@@ -262,7 +263,7 @@ struct PackFetchTests {
         #expect(try [0, 1_003, 1_040, 9_001].map { try offset(at: $0) } == [0, 3, 7, -1])
     }
 
-    @Test func aTopicWithManyDownloadsLetsAnotherTakeTurns() throws {
+    @Test(.slow) func aTopicWithManyDownloadsLetsAnotherTakeTurns() throws {
         let rig = try Self(requests: 1)
         try rig.create("u", partitions: 1)
         for _ in 0..<2 { _ = try rig.client.produce(.batch(["u"]), to: "u", partition: 0) }
@@ -278,7 +279,7 @@ struct PackFetchTests {
     }
 
     /// Twelve partitions need more blocks than the cache has, and each fetch takes one batch of each.
-    @Test func moreReadersThanBlocksAllAdvanceWithoutThrashing() throws {
+    @Test(.slow) func moreReadersThanBlocksAllAdvanceWithoutThrashing() throws {
         for partition in Int32(0)..<12 { try fill(24, partition: partition) }
         var values = [[String]](repeating: [], count: 12)
         for _ in 0..<400 where values.contains(where: { $0.count < 24 }) {

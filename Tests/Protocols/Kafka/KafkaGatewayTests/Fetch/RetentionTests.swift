@@ -4,6 +4,7 @@ import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Deletion of old records by `retention.ms` and `retention.bytes`, as clients see it.
@@ -19,7 +20,7 @@ struct RetentionTests {
         #expect(response.topics.map(\.errorCode) == [.none])
     }
 
-    @Test func recordsBeyondTheirRetentionAreDeleted() throws {
+    @Test(.slow) func recordsBeyondTheirRetentionAreDeleted() throws {
         let cluster = try TestCluster.ready(nodes: 3, node: { $0.tasks.retentionCheckInterval = .seconds(1) })
         let client = try cluster.connect()
         try create(client, "brief", "retention.ms", "60000")
@@ -43,7 +44,7 @@ struct RetentionTests {
     }
 
     /// The topics have more partitions than the leader checks in one tick.
-    @Test func retentionReachesAllTopics() throws {
+    @Test(.slow) func retentionReachesAllTopics() throws {
         let cluster = try TestCluster.ready(node: { $0.tasks.retentionCheckInterval = .seconds(1) })
         let client = try cluster.connect()
         for name in ["a", "b", "c"] {

@@ -9,6 +9,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Fetch and ListOffsets for records in sealed segments, whose indexes are on disk.
@@ -35,7 +36,7 @@ struct SealedFetchTests {
         cluster.gateways[try cluster.elect()].node.replica
     }
 
-    @Test func aConsumerFromTheBeginningGetsEverything() throws {
+    @Test(.slow) func aConsumerFromTheBeginningGetsEverything() throws {
         let (cluster, client) = try begin()
         try fill(cluster, client)
         let size = try replica(cluster).broker.indexSize
@@ -75,7 +76,7 @@ struct SealedFetchTests {
         #expect(try response.partitions[1].values().first == value(81))
     }
 
-    @Test func offsetsAreFoundByTimeInSealedSegments() throws {
+    @Test(.slow) func offsetsAreFoundByTimeInSealedSegments() throws {
         let (cluster, client) = try begin()
         try fill(cluster, client)
         let key = PartitionKey(topic: 0, partition: 1)
@@ -117,7 +118,7 @@ struct SealedFetchTests {
     }
 
     /// The records are deleted while the fetch reads the index, and their segment soon after.
-    @Test(arguments: [0, 1, 2, 3, 5, 8]) func aDeletionDuringAFetchReturnsNoWrongRecords(_ steps: Int) throws {
+    @Test(.slow, arguments: [0, 1, 2, 3, 5, 8]) func aDeletionDuringAFetchReturnsNoWrongRecords(_ steps: Int) throws {
         let (cluster, client) = try begin()
         try fill(cluster, client)
         let replica = try replica(cluster)
@@ -148,7 +149,7 @@ struct SealedFetchTests {
 
     /// Bytes on disk change while the node runs, and the background check is off. The first fetch finds the damage. The
     /// node sends no damaged bytes, and repairs them.
-    @Test(arguments: [100, 200, 400]) func damagedBytesAreNotServed(_ position: Int) throws {
+    @Test(.slow, arguments: [100, 200, 400]) func damagedBytesAreNotServed(_ position: Int) throws {
         let cluster = try TestCluster.ready(
             nodes: 3,
             node: {
@@ -186,7 +187,7 @@ struct SealedFetchTests {
     }
 
     /// The index is damaged, and the segment cannot be read to build it again. A later fetch succeeds.
-    @Test func anIndexThatCannotBeReadIsARetriableError() throws {
+    @Test(.slow) func anIndexThatCannotBeReadIsARetriableError() throws {
         let (cluster, client) = try begin()
         try fill(cluster, client)
         let disk = cluster.cluster.members[0].disk

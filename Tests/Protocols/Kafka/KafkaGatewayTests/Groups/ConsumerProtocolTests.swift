@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
+import HoldfastTestTiers
 import Testing
 
 /// Groups of the consumer protocol (KIP-848).
@@ -57,7 +58,7 @@ struct ConsumerProtocolTests {
         #expect(described.members.allSatisfy { $0.assignment == $0.targetAssignment && $0.memberType == 1 })
     }
 
-    @Test func aMemberThatDoesNotGiveUpPartitionsInTimeIsRemoved() throws {
+    @Test(.slow) func aMemberThatDoesNotGiveUpPartitionsInTimeIsRemoved() throws {
         let cluster = try cluster()
         let (first, second) = (try ConsumerClient(cluster, "a"), try ConsumerClient(cluster, "b"))
         try first.beat()
@@ -72,7 +73,7 @@ struct ConsumerProtocolTests {
         #expect(second.partitions == [0, 1, 2, 3])
     }
 
-    @Test func aMemberWithoutHeartbeatsIsRemoved() throws {
+    @Test(.slow) func aMemberWithoutHeartbeatsIsRemoved() throws {
         let cluster = try cluster()
         let (first, second) = (try ConsumerClient(cluster, "a"), try ConsumerClient(cluster, "b"))
         try settle([first, second])
@@ -142,7 +143,7 @@ struct ConsumerProtocolTests {
         #expect(try member.describe().errorCode == .groupIdNotFound)
     }
 
-    @Test func aStaticMemberGetsItsPartitionsBack() throws {
+    @Test(.slow) func aStaticMemberGetsItsPartitionsBack() throws {
         let cluster = try cluster()
         let first = try ConsumerClient(cluster, "a", instance: "i")
         let second = try ConsumerClient(cluster, "b")
@@ -165,7 +166,7 @@ struct ConsumerProtocolTests {
         #expect(second.partitions == [0, 1, 2, 3], "its session has ended")
     }
 
-    @Test func aStaticMemberThatIsAwayNeedNotGiveUpPartitions() throws {
+    @Test(.slow) func aStaticMemberThatIsAwayNeedNotGiveUpPartitions() throws {
         let cluster = try cluster()
         let (first, second) = (try ConsumerClient(cluster, "a", instance: "i"), try ConsumerClient(cluster, "b"))
         try first.beat()
@@ -231,7 +232,7 @@ struct ConsumerProtocolTests {
         #expect(member.owned[again] == nil && other.owned[again] == [0, 1])
     }
 
-    @Test func aNewLeaderKnowsThePattern() throws {
+    @Test(.slow) func aNewLeaderKnowsThePattern() throws {
         let cluster = try cluster(nodes: 3)
         let member = try ConsumerClient(cluster, "a")
         member.topics = nil
@@ -282,7 +283,7 @@ struct ConsumerProtocolTests {
     }
 
     /// The log has the epochs, ids and targets of the members, and what they still have to give up.
-    @Test func aChangeOfLeaderMovesNoPartition() throws {
+    @Test(.slow) func aChangeOfLeaderMovesNoPartition() throws {
         let cluster = try cluster(nodes: 3)
         let (first, second) = (try ConsumerClient(cluster, "a"), try ConsumerClient(cluster, "b"))
         try first.beat()
@@ -318,7 +319,7 @@ struct ConsumerProtocolTests {
     }
 
     /// A deposed leader decides something that its successor does not know.
-    @Test func membersDoNotLearnOfUncommittedChanges() throws {
+    @Test(.slow) func membersDoNotLearnOfUncommittedChanges() throws {
         let cluster = try cluster(nodes: 3)
         let (first, second) = (try ConsumerClient(cluster, "a"), try ConsumerClient(cluster, "b"))
         try first.beat()

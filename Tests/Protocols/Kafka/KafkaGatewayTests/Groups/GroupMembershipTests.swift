@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
+import HoldfastTestTiers
 import Testing
 
 /// Members of a consumer group in the classic protocol.
@@ -83,7 +84,7 @@ struct GroupMembershipTests {
         #expect(try second.heartbeat() == .unknownMemberId)
     }
 
-    @Test func aMemberWithoutHeartbeatsIsRemoved() throws {
+    @Test(.slow) func aMemberWithoutHeartbeatsIsRemoved() throws {
         let (first, second) = try pair()
         for _ in 0..<4 {
             first.cluster.run(milliseconds: 2_000)
@@ -94,7 +95,7 @@ struct GroupMembershipTests {
         #expect(try second.heartbeat() == .unknownMemberId)
     }
 
-    @Test func aMemberThatDoesNotRejoinInTimeIsRemoved() throws {
+    @Test(.slow) func aMemberThatDoesNotRejoinInTimeIsRemoved() throws {
         let (first, second) = try pair()
         try first.send()
         for _ in 0..<12 {
@@ -229,7 +230,7 @@ struct GroupMembershipTests {
     }
 
     /// The members continue with the new coordinator without a rebalance.
-    @Test func aGroupSurvivesAChangeOfCoordinator() throws {
+    @Test(.slow) func aGroupSurvivesAChangeOfCoordinator() throws {
         let cluster = try cluster(nodes: 3)
         let member = try GroupClient(cluster)
         try member.comeUp()
@@ -245,7 +246,7 @@ struct GroupMembershipTests {
         #expect(try moved.sync([:]).assignment == ByteSlice(utf8: "everything"))
     }
 
-    @Test func waitingMembersAreSentToTheNewCoordinator() throws {
+    @Test(.slow) func waitingMembersAreSentToTheNewCoordinator() throws {
         let cluster = try cluster(nodes: 3)
         let first = try GroupClient(cluster)
         try first.comeUp()

@@ -3,6 +3,7 @@ import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Committed offsets, and requests with which administrators inspect and delete groups.
@@ -91,7 +92,7 @@ struct GroupOffsetTests {
         #expect(try simple.commit([0: 1]) == [.none])
     }
 
-    @Test func offsetsSurviveAChangeOfLeader() throws {
+    @Test(.slow) func offsetsSurviveAChangeOfLeader() throws {
         let member = try member(nodes: 3)
         try member.comeUp()
         #expect(try member.commit([0: 9]) == [.none])
@@ -163,7 +164,7 @@ struct GroupOffsetTests {
         #expect(offsets(try member.committed()) == ["t": [1]])
     }
 
-    @Test func unusedOffsetsExpire() throws {
+    @Test(.slow) func unusedOffsetsExpire() throws {
         let cluster = try TestCluster.ready(node: {
             $0.tasks.offsetRetention = .minutes(1)
             $0.tasks.offsetCheckInterval = .seconds(10)

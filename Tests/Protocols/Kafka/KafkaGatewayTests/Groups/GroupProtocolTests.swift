@@ -2,6 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Groups of the classic and of the consumer protocol side by side, and groups that change their protocol.
@@ -70,7 +71,7 @@ struct GroupProtocolTests {
     }
 
     /// Members join, leave and miss responses in random order. At the end, every partition has a reader.
-    @Test(arguments: [UInt64](1...12)) func noPartitionHasTwoReaders(seed: UInt64) throws {
+    @Test(.slow, arguments: [UInt64](1...12)) func noPartitionHasTwoReaders(seed: UInt64) throws {
         let cluster = try cluster()
         var random = SplitMix64(seed: seed)
         var members: [ConsumerClient] = []

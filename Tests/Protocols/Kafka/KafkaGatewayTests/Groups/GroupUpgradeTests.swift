@@ -2,6 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Groups that change their protocol while their members continue to read (KIP-848, online migration).
@@ -97,7 +98,7 @@ struct GroupUpgradeTests {
     }
 
     /// The only member with the consumer protocol sends no more heartbeats.
-    @Test func theGroupChangesBackWhenASessionExpires() throws {
+    @Test(.slow) func theGroupChangesBackWhenASessionExpires() throws {
         let cluster = try cluster()
         let new = try ConsumerClient(cluster, "a")
         try new.beat()
@@ -114,7 +115,7 @@ struct GroupUpgradeTests {
         #expect(old.partitions == [0, 1, 2, 3])
     }
 
-    @Test func aClassicMemberThatDoesNotRejoinInTimeIsRemoved() throws {
+    @Test(.slow) func aClassicMemberThatDoesNotRejoinInTimeIsRemoved() throws {
         let cluster = try cluster()
         let old = try pair(cluster, isCooperative: false)
         let new = try ConsumerClient(cluster, "a")
@@ -218,7 +219,7 @@ struct GroupUpgradeTests {
     }
 
     /// The log has the members' subscriptions and partitions.
-    @Test func aNewCoordinatorContinuesWithTheSameAssignment() throws {
+    @Test(.slow) func aNewCoordinatorContinuesWithTheSameAssignment() throws {
         let cluster = try cluster(nodes: 3)
         let old = try pair(cluster, isCooperative: false)
         let new = try ConsumerClient(cluster, "a")
@@ -245,7 +246,7 @@ struct GroupUpgradeTests {
     }
 
     /// Members of both protocols join, leave and miss responses in random order.
-    @Test(arguments: [UInt64](1...12)) func noPartitionHasTwoReaders(seed: UInt64) throws {
+    @Test(.slow, arguments: [UInt64](1...12)) func noPartitionHasTwoReaders(seed: UInt64) throws {
         let cluster = try cluster()
         var random = SplitMix64(seed: seed)
         let anchor = try ConsumerClient(cluster, "anchor")

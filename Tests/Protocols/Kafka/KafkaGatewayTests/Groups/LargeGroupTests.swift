@@ -6,6 +6,7 @@ import HoldfastKafkaWire
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastOperations
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -26,7 +27,7 @@ struct LargeGroupTests {
         cluster.settle()
     }
 
-    @Test func aNewLeaderLoadsItsGroupsInSteps() throws {
+    @Test(.slow) func aNewLeaderLoadsItsGroupsInSteps() throws {
         let cluster = try TestCluster.ready(nodes: 3, node: { $0.log.segmentBytes = 4 << 20 })
         for number in 0..<10 { try store("g\(number)", members: 1_000, in: cluster) }
         let gateway = cluster.gateways[try cluster.handOver()]
@@ -131,7 +132,7 @@ struct LargeGroupTests {
         #expect(results == [true, true, true])
     }
 
-    @Test func theCostlyCommandsOfOneUserDoNotHoldUpAnother() throws {
+    @Test(.slow) func theCostlyCommandsOfOneUserDoNotHoldUpAnother() throws {
         let cluster = try TestCluster.ready()
         let hub = cluster.gateways[0].hub
         for number in 0..<9 { try cluster.connect().create("t\(number)", partitions: 10_000) }

@@ -3,6 +3,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -46,7 +47,7 @@ struct OffsetsTopicTests {
     }
 
     /// The offsets are too large for one batch.
-    @Test func manyOffsetsAreCopiedInSeveralRounds() throws {
+    @Test(.slow) func manyOffsetsAreCopiedInSeveralRounds() throws {
         let cluster = try TestCluster.ready(kafka: { $0.publishesOffsets = true })
         let client = try cluster.connect()
         try client.create("t", partitions: 400)
@@ -66,7 +67,7 @@ struct OffsetsTopicTests {
         #expect(try client.offset(of: -1, in: Self.topic).offset == 400)
     }
 
-    @Test func committedOffsetsAreCopiedToTheTopic() throws {
+    @Test(.slow) func committedOffsetsAreCopiedToTheTopic() throws {
         let cluster = try TestCluster.ready(nodes: 3, kafka: { $0.publishesOffsets = true })
         let client = try cluster.connect()
         try client.create("t")

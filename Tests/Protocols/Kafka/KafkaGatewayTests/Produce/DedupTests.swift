@@ -4,6 +4,7 @@ import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 /// A topic with two partitions, whose keys are the message ids.
@@ -69,7 +70,7 @@ struct DedupTests {
         }
     }
 
-    @Test func theIDsOfOneRequestAreLimited() throws {
+    @Test(.slow) func theIDsOfOneRequestAreLimited() throws {
         let (half, large) = (String(repeating: "a", count: 70_000), String(repeating: "a", count: 140_000))
         #expect(try produce(batch(half, .zstd), batch(half, .zstd)) == [.none, .requestTimedOut])
         #expect(try produce(batch(large, .zstd)) == [.messageTooLarge])

@@ -9,6 +9,7 @@ import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// `min.insync.replicas` above a majority. Records are acknowledged when that many nodes have them on disk, and refused
@@ -221,7 +222,7 @@ struct MinimumReplicasTests {
         #expect(try producer.client.receive(EndTxnResponse.self).errorCode == .none)
     }
 
-    @Test(arguments: [false, true]) func noLeaderAcknowledgesACommitWithoutItsCopies(usesVersion2: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func noLeaderAcknowledgesACommitWithoutItsCopies(usesVersion2: Bool) throws {
         let (cluster, leader, _) = try begin()
         let (producer, lost) = (try openTransaction(cluster, usesVersion2: usesVersion2), (leader + 2) % 3)
         cluster.isolate(lost)

@@ -6,6 +6,7 @@ import HoldfastRaft
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -92,7 +93,7 @@ struct ProduceTests {
     /// 1. The old leader is cut off and does not know it. It has batch 0, which is never committed.
     /// 2. The client learns of the new leader and sends batch 1 there, where nobody knows the producer.
     /// 3. The old leader refuses batch 0, and the client sends everything again.
-    @Test func aBatchThatOvertakesAnEarlierOneIsNotTakenForTheFirst() throws {
+    @Test(.slow) func aBatchThatOvertakesAnEarlierOneIsNotTakenForTheFirst() throws {
         let cluster = try TestCluster.ready(nodes: 3)
         let old = try cluster.elect()
         let client = try cluster.connect()

@@ -4,6 +4,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastRaft
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Requests of one connection take effect one after the other, even if the client sends them without waiting.
@@ -106,7 +107,7 @@ struct RequestOrderTests {
     }
 
     /// A request stops waiting for an earlier one as soon as that is answered, even with an error.
-    @Test func aLossOfLeadershipEndsTheWait() throws {
+    @Test(.slow) func aLossOfLeadershipEndsTheWait() throws {
         let (cluster, client) = try begin(nodes: 3)
         let leader = try cluster.elect()
         cluster.isolate(leader)

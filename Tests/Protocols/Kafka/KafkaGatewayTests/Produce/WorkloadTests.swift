@@ -6,6 +6,7 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Producers on three nodes whose links fail at random. Acknowledged records must be at their offsets, and records of
@@ -71,7 +72,7 @@ struct WorkloadTests {
 
     private static let valueCount = 200
 
-    @Test(arguments: [UInt64(1), 2, 5, 6]) func acknowledgedRecordsStay(seed: UInt64) throws {
+    @Test(.slow, arguments: [UInt64(1), 2, 5, 6]) func acknowledgedRecordsStay(seed: UInt64) throws {
         let cluster = try TestCluster.ready(nodes: 3, seed: seed)
         let admin = try cluster.connect()
         try admin.create("t")

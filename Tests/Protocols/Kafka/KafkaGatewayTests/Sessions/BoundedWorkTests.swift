@@ -5,6 +5,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastLogStore
 import HoldfastNode
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -41,7 +42,7 @@ struct BoundedWorkTests {
         #expect(client.connection.closeReason?.contains("number of items") == true)
     }
 
-    @Test func manyRefusalsAreBuiltInStepsAndLoggedOnce() throws {
+    @Test(.slow) func manyRefusalsAreBuiltInStepsAndLoggedOnce() throws {
         let cluster = try TestCluster.ready(clients: { $0.access.isEnforced = true })
         let (hub, client, other) = (cluster.gateways[0].hub, try cluster.connect(), try cluster.connect())
         var logged = 0
@@ -62,7 +63,7 @@ struct BoundedWorkTests {
         #expect(logged == 2)
     }
 
-    @Test func aLargeFrameKeepsItsPlaceAmongTheRequests() throws {
+    @Test(.slow) func aLargeFrameKeepsItsPlaceAmongTheRequests() throws {
         let cluster = try TestCluster.ready()
         let client = try cluster.connect()
         try client.send(DescribeGroupsRequest(groups: Self.names(12_000)))
@@ -72,7 +73,7 @@ struct BoundedWorkTests {
         #expect(try client.receive(ApiVersionsResponse.self).errorCode == .none)
     }
 
-    @Test func aBusyNodeDecodesABurstOnAnotherThread() throws {
+    @Test(.slow) func aBusyNodeDecodesABurstOnAnotherThread() throws {
         let cluster = try TestCluster.ready()
         let (hub, burst) = (cluster.gateways[0].hub, try (0..<6).map { _ in try cluster.connect() })
         hub.scans.charge(ClientScans.stepsPerTurn)
@@ -127,7 +128,7 @@ struct BoundedWorkTests {
     }
 
     /// Each way to make a group is tried once. Its charge tells how many such groups fit into the limit.
-    @Test(arguments: [(2, 8), (56, 8), (127, 8), (2, 1_024), (4_096, 8)])
+    @Test(.slow, arguments: [(2, 8), (56, 8), (127, 8), (2, 1_024), (4_096, 8)])
     func theGroupsOfAllUsersFitIntoOneList(length: Int, typeLength: Int) throws {
         let cluster = try TestCluster.ready(node: { $0.log.segmentBytes = 4 << 20 })
         try cluster.connect().create("t")
@@ -203,11 +204,11 @@ struct BoundedWorkTests {
         #expect(Set(requests.compactMap(\.turn)).count == 5)
     }
 
-    @Test func manyCreationsArePlannedInSeveralTurns() throws {
+    @Test(.slow) func manyCreationsArePlannedInSeveralTurns() throws {
         #expect(try Self.cluster(topics: 2_000).gateways[0].hub.scans.exhaustedTurns >= 8)
     }
 
-    @Test func allTopicsAreDescribedInSeveralTurns() throws {
+    @Test(.slow) func allTopicsAreDescribedInSeveralTurns() throws {
         let cluster = try Self.cluster(topics: 2_000)
         let before = cluster.gateways[0].hub.scans.exhaustedTurns
         let response: MetadataResponse = try cluster.connect().call(MetadataRequest(topics: nil))
@@ -216,7 +217,7 @@ struct BoundedWorkTests {
     }
 
     /// The pattern has few items, but each of them reads the whole name.
-    @Test func aCostlyPatternIsComparedInSeveralTurns() throws {
+    @Test(.slow) func aCostlyPatternIsComparedInSeveralTurns() throws {
         let cluster = try Self.cluster(topics: 500)
         let member = try ConsumerClient(cluster, "a")
         (member.topics, member.pattern) = ([], #"(?:(?=\X*+)){200}.*\.[7x]"#)

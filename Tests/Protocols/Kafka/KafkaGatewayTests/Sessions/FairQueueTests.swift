@@ -1,4 +1,5 @@
 import HoldfastOperations
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -44,7 +45,7 @@ struct FairQueueTests {
     }
 
     /// Nested calls for so many pieces would overflow the stack.
-    @Test func piecesThatEndAtOnceAreNotNested() throws {
+    @Test(.slow) func piecesThatEndAtOnceAreNotNested() throws {
         let cluster = try TestCluster.ready()
         let turns = FairQueue()
         let client = try cluster.connect()

@@ -7,6 +7,7 @@ import HoldfastNode
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// One connection: order of the responses, invalid input and limits.
@@ -126,7 +127,7 @@ struct SessionTests {
     }
 
     /// Valid requests in which random bytes are changed.
-    @Test func damagedRequestsNeverCrashTheNode() throws {
+    @Test(.slow) func damagedRequestsNeverCrashTheNode() throws {
         let cluster = try TestCluster.ready(kafka: { $0.maximumItemsPerRequest = 20 })
         let setUp = try cluster.connect()
         try setUp.create("t", partitions: 3)
@@ -361,7 +362,7 @@ struct SessionTests {
         #expect(bulk.connection.isReading && bulk.connection.frameCount == 9 && small.connection.frameCount == 1)
     }
 
-    @Test func producersThatWaitForTheirTurnAreAnsweredWhenLeadershipEnds() throws {
+    @Test(.slow) func producersThatWaitForTheirTurnAreAnsweredWhenLeadershipEnds() throws {
         let cluster = try TestCluster.ready(nodes: 3, node: { $0.minimumWindowBytes = 4000 })
         let leader = try cluster.elect()
         let bulk = try cluster.connect(to: leader)

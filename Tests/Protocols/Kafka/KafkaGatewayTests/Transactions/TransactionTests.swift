@@ -4,6 +4,7 @@ import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastRecords
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Transactions as clients see them: versions of the requests, timeouts and changes of leader.
@@ -154,7 +155,7 @@ struct TransactionTests {
     }
 
     /// The new leader does not know since when the transaction is open, so the whole timeout begins again.
-    @Test func aTransactionSurvivesAChangeOfLeader() throws {
+    @Test(.slow) func aTransactionSurvivesAChangeOfLeader() throws {
         let one = try begin(nodes: 3)
         try one.initialize(timeoutMs: 3_000)
         _ = try one.add("t", [0])
@@ -175,7 +176,7 @@ struct TransactionTests {
     }
 
     /// The leader is cut off and does not know yet that it is deposed.
-    @Test func aDeposedLeaderReturnsOnlyRetriableErrors() throws {
+    @Test(.slow) func aDeposedLeaderReturnsOnlyRetriableErrors() throws {
         let one = try begin(nodes: 3)
         try one.initialize()
         let old = try #require(one.cluster.leader)

@@ -4,6 +4,7 @@ import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Transaction version 2 (KIP-890): batches add their partitions, and each transaction has its own epoch.
@@ -69,7 +70,7 @@ struct TransactionVersion2Tests {
         #expect(try one.end(commits: false) == .producerFenced)
     }
 
-    @Test func aProducerWithAnOpenTransactionDoesNotExpire() throws {
+    @Test(.slow) func aProducerWithAnOpenTransactionDoesNotExpire() throws {
         let one = try TransactionClient(
             try TestCluster.ready(node: {
                 ($0.tasks.producerExpiration, $0.tasks.expirationCheckInterval) = (.seconds(1), .seconds(1))
@@ -112,7 +113,7 @@ struct TransactionVersion2Tests {
     }
 
     /// The producer gets a new id after 32,766 transactions, and misses the answer that says so.
-    @Test func aProducerGoesOnWhenItsEpochsAreUsedUp() throws {
+    @Test(.slow) func aProducerGoesOnWhenItsEpochsAreUsedUp() throws {
         let one = try begin()
         let replica = one.cluster.gateways[0].node.replica
         let renew = Command.transactions(.initialize(name: "x", timeoutMilliseconds: 60_000, expected: nil))
