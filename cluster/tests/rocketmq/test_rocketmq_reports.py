@@ -113,7 +113,9 @@ def test_report_2_offsets_go_back_when_a_former_leader_returns(cluster, topic, r
     cluster.wait_ready(60)
     cluster.change("transfer", "--to", former.number)
     with Connection(former.rocketmq_port) as raw:
-        raw.send(name, b"new").ok()
+        # For a few ticks after a stall, a node cannot tell new connections from old ones, and refuses their sends.
+        wait_until(lambda: "waited too long" not in str((sent := raw.send(name, b"new")).remark) and sent, SECONDS,
+                   "the node to accept sends").ok()
     assert bodies(rocketmq.consumer(NEW, former, name, name).wait_for("new")) == ["new"]
 
 
