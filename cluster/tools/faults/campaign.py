@@ -2,6 +2,7 @@
 
 import os
 import random
+import subprocess
 import time
 
 from faults import links, measurements, report, storage
@@ -21,6 +22,12 @@ NODE_COUNTS = {"five": 5}
 NODE_TYPES = {"clocks": ClockNode, "moving": MovingNode}
 # Further rounds that the control gets to lose a record. A stalled disk can keep a cut-off leader from acknowledging.
 CONTROL_ATTEMPTS = 3
+
+
+def default_rate(program):
+    """Records per second of a full-speed client. A development build could not keep up with the usual rate."""
+    version = subprocess.run([program, "version"], capture_output=True, text=True).stdout
+    return 250 if "development build" in version else 2000
 
 
 def conclude(folder, outcomes):
@@ -160,8 +167,9 @@ class Campaign:
         return storage.PlainStorage()
 
     def open_stage(self, name):
+        rate = self.arguments.rate or default_rate(require_binary())
         stage = Stage(name, self.network(name), self.storage(name), require_binary(), self.arguments.port_offset,
-                      self.arguments.rate, NODE_COUNTS.get(name, 3), NODE_TYPES.get(name, PlacedNode))
+                      rate, NODE_COUNTS.get(name, 3), NODE_TYPES.get(name, PlacedNode))
         try:
             stage.open()
             if self.arguments.lying_disks and name == "forgetful":

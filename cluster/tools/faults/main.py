@@ -66,9 +66,10 @@ def parse(arguments):
                         help="judge the saved history of a run again, and write its report; starts no cluster")
     parser.add_argument("--rounds", type=positive, default=1, help="rounds of each class (default 1)")
     parser.add_argument("--seed", type=whole, default=1, help="seed of the first round of each class (default 1)")
-    parser.add_argument("--rate", type=positive, default=2000,
+    parser.add_argument("--rate", type=positive,
                         help="records per second of each full-speed Kafka client; AMQP clients send a tenth, "
-                             "RocketMQ clients 1.5 %% (default 2000)")
+                             "RocketMQ clients 1.5 %% (default 250, or 2000 on the release build)")
+    parser.add_argument("--release", action="store_true", help="use the optimised build, which takes longer to compile")
     parser.add_argument("--brief", action="store_true", help="hold each fault for a third of the usual time")
     parser.add_argument("--lying-disks", action="store_true",
                         help="let disks report data as synced that is not: the power-loss classes must then fail")
@@ -76,7 +77,7 @@ def parse(arguments):
                         help="connect everything through a proxy in user space, as for users other than root")
     parser.add_argument("--port-offset", type=whole, default=4000, help="first port offset to try (default 4000)")
     group = parser.add_argument_group(
-        "measurements", "They run instead of the rounds, and need root and up to 10 GB of disk space.")
+        "measurements", "They run instead of the rounds, on the release build, and need root and up to 10 GB of disk.")
     group.add_argument("--measure", choices=MEASUREMENTS, metavar="NAME",
                        help="full-links: Kafka and AMQP clients fill the links; exit code 1 after an election. "
                             "replace-by-log, replace-by-snapshot: a new node replaces a dead one; exit code 1 if a "
@@ -93,7 +94,7 @@ def parse(arguments):
                        help="start 2 or 3 shards, and kill each in turn with all its nodes. Exit code 1 if a send "
                             "fails, or if a push consumer misses a message afterwards. Takes --java and --brief")
     parsed = parser.parse_args(arguments)
-    given = {name for name, value in vars(parsed).items() if value != parser.get_default(name)}
+    given = {name for name, value in vars(parsed).items() if value != parser.get_default(name)} - {"release"}
     if parsed.order is not None and given - ORDER_OPTIONS - {"order", "brief", "list"}:
         parser.error("--order takes only --java, --address, --at-once, --brief and --list")
     if parsed.shards and given - {"shards", "java", "brief", "port_offset"}:
