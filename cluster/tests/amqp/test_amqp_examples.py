@@ -5,6 +5,8 @@ import subprocess
 import sys
 from contextlib import contextmanager
 
+import pytest
+
 from amqp_client import SECONDS
 from nodes import REPOSITORY, wait_until
 
@@ -23,12 +25,14 @@ def running(example, cluster):
             process.kill()
 
 
+@pytest.mark.slow
+@pytest.mark.essential
 def test_publisher_and_consumer_survive_the_death_of_the_leader(amqp, cluster):
-    amqp.names.append("orders")
+    amqp.names.append("pizzas")
     leader = cluster.leader()
-    amqp.channel.queue_declare("orders", durable=True)
+    amqp.channel.queue_declare("pizzas", durable=True)
     with running(CONSUMER, cluster) as consumed:
-        wait_until(lambda: amqp.channel.queue_declare("orders", passive=True).method.consumer_count, SECONDS,
+        wait_until(lambda: amqp.channel.queue_declare("pizzas", passive=True).method.consumer_count, SECONDS,
                    "the consumer")
         start = leader.status()["commit"]
         with running(PUBLISHER, cluster) as published:
@@ -39,7 +43,8 @@ def test_publisher_and_consumer_survive_the_death_of_the_leader(amqp, cluster):
     cluster.wait_ready(60)
 
 
+@pytest.mark.slow
 def test_a_job_is_retried_after_a_delay(amqp, cluster):
-    amqp.names += ["jobs", "jobs.wait"]
+    amqp.names += ["chores", "chores.wait"]
     with running(RETRIES, cluster) as output:
         assert output() == "done after 2 failures\n"

@@ -74,6 +74,15 @@ def test_a_setting_is_applied_or_refused(shell):
     shell(f"cluster/down; {up(3)}; {up(3)}; echo third | cluster/holdfast produce wide --partition 2")
     assert "did not apply" in shell(up(4), code=1)
     shell(f"{up(4)} --fresh")
+    assert "did not apply" in shell("HOLDFAST_DEFAULT_PARTITIONS=5 cluster/start 1", code=1)
+    assert "sets this itself" in shell("cluster/down; HOLDFAST_AMQP_LISTEN=off cluster/up", code=1)
+
+
+@pytest.mark.slow
+def test_a_start_that_fails_does_not_lead_to_the_release_build(shell):
+    with socket.create_server(("127.0.0.1", int(shell("echo $((CLUSTER_KAFKA_PORT + CLUSTER_PORT_OFFSET))")))):
+        assert "ports in use" in shell("cluster/up", code=1)
+    assert "stopped; start it with: cluster/up --name mine\n" in shell("cluster/holdfast help")
 
 
 @pytest.mark.slow(seconds=10)
@@ -92,7 +101,8 @@ def test_the_command_line_reaches_only_the_local_cluster(shell, scratch):
         assert "another program has its ports" in shell("cluster/holdfast topic list", code=1)
 
 
-def test_readme_makes_no_topic_with_the_name_of_a_queue_in_the_rabbitmq_guide():
-    topics = re.findall(r"holdfast (?:produce|topic create) (\w+)", (REPOSITORY / "README.md").read_text())
+def test_no_page_makes_a_topic_with_the_name_of_a_queue_in_the_rabbitmq_guide():
+    pages = [REPOSITORY / "README.md", *REPOSITORY.glob("Sources/Handbook/Use/*.md")]
+    topics = re.findall(r"holdfast (?:produce|topic create) (\w+)", "".join(page.read_text() for page in pages))
     guide = (REPOSITORY / "Sources/Handbook/Use/ComingFromRabbitMQ.md").read_text()
     assert topics and [topic for topic in topics if f'"{topic}"' in guide] == []

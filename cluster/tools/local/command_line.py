@@ -4,15 +4,16 @@ import argparse
 import os
 import sys
 
-from local.launch import current_program
+from local.launch import current_program, up_command
 from local.main import add_cluster_arguments, find, run_on_shards
-from nodes import ClusterError, default_root, name_flag, port_is_free
+from nodes import ClusterError, default_root, port_is_free
 
 
 def parse(words):
     parser = argparse.ArgumentParser(
         prog="cluster/holdfast", allow_abbrev=False,
-        description="Runs a command of holdfast against the local cluster, with its build, ports and key.")
+        description="Runs a command of holdfast against the local cluster, with its build and ports. Run cluster/up "
+                    "first. The options below come before the command.")
     add_cluster_arguments(parser, default_shard=0)
     parser.add_argument("--version", action="store_true", help="the same as the command 'version'")
     parser.add_argument("words", nargs=argparse.REMAINDER, metavar="COMMAND ...",
@@ -22,9 +23,12 @@ def parse(words):
 
 def execute(arguments, directory):
     cluster = find(directory)
-    if not cluster.running() and not all(port_is_free(node.kafka_port) for node in cluster.nodes):
-        raise ClusterError(f"the cluster {directory.name} is stopped, and another program has its ports. Stop that "
-                           f"program, then run: cluster/up{name_flag(directory)}")
+    if not cluster.running():
+        if not all(port_is_free(node.kafka_port) for node in cluster.nodes):
+            raise ClusterError(f"the cluster {directory.name} is stopped, and another program has its ports. Stop that "
+                               f"program, then run: {up_command(directory)}")
+        # Some commands, such as verify, need no running node.
+        print(f"note: the cluster is stopped; start it with: {up_command(directory)}", file=sys.stderr, flush=True)
     # Addresses in the environment override a saved context. The program finds the key below CLUSTER_ROOT;
     # HOLDFAST_KEY_FILE would override --login.
     environment = {**os.environ, "HOLDFAST_BOOTSTRAP": cluster.bootstrap, "HOLDFAST_ADMIN": cluster.admin,

@@ -32,9 +32,9 @@ def record_program(directory, program):
 
 
 def recorded_program(directory):
-    """The program of the last cluster/up. A cluster without the link dates from when there was only one build."""
+    """The program of the last cluster/up, or the development build if none has started a node."""
     link = program_link(directory)
-    return link.resolve() if link.is_symlink() else program_of(RELEASE)
+    return link.resolve() if link.is_symlink() else program_of(DEVELOPMENT)
 
 
 def current_program(directory):
@@ -79,10 +79,19 @@ def check_running_nodes(arguments, first):
         raise ClusterError(f"the nodes are running {titles.get(present, present)}, so nothing was changed.\n"
                            f"  To keep that build:          {up_command(first)}\n"
                            f"  To switch and keep the data: {down}; {up_command(first, wanted)}")
-    missing = {name for shard, node in running if arguments.shard in (None, shard) for name in missing_settings(node)}
-    if missing:
+    check_settings([node for shard, node in running if arguments.shard in (None, shard)])
+
+
+def check_settings(nodes):
+    """Raises ClusterError if a setting in the environment would have no effect on one of `nodes`."""
+    flags = {word.partition("=")[0] for node in nodes for word in map(str, node.serve_command()) if word[:2] == "--"}
+    if overridden := {"HOLDFAST_" + flag[2:].upper().replace("-", "_") for flag in flags} & os.environ.keys():
+        raise ClusterError(f"did not apply {', '.join(sorted(overridden))}: a local cluster sets this itself. For "
+                           "other ports, see: cluster/up --help")
+    if missing := {name for node in nodes if node.pid for name in missing_settings(node)}:
+        down = f"cluster/down{name_flag(shard_directories(nodes[0].cluster.directory)[0])}"
         raise ClusterError(f"did not apply {', '.join(sorted(missing))}: nodes read their settings only when they "
-                           f"start. Run {down}, which keeps the data, and then repeat this command")
+                           f"start. Run {down}, which keeps the data, and then cluster/up with your settings")
 
 
 def print_build_note(cluster):

@@ -11,7 +11,8 @@ from dataclasses import replace
 from arguments import whole
 from keys import key_file
 from link_cuts import allow_cuts, cut_file, describe, directions, present_cuts, set_cuts
-from local.launch import check_running_nodes, current_program, print_build_note, record_program, up_command
+from local.launch import (check_running_nodes, check_settings, current_program, print_build_note, record_program,
+                          up_command)
 from nodes import (Cluster, ClusterError, Ports, Shape, default_root, lock, name_flag,
                    port_is_free, require_binary, wait_until)
 from ports import KINDS, SHARD_PERIOD, SHARD_PORTS
@@ -159,6 +160,7 @@ def up(arguments, directory):
         shards = [find(directory)]
     for cluster in shards:
         cluster.binary = require_binary()
+        check_settings(cluster.nodes)
         if has_cuts(cluster):
             set_cuts(cluster, set())
             print("healed the links that were cut")
@@ -370,6 +372,7 @@ def start(arguments, directory):
     cluster = find(directory)
     cluster.binary = current_program(directory)
     node = cluster.node(arguments.node)
+    check_settings([node])
     if node.number not in cluster.shape.formatted:
         raise ClusterError(f"node {node.number} has never been formatted; use: cluster/up{name_flag(directory)}")
     if node.pid is not None:
