@@ -3,8 +3,6 @@
 import shutil
 from contextlib import contextmanager
 
-from playwright.sync_api import sync_playwright
-
 from nodes import ClusterError
 
 SIZES = {"wide": {"width": 1366, "height": 860}, "narrow": {"width": 390, "height": 844}}
@@ -13,6 +11,7 @@ SECONDS = 60
 
 @contextmanager
 def chromium():
+    from playwright.sync_api import sync_playwright
     program = shutil.which("chromium")
     if program is None:
         raise ClusterError("chromium is not on PATH; as root, run: apt-get install chromium")
@@ -22,6 +21,13 @@ def chromium():
             yield browser
         finally:
             browser.close()
+
+
+def expect(*arguments):
+    """Playwright's `expect`. The fast tier imports this module, but does not install Playwright."""
+    from playwright import sync_api
+    sync_api.expect.set_options(timeout=SECONDS * 1000)
+    return sync_api.expect(*arguments)
 
 
 def new_tab(browser, size="wide", **options):

@@ -20,7 +20,7 @@ fail() {
 
 # Everything up to here must also work in bash 3.2, which macOS has.
 [ "$(uname -s)" = Linux ] || fail "Holdfast needs Linux, and this system is $(uname -s).
-  Use a Linux virtual machine (on Windows: WSL 2), or start three nodes in containers:
+  Use a Linux virtual machine (on Windows: WSL 2), or build the image and start three containers:
   cd docker && docker compose up -d"
 
 # Reports a wrong argument and exits with code 2.
@@ -257,42 +257,52 @@ rocketmq_clients() {
     [ "$(uname -m)" != x86_64 ] || printf '%s\n' rocketmq-client-python==0.5.0rc2 rocketmq==0.4.4
 }
 
-python_clients() { cat "$repository/cluster/lib/requirements.txt" && rocketmq_clients; }
-
-# Succeeds if .venv/ has the Python clients.
-have_venv() {
-    [ -f "$venv/requirements.installed" ] && [ "$(python_clients)" = "$(cat "$venv/requirements.installed")" ] &&
-        "$venv/bin/python3" -c '' 2>/dev/null
+# python_clients [fast]: prints the pinned Python packages of all tests, or of the fast tier.
+python_clients() {
+    local end=''
+    [ "${1:-}" != fast ] || end='/^# The fast tier/Q'
+    sed -e "$end" -e '/^#/d' "$repository/cluster/lib/requirements.txt"
 }
 
-# Succeeds if the client tests of cluster/test --quick can run.
-have_quick_tools() { have_venv && have_package kcat && have_package openssl; }
+# venv_has PIN...: succeeds if .venv/ works and has these packages, each given as NAME==VERSION.
+venv_has() {
+    [ -f "$venv/requirements.installed" ] && "$venv/bin/python3" -c '' 2>/dev/null &&
+        ! grep -qvxFf "$venv/requirements.installed" <(printf '%s\n' "$@")
+}
 
-# Installs the Python clients of the tests at their pinned versions in .venv/. Other packages in there stay.
+# have_venv [fast]: succeeds if .venv/ has the Python packages of all tests, or of the fast tier.
+have_venv() { venv_has "$(python_clients "$@" && rocketmq_clients)"; }
+
+# Succeeds if the client tests of cluster/test --quick can run.
+have_quick_tools() { have_venv fast && have_package kcat && have_package openssl; }
+
+# require_venv [fast]: installs the Python packages of all tests, or of the fast tier, in .venv/. Others in there stay.
 require_venv() {
-    require_packages python3 python3-venv
     local client pip=("$venv/bin/python3" -m pip install --quiet --disable-pip-version-check)
-    ! have_venv || return 0
+    ! have_venv "$@" || return 0
+    require_python 3.11
+    require_packages python3-venv
     say "installing the Python clients into .venv/"
-    rm -rf "$venv/requirements.installed" "$venv/rocketmq"
+    # The module venv would keep the links to an earlier Python, which may be too old for these packages.
+    rm -rf "$venv/requirements.installed" "$venv/rocketmq" "$venv"/bin/python{,3}
     python3 -m venv "$venv" || fail "python3 -m venv failed"
     # Compiling all files would take half of the time, and the tests import few of them.
-    "${pip[@]}" --no-compile --no-deps -r "$repository/cluster/lib/requirements.txt" >&2 \
+    "${pip[@]}" --no-compile --no-deps -r <(python_clients "$@") >&2 \
         || fail "pip could not install the packages in cluster/lib/requirements.txt"
     # All RocketMQ clients are imported as `rocketmq`, so each remoting client gets a folder for PYTHONPATH.
     for client in $(rocketmq_clients); do
         "${pip[@]}" --only-binary :all: --no-deps --target "$venv/rocketmq/${client%==*}" "$client" >&2 \
             || fail "pip could not install $client"
     done
-    python_clients >"$venv/requirements.installed"
+    { python_clients "$@" && rocketmq_clients; } >"$venv/requirements.installed"
 }
 
 # require_clients PACKAGE...: sets `python` to an interpreter that has these packages at their pinned versions. That is
 # the one of the tests if they are installed, or else one in .build/venv. A user's own .venv/ is never changed.
 require_clients() {
     python="$venv/bin/python3"
-    ! have_venv || return 0
     local folder="$repository/.build/venv" pins="$repository/cluster/lib/requirements.txt" mark
+    ! venv_has "$(grep -f <(printf '^%s==\n' "$@") "$pins")" || return 0
     python="$folder/bin/python3"
     mark="$folder/installed-$({ cat "$pins" && echo "$@"; } | cksum | tr ' ' -)"
     # An environment is reused only if an installation has succeeded in it, with this version of Python.
@@ -318,7 +328,7 @@ require_clients() {
     touch "$mark"
 }
 
-# build local|tests|packaged PROGRAM: builds a program and prints its path.
+# build development|release|release-tests PROGRAM: builds a program and prints its path.
 build() { CLUSTER_COMMAND="$command_name" python3 "$repository/cluster/lib/builds.py" "$@"; }
 
 # require_holdfast [ARGUMENT...]: builds the program and exports its path as CLUSTER_HOLDFAST, unless that is set. It is
@@ -336,7 +346,7 @@ require_holdfast() {
     export CLUSTER_HOLDFAST
 }
 
-# require_devtools local|tests: builds the program with the simulator and `fill`, and exports its path as
+# require_devtools release|release-tests: builds the program with the simulator and `fill`, and exports its path as
 # CLUSTER_DEVTOOLS, unless that is set.
 require_devtools() {
     [ -z "${CLUSTER_DEVTOOLS:-}" ] || return 0
@@ -368,24 +378,28 @@ require_containers() {
     fi
 }
 
-# require_test_tools [all]: installs what the client tests need, or with `all` what cluster/test --all needs.
-# pip uses one core, so it runs beside apt-get.
+# test_packages fast|release|all: prints the Debian packages that this tier of tests needs.
+test_packages() {
+    printf '%s\n' python3-venv kcat gcc shellcheck openssl curl git procps
+    [ "$1" != fast ] || return 0
+    printf '%s\n' librdkafka-dev binutils groff-base chromium zsh fish default-jdk-headless librabbitmq-client-java
+    [ "$(id -u)" -ne 0 ] || printf '%s\n' "${fault_packages[@]}"
+    [ "$1" != all ] || printf '%s\n' adduser qemu-user libc6-dev-arm64-cross libgcc-12-dev-arm64-cross
+}
+
+# require_test_tools fast|release|all: installs what this tier of tests needs.
 require_test_tools() {
-    require_packages python3 python3-venv
-    require_venv &
-    local installing=$! packages=(kcat gcc libc6-dev librdkafka-dev shellcheck openssl binutils curl git groff-base
-        procps chromium zsh fish default-jdk-headless librabbitmq-client-java)
-    [ "$(id -u)" -ne 0 ] || packages+=("${fault_packages[@]}")
-    [ "${1:-}" != all ] || packages+=(adduser qemu-user libc6-dev-arm64-cross libgcc-12-dev-arm64-cross)
+    local packages
+    mapfile -t packages < <(test_packages "$1")
     require_packages "${packages[@]}"
+    require_venv "$1"
+    [ "$1" != fast ] || return 0
     require_prometheus
     install_from_conda helm kubernetes-helm==4.2.0
-    if [ "${1:-}" = all ]; then
-        install_from_conda kubernetes kubernetes-server==1.34.3 kubernetes-client==1.34.3 etcd==3.4.16
-        install_from_conda seaweedfs seaweedfs==4.18
-    fi
-    wait "$installing"
-    [ "${1:-}" != all ] || require_containers
+    [ "$1" = all ] || return 0
+    install_from_conda kubernetes kubernetes-server==1.34.3 kubernetes-client==1.34.3 etcd==3.4.16
+    install_from_conda seaweedfs seaweedfs==4.18
+    require_containers
 }
 
 # check_arguments PROGRAM COMMAND ARGUMENT...: ends the script if the arguments are wrong or ask for help. It runs

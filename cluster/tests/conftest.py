@@ -193,7 +193,7 @@ def prometheus():
     """Folder with the programs prometheus and promtool."""
     folder = Path(os.environ.get("CLUSTER_PROMETHEUS") or REPOSITORY / ".build" / "prometheus" / "usr" / "bin")
     if not folder.is_dir():
-        pytest.skip(f"{folder} is missing; cluster/test --install unpacks Prometheus there on Debian")
+        pytest.skip(f"{folder} is missing; cluster/test --release unpacks Prometheus there on Debian")
     return folder
 
 

@@ -47,6 +47,8 @@ def read(cluster, topic, count):
     return found
 
 
+@pytest.mark.slow
+@pytest.mark.essential
 def test_a_kafka_record_is_an_amqp_message(amqp, cluster, new_queue):
     queue, writer = new_queue(), producer(cluster)
     write(writer, queue, b"value", key=b"key", headers=[("trace", b"abc"), ("empty", None)])
@@ -57,6 +59,8 @@ def test_a_kafka_record_is_an_amqp_message(amqp, cluster, new_queue):
     assert (empty.body, empty.headers) == (b"", {})
 
 
+@pytest.mark.slow
+@pytest.mark.essential
 def test_an_amqp_message_is_a_kafka_record(amqp, cluster, new_queue):
     queue, before = new_queue(), time.time()
     amqp.publish(queue, b"body", headers={"x-record-key": "key", "own": 1}, timestamp=7, content_type="text/plain")
@@ -75,6 +79,7 @@ def test_an_amqp_message_is_a_kafka_record(amqp, cluster, new_queue):
     assert vars(amqp.take(copy).properties) == vars(amqp.take(queue).properties)
 
 
+@pytest.mark.slow
 def test_headers_are_headers_for_kafka_also_in_a_dead_letter(amqp, cluster, new_queue):
     dead = new_queue()
     queue = new_queue(dead_letter_exchange="", dead_letter_routing_key=dead)
@@ -94,6 +99,7 @@ def test_headers_are_headers_for_kafka_also_in_a_dead_letter(amqp, cluster, new_
     assert (headers["traceparent"], headers["n"], headers["list"]) == ("00-2", 7, [1]) and "CC" not in headers
 
 
+@pytest.mark.slow
 def test_a_stream_filter_selects_the_messages_of_both_protocols(amqp, cluster, new_queue):
     stream, name = new_queue(queue_type="stream"), "x-stream-filter-value"
     for value in ("a", "b"):
@@ -148,6 +154,7 @@ def test_a_record_whose_headers_exceed_a_frame_is_refused(amqp, cluster, new_que
     assert [error.name() for error in errors] == ["MSG_SIZE_TOO_LARGE"] and amqp.ready(queue) == 0
 
 
+@pytest.mark.slow
 def test_compressed_batches_are_delivered_record_by_record(amqp, cluster, new_queue):
     queue, pairs = new_queue(), records(40)
     for codec in CODECS:
@@ -161,6 +168,7 @@ def test_compressed_batches_are_delivered_record_by_record(amqp, cluster, new_qu
             for message in Consumer(amqp, queue).wait(len(rest))] == rest
 
 
+@pytest.mark.slow
 def test_only_committed_kafka_transactions_are_delivered(amqp, cluster, new_queue):
     queue = new_queue()
     writer = producer(cluster, **{"transactional.id": queue})
@@ -236,6 +244,7 @@ def test_a_reader_does_not_take_the_name_of_a_deleted_queue(amqp, cluster, new_q
     amqp.channel.queue_declare(queue, durable=True, arguments={"x-message-ttl": 60_000})
 
 
+@pytest.mark.slow
 def test_both_protocols_read_a_stream_by_the_same_offsets(amqp, cluster, new_queue):
     stream, values = new_queue(queue_type="stream"), [b"by AMQP", b"compressed" * 100]
     amqp.publish(stream, values[0])

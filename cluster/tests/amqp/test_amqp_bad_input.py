@@ -109,6 +109,7 @@ def test_other_bad_frames_get_the_code_of_the_specification(raw, cluster, case):
     assert raw.ending() == tuple(expected)
 
 
+@pytest.mark.slow
 def test_a_table_that_is_cut_at_any_byte_is_refused(raw, amqp, cluster):
     """RabbitMQ 3.10 hangs up without a code."""
     table, whole = b"".join(FIELDS), [len(b"".join(FIELDS[:count])) for count in range(len(FIELDS))]

@@ -12,6 +12,7 @@ from wire import leader_port
 
 
 @pytest.mark.parametrize("count, exclusive, size", [(3, False, 12 << 20), (40, False, 1 << 20), (400, True, 100_000)])
+@pytest.mark.slow
 def test_the_size_limit_is_for_the_message_not_for_its_copies(amqp, cluster, count, exclusive, size):
     exchange = amqp.exchange("fanout")
     queues = [amqp.bound_queue(exchange, exclusive=exclusive) for _ in range(count)]
@@ -22,6 +23,7 @@ def test_the_size_limit_is_for_the_message_not_for_its_copies(amqp, cluster, cou
         assert bodies(amqp.drain(queue)) == [bytes(size)]
 
 
+@pytest.mark.slow(seconds=15)
 def test_byte_limits_count_messages_that_the_queues_have_not_read_yet(amqp):
     exchange = amqp.exchange("fanout")
     queues = [amqp.bound_queue(exchange, exclusive=True, max_length_bytes=2_500_000, overflow="reject-publish")
@@ -32,6 +34,7 @@ def test_byte_limits_count_messages_that_the_queues_have_not_read_yet(amqp):
     assert set(map(amqp.ready, queues)) == {2}
 
 
+@pytest.mark.slow
 def test_the_leaders_own_work_for_a_message_is_limited(amqp):
     exchange = amqp.exchange("fanout")
     for _ in range(40):
@@ -41,6 +44,7 @@ def test_the_leaders_own_work_for_a_message_is_limited(amqp):
         amqp.publish("", bytes(8 << 20), exchange=exchange)
 
 
+@pytest.mark.slow
 def test_kafka_clients_see_the_offsets_of_each_queue(amqp, cluster):
     exchange = amqp.exchange("fanout")
     first, second = amqp.bound_queue(exchange), amqp.bound_queue(exchange)

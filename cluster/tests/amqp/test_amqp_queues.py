@@ -43,6 +43,7 @@ def test_messages_arrive_as_they_were_sent(amqp, exclusive):
         assert (message.method.exchange, message.method.routing_key, message.method.redelivered) == ("", queue, False)
 
 
+@pytest.mark.slow
 def test_names_are_bytes(amqp):
     """The first two names are the same letter in two encodings. Kafka allows none of these names beside the others."""
     prefix = amqp.name()
@@ -314,6 +315,7 @@ def test_a_cycle_without_a_rejection_ends(amqp):
     assert bodies(Consumer(amqp, witness).wait(2)) == [b"first", b"second"]
 
 
+@pytest.mark.slow
 def test_dead_letters_that_multiply_do_not_stall_the_leader(amqp, cluster):
     """Each queue passes the message to all that have not had it. That would end after 10^18 copies."""
     exchange, (queue, dead) = amqp.exchange("fanout"), amqp.queue_with_dead_letters()
@@ -413,6 +415,7 @@ def test_virtual_hosts_have_their_own_names(amqp, cluster):
         assert (amqp.ready(queue), other.channel.queue_delete(queue).method.message_count) == (0, 1)
 
 
+@pytest.mark.slow
 def test_a_new_leader_goes_on_where_the_killed_one_was(amqp, cluster):
     exchange = amqp.exchange("fanout")
     queue, private = amqp.bound_queue(exchange), amqp.bound_queue(exchange, exclusive=True)

@@ -20,6 +20,7 @@ def test_a_direct_exchange_gives_each_queue_one_copy(amqp):
     assert [bodies(amqp.drain(queue)) for queue in queues] == [[b"first", b"second"], [b"first"], []]
 
 
+@pytest.mark.slow
 def test_a_topic_exchange_matches_words(amqp):
     keys = ["", "a", "b", "a.b", "a.c", "a..b", "a.b.c", "a.x.y.b", "a."]
     patterns = {"#": keys, "*": ["a", "b"], "": [""], "a.*": ["a.b", "a.c", "a."], "a.*.b": ["a..b"],

@@ -23,6 +23,7 @@ from nodes import ephemeral_cluster, require_binary, wait_until
 from port_blocks import next_offset
 
 PAGE = Path(__file__).parents[3] / "Sources" / "Handbook" / "Use" / "MovingFromRabbitMQ.md"
+pytestmark = pytest.mark.slow
 
 
 def user(name, password="secret", algorithm="sha256", tags=()):

@@ -16,6 +16,7 @@ from nodes import REPOSITORY, ephemeral_cluster, require_binary, wait_until
 from port_blocks import next_offset
 
 PATH = r"C:\build\x64\x86"
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")

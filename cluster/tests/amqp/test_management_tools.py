@@ -84,6 +84,7 @@ def test_requests_of_nservicebus(api, amqp):
     assert (binding["source"], binding["destination_type"], binding["properties_key"]) == (source, "exchange", "~")
 
 
+@pytest.mark.slow
 def test_messages_leave_a_queue_only_as_the_caller_asks(api, amqp):
     name, dead = amqp.queue_with_dead_letters()
     publish, get = "POST exchanges/%2F/amq.default/publish", f"POST queues/%2F/{name}/get"

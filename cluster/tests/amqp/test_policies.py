@@ -45,6 +45,7 @@ def opens(node, host):
         return False
 
 
+@pytest.mark.slow
 def test_a_deleted_virtual_host_leaves_nothing(cluster, api, tool, shop):
     assert all(opens(node, "shop") for node in cluster.nodes)
     queue = shop.bound_queue(shop.exchange("fanout"))
@@ -75,6 +76,7 @@ def test_new_durable_queues_get_the_default_type(api, tool, shop):
     assert types == [None, "quorum", "classic", None]
 
 
+@pytest.mark.slow
 def test_the_command_says_what_a_policy_drops_before_it_does(cluster, tool, shop):
     queue, (kept, dead) = shop.queue(), shop.queue_with_dead_letters()
     shop.publish(queue, b"1", b"2", b"3", b"4", b"5")
@@ -173,6 +175,7 @@ def test_a_policy_shortens_a_stream(api, shop):
     shop.wait_ready(stream, 10 - dropped)
 
 
+@pytest.mark.slow
 def test_a_policy_ends_a_hung_consumer(api, shop):
     shop.publish(queue := shop.queue(), b"1")
     Consumer(shop, queue).wait(1)

@@ -22,6 +22,7 @@ def tool(cluster):
     return ask
 
 
+@pytest.mark.slow
 def test_a_queue_is_shown_purged_and_deleted(amqp, cluster, tool):
     name = amqp.queue(message_ttl=3_600_000)
     amqp.channel.queue_bind(name, "amq.topic", "order.#")
@@ -54,6 +55,7 @@ def test_a_queue_is_shown_purged_and_deleted(amqp, cluster, tool):
         assert f"no queue '{name}'" in tool("queue", command, name, code=1)
 
 
+@pytest.mark.slow
 def test_exchanges_and_bindings_are_made_and_removed(amqp, tool):
     exchange, queue = amqp.name(), amqp.name()
     tool("exchange", "declare", exchange, "--type", "headers")

@@ -100,6 +100,7 @@ def test_the_folder_of_another_node_is_refused(single):
 
 
 @pytest.mark.parametrize("kind", ["kafka", "peer", "admin"])
+@pytest.mark.slow
 def test_a_port_in_use_is_named(single, kind):
     assert single.format()[0] == 0
     with socket.socket() as holder:

@@ -188,6 +188,7 @@ def test_ids_hold_across_protocols_a_spool_and_a_restart_until_the_limit(new_clu
     assert [alarm["code"] for alarm in api("/overview")["alarms"]] == ["dedup-window-shortened"]
 
 
+@pytest.mark.slow
 def test_messages_with_one_uniq_key_differ_by_their_bodies(cluster, topic):
     name, key = configure(cluster, topic()), "0100007F0000000600009EB406970300"
     with Connection(cluster.leader().rocketmq_port) as client:

@@ -37,6 +37,7 @@ def start_writer(cluster, topic, allowed, rate=8000):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_nothing_is_lost_when_the_leader_is_killed(cluster, topic):
     writer = start_writer(cluster, topic(PARTITIONS), 40_000)
     for enough in (8_000, 20_000):
@@ -76,6 +77,7 @@ def test_nothing_is_lost_when_a_follower_is_killed(cluster, topic):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_nothing_is_lost_when_all_nodes_are_killed_at_once(cluster, topic):
     writer = start_writer(cluster, topic(PARTITIONS), 40_000)
     for enough in (8_000, 24_000):
@@ -144,6 +146,7 @@ def test_without_a_quorum_clients_get_only_retriable_errors(cluster, topic):
 
 
 @pytest.mark.parametrize("acks", [1, -1])
+@pytest.mark.slow
 def test_acknowledged_is_readable_at_once_and_survives(cluster, topic, acks):
     """acks=1 is upgraded to a quorum, so an acknowledged record survives a kill -9 of all nodes."""
     name = topic()
@@ -171,6 +174,7 @@ def test_acks_0_gets_no_answer_and_is_stored(cluster, topic):
             assert time.monotonic() < deadline, "a record sent with acks=0 did not arrive within 10 s"
 
 
+@pytest.mark.slow
 def test_the_leader_epoch_grows_with_every_election(cluster, topic):
     name = topic()
     epochs = []

@@ -131,6 +131,7 @@ def test_a_paused_node_delays_acknowledgements(new_cluster):
 
 
 @pytest.mark.parametrize("minimum", [1, 2])
+@pytest.mark.slow
 def test_lower_values_need_a_majority(new_cluster, minimum):
     cluster = new_cluster()
     create(cluster, "floor", minimum)

@@ -79,6 +79,7 @@ def test_acknowledged_records_are_committed_at_their_offsets(cluster, topic):
     assert outcome(cluster, name, found[0][1], found[0][2], 60)["outcome"] == "pending"
 
 
+@pytest.mark.slow
 def test_each_outcome_is_reported(cluster, topic):
     name = topic()
     with Connection(leader_port(kafka_ports(cluster), name)) as connection:
@@ -102,6 +103,7 @@ def test_each_outcome_is_reported(cluster, topic):
     assert code == 0 and out.startswith("committed: offset 5, entry ") and ", term " in out
 
 
+@pytest.mark.slow
 def test_every_node_answers_and_so_does_the_next_leader(new_cluster):
     cluster = new_cluster()
     ports = kafka_ports(cluster)

@@ -24,7 +24,7 @@ SECONDS = 60
 all_nodes = pytest.mark.parametrize("bootstrap", ["all nodes"], indirect=True)
 
 
-@pytest.fixture(params=["all nodes", "at a follower, with a node down"])
+@pytest.fixture(params=["all nodes", pytest.param("at a follower, with a node down", marks=pytest.mark.slow)])
 def bootstrap(request, cluster):
     """Addresses with which the clients begin."""
     if request.param == "all nodes":
@@ -129,6 +129,7 @@ def alter_broker(confluent, number, name, operation, value=None):
     return confluent.incremental_alter_configs([resource])
 
 
+@pytest.mark.slow
 def test_topics_follow_the_settings_of_brokers(cluster, confluent, topic):
     """Topics with a value of their own keep it. Settings that need a restart are refused."""
     name = topic()
@@ -146,6 +147,7 @@ def test_topics_follow_the_settings_of_brokers(cluster, confluent, topic):
         assert refused(alter_broker(confluent, number, "log.dirs", SET, "/elsewhere")) == 42
 
 
+@pytest.mark.slow
 def test_throttles_are_set_and_removed(cluster, confluent):
     """`kafka-reassign-partitions --verify` deletes all throttles, whether they are set or not."""
     number = alive(cluster)[0]
@@ -262,6 +264,7 @@ def test_deleted_records_are_not_served(cluster, confluent, topic):
     assert Kcat().read(cluster.bootstrap, name, 2, 0) == []
 
 
+@pytest.mark.slow
 def test_all_topics_are_listed(cluster, confluent, topic):
     """librdkafka's request for all topics has extra bytes at its end."""
     names = {topic(), topic()}
@@ -316,6 +319,7 @@ def lead(cluster, number):
 
 
 @all_nodes
+@pytest.mark.slow
 def test_elect_leaders_moves_leadership_to_the_preferred_node(cluster, confluent, topic):
     """The preferred leader of every partition is the node with the lowest number."""
     places = [TopicPartition(topic(2), partition) for partition in range(2)]

@@ -24,8 +24,7 @@ def send_round(node, connections, in_flight):
         assert read_produce(connection.receive())[0] == NO_ERROR
 
 
-# `cluster/test --quick` leaves out slow tests. It does not optimise edited modules, which then allocate far more.
-@pytest.mark.slow
+@pytest.mark.optimised
 @pytest.mark.parametrize("clients, in_flight, limit", ((1, 1, 45), (1, 300, 0.5), (200, 1, 4)))
 def test_allocations_for_each_request(new_cluster, scratch, clients, in_flight, limit):
     library, counter = scratch / "allocations.so", scratch / "count"

@@ -30,6 +30,7 @@ def leader(cluster, topic):
         yield name, connection
 
 
+@pytest.mark.slow
 def test_topics_are_created_described_and_deleted(admin):
     admin.create_topics({"made": {"num_partitions": 4, "replication_factor": 3}, "defaults": {}},
                         wait_for_metadata=True)
@@ -103,6 +104,7 @@ def test_described_configs_have_the_given_and_the_default_values(admin):
     assert list(changed) == ["retention.ms"]
 
 
+@pytest.mark.slow
 def test_the_described_cluster_has_all_nodes(cluster, admin):
     described = admin.describe_cluster()
     assert sorted(broker["node_id" if "node_id" in broker else "broker_id"] for broker in described["brokers"]) \
@@ -212,6 +214,7 @@ def test_idempotence_survives_a_change_of_leader(cluster, topic):
         assert connection.list_offset(name, 0, -1)[2] == 2
 
 
+@pytest.mark.slow
 def test_fetch_waits_when_there_is_nothing(leader):
     name, connection = leader
     began = time.monotonic()
@@ -244,6 +247,7 @@ def test_fetch_is_answered_as_soon_as_a_record_is_there(cluster, leader):
     assert result["at"] - began < 20, "the fetch waited for its deadline although a record was there"
 
 
+@pytest.mark.slow
 def test_fetch_waits_for_its_minimum(leader):
     name, connection = leader
     connection.produce(name, 0, batch([b"small"]))

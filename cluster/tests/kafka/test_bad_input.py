@@ -127,6 +127,7 @@ def test_a_wrong_record_count_is_refused(cluster, topic, count):
         assert refused(port, topic(), changed) in REFUSED_BATCH
 
 
+@pytest.mark.slow
 def test_an_oversized_record_is_refused(cluster, topic):
     """By default max.message.bytes is 1048588, as in Kafka."""
     name = topic()
@@ -277,6 +278,7 @@ def test_a_follower_takes_no_records(cluster, topic):
                 assert connection.produce(name, 0, GOOD)[0] == 6
 
 
+@pytest.mark.slow
 def test_a_peer_with_a_wrong_cluster_id_is_refused(cluster, topic, scratch):
     """A node of another cluster starts at the address of node 3. It must not get in, nor disturb the other nodes."""
     node = cluster.node(3)

@@ -52,6 +52,8 @@ def test_clients_read_what_they_wrote(cluster, topic, client, codec):
 
 
 @pytest.mark.parametrize("client", CLIENTS, ids=lambda client: client.name)
+@pytest.mark.slow
+@pytest.mark.essential
 def test_idempotent_producers_store_each_record_once(cluster, topic, client):
     name, pairs = topic(PARTITIONS), records(2000)
     client.write(cluster.bootstrap, name, pairs, idempotent=True)
@@ -59,12 +61,14 @@ def test_idempotent_producers_store_each_record_once(cluster, topic, client):
 
 
 @pytest.mark.parametrize("writer, reader", list(itertools.permutations(CLIENTS, 2)), ids=lambda client: client.name)
+@pytest.mark.slow
 def test_clients_read_records_of_each_other(cluster, topic, writer, reader):
     name, pairs = topic(PARTITIONS), records(500)
     writer.write(cluster.bootstrap, name, pairs, "gzip")
     check(reader.read(cluster.bootstrap, name, PARTITIONS, len(pairs)), pairs)
 
 
+@pytest.mark.slow
 def test_a_topic_is_created_by_the_first_record(cluster):
     pairs = records(200)
     CLIENTS[0].write(cluster.bootstrap, "made-by-its-first-record", pairs)

@@ -164,6 +164,7 @@ def test_consumers_reach_the_end_of_a_compacted_topic(new_cluster, last):
         assert position_at_the_end(cluster.bootstrap, "table", isolation)
 
 
+@pytest.mark.slow
 def test_records_without_a_key_are_refused(new_cluster):
     cluster = new_cluster(nodes=1, serve_options=QUICK)
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
@@ -175,6 +176,7 @@ def test_records_without_a_key_are_refused(new_cluster):
 
 
 @pytest.mark.parametrize("codec", ["none", "zstd"])
+@pytest.mark.slow
 def test_only_records_without_a_key_are_reported_as_invalid(new_cluster, codec):
     """The whole batch is refused, but the response says which of its records are invalid (KIP-467)."""
     cluster = new_cluster(nodes=1, serve_options=QUICK)

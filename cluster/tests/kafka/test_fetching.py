@@ -4,6 +4,7 @@ from contextlib import closing
 
 import confluent_kafka
 import kafka
+import pytest
 
 from clusters import kafka_ports, leader_and_followers, metric, total_metric
 from nodes import wait_until
@@ -38,6 +39,7 @@ def give_racks(cluster):
         node.serve_command = [*node.serve_command(), f"--rack=zone-{node.number}"].copy
 
 
+@pytest.mark.slow
 def test_a_consumer_reads_in_its_rack_while_that_node_runs(new_cluster):
     cluster = new_cluster(prepare=give_racks)
     create_topic(kafka_ports(cluster), "t", 1)

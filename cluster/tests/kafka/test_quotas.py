@@ -71,6 +71,7 @@ def write(cluster, topic, client, count, size=10_000):
     return time.monotonic() - began, max(waits, default=0)
 
 
+@pytest.mark.slow
 def test_quotas_are_on_every_node_and_survive_a_change_of_leader(cluster, quota):
     quota({"client-id": "slow"}, producer_byte_rate=1000.0, consumer_byte_rate=2000.0)
     quota({"user": None, "client-id": None}, request_percentage=12.5)

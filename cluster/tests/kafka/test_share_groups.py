@@ -141,6 +141,7 @@ def test_a_consumer_changes_its_topics_and_hears_of_its_commits(cluster, topic, 
 
 
 @pytest.mark.parametrize("level, values", [("read_committed", [b"kept"]), ("read_uncommitted", [b"aborted", b"kept"])])
+@pytest.mark.slow
 def test_the_isolation_level_decides_about_aborted_records(cluster, topic, group, level, values):
     jobs = group(cluster, topic(), isolation_level=level)
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": jobs.name})

@@ -66,6 +66,7 @@ def records(cluster, topic, count):
     return found
 
 
+@pytest.mark.slow
 def test_records_above_max_message_bytes_are_refused(cluster, admin):
     create(admin, "sized", config={"max.message.bytes": "1000"})
     large = os.urandom(3_000_000)

@@ -204,6 +204,7 @@ def test_offsets_are_committed_with_the_transaction(cluster, topic):
     assert [value for _, _, value in found] == [b"%d" % number for number in range(7)]
 
 
+@pytest.mark.slow
 def test_kafka_python_commits_offsets_with_the_transaction(cluster, topic):
     source, group = topic(1), "offsets-kafka-python"
     producer = kafka.KafkaProducer(bootstrap_servers=cluster.bootstrap, transactional_id=f"kp-{source}")

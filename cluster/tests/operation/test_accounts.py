@@ -18,7 +18,7 @@ from nodes import ephemeral_cluster, require_binary, wait_until
 from port_blocks import next_offset
 
 # These tests raise alarms, so they share a cluster of their own.
-pytestmark = pytest.mark.xdist_group("accounts")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("accounts")]
 DELETE_RECORDS = 21
 PARTS = ("done", "waiting", "inFlight", "retrying", "deadPending", "waitingForRoom", "dead", "dropped", "missed")
 

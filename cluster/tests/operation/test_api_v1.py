@@ -112,6 +112,7 @@ def test_exchanges_are_declared_bound_and_deleted(api):
     assert api("/queue/resume-expiry") == {"wasHeld": False}
 
 
+@pytest.mark.slow
 def test_an_access_key_needs_a_user_and_its_secret_is_never_shown(api, cluster):
     name, secret = f"user-{uuid.uuid4().hex}", uuid.uuid4().hex
     api("/user/set-key", 404, name=name, secret=secret)
@@ -183,6 +184,7 @@ def test_the_page_has_a_strict_policy_and_is_cached_by_its_tag(api):
     assert api.exchange("GET", "/api/v1/openapi.json", **{"If-None-Match": headers["ETag"]})[0] == 200
 
 
+@pytest.mark.slow
 def test_the_overview_shows_all_nodes_and_counts_traffic(api, cluster, topic, tool):
     name = topic()
     first = api.until(lambda answer: answer["health"] == "green", "/overview")
@@ -245,6 +247,7 @@ def test_topics_are_created_listed_changed_and_deleted(api, tool):
     assert api("/topics", search=prefix)["total"] == 0
 
 
+@pytest.mark.slow
 def test_messages_of_all_partitions_are_merged_by_time_and_paged_without_gaps(api, cluster, topic):
     name, now = topic(3), int(time.time() * 1000) - 100_000
     for number in range(20):
@@ -294,6 +297,7 @@ def test_a_message_is_sent_shown_as_bytes_and_traced(api, cluster, topic):
     assert (trace["state"], trace["index"], trace["nodes"][0]["onDisk"]) == ("absent", None, None)
 
 
+@pytest.mark.slow
 def test_transactions_are_marked_and_the_producer_leads_to_the_outcome(api, cluster, topic):
     name = topic()
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name})
@@ -327,6 +331,7 @@ def one_record_batch(body, attributes=0):
     return struct.pack(">qiibI", 0, len(tail) + 9, -1, 2, crc32c(tail)) + tail
 
 
+@pytest.mark.slow
 def test_hostile_batches_are_skipped_or_cut(api, cluster, topic):
     name = topic()
     crowded = b"\0\0\0\1\2v" + varint(1_000_000) + b"\0\0" * 1_000_000
@@ -345,6 +350,7 @@ def test_hostile_batches_are_skipped_or_cut(api, cluster, topic):
     assert api("/messages", topic=name, from_=3, contains="d")["messages"] == []
 
 
+@pytest.mark.slow
 def test_a_key_is_found_among_many_partitions_and_a_queue_is_no_topic_to_delete(api, topic, amqp):
     name = topic(100)
     sent = api("/message/send", topic=name, key="b", value="v")
@@ -400,6 +406,7 @@ def test_a_group_shows_its_members_and_lag_and_is_reset(api, cluster, topic, too
     api("/group/delete", 404, name=group)
 
 
+@pytest.mark.slow
 def test_a_queue_shows_its_messages_and_dead_letters_and_keeps_them(api, amqp, tool):
     name, dead = amqp.queue_with_dead_letters()
     amqp.channel.queue_bind(name, "amq.topic", "order.#")
@@ -442,6 +449,7 @@ def test_amqp_clients_are_shown_with_their_node_and_their_exclusive_queues(api):
         assert [(one["tag"], one["client"]) for one in queue["subscribers"]] == [(tag, label)]
 
 
+@pytest.mark.slow
 def test_bad_requests_are_refused_with_a_reason(api, topic):
     name = topic()
     for path, operations in api.description["paths"].items():

@@ -1,5 +1,7 @@
 """The status, the metrics, the page and the alarms tell how the continuous backup fares."""
 
+import pytest
+
 from api_client import Api
 from browser import chromium
 from clusters import metric
@@ -13,6 +15,7 @@ def codes(overview):
     return {alarm["code"] for alarm in overview["alarms"]}
 
 
+@pytest.mark.slow
 def test_a_refusing_bucket_is_an_alarm_until_the_upload_has_caught_up(new_cluster, bucket):
     cluster = new_cluster(serve_options=(*bucket.serve_options, "--backup-upload-interval-ms=100",
                                          "--backup-alarm-age-ms=2000"))

@@ -142,6 +142,7 @@ def test_status_names_the_leader_and_all_nodes(cluster):
     assert "leader" in out and all(str(node.number) in out for node in cluster.nodes)
 
 
+@pytest.mark.slow
 def test_status_takes_the_members_from_the_cluster_and_repeats_itself(cluster):
     """Inside a follower's container, the other addresses lead nowhere."""
     follower = next(node for node in cluster.nodes if node is not cluster.leader())
@@ -165,6 +166,7 @@ def test_status_shows_which_node_is_down(cluster):
         == [node.number for node in cluster.nodes if node is not follower]
 
 
+@pytest.mark.slow
 def test_commands_create_write_read_and_delete_a_topic(cluster):
     bootstrap = ["--bootstrap", cluster.nodes[0].bootstrap]
     code, out, err = run("topic", "create", *bootstrap, "--topic", "by-hand", "--partitions", "2")

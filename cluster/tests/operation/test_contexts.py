@@ -181,6 +181,7 @@ _holdfast
 
 
 @pytest.mark.parametrize("shell, script", [("bash", BASH), ("fish", FISH), ("zsh", ZSH)])
+@pytest.mark.slow
 def test_shells_complete_commands_and_flags(shell, script, scratch):
     if not shutil.which(shell):
         pytest.skip(f"{shell} is not installed")

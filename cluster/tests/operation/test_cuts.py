@@ -208,6 +208,7 @@ def test_readmes_commands_for_a_cluster_and_for_acks_run_as_written(local):
     assert "produced 6000 records" in output and "identical" in output
 
 
+@pytest.mark.essential
 def test_the_demo_loses_only_records_with_leader_acks():
     assert "cluster/demo" in readme_commands("Choose")
     done = subprocess.run([REPOSITORY / "cluster" / "demo", "--port-offset", str(next_offset())],

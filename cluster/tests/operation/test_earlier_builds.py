@@ -37,6 +37,7 @@ def check_refusal(cluster, old, *words):
 
 
 @pytest.mark.parametrize("state", ["whole", "without identity", "found damaged", "in recovery"])
+@pytest.mark.slow
 def test_a_data_directory_is_refused(cluster, old, state):
     data = old / "data"
     if state == "found damaged":
@@ -80,6 +81,7 @@ def test_an_incremental_backup_does_not_displace_the_old_ones(cluster, old, name
     check_refusal(cluster, old, "backup", "--to", old / "series", "--keep", 1, "--admin", cluster.admin)
 
 
+@pytest.mark.slow
 def test_cluster_up_advises_a_fresh_cluster(cluster, old, scratch):
     local = Cluster.create(scratch / "main", 1, free_ports(next_offset()), cluster.binary)
     local.shape.formatted.append(1)

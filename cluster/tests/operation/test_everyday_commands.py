@@ -2,12 +2,14 @@
 
 import json
 
+import pytest
 
 from clusters import wait_applied
 from commands import on_terminal
 from nodes import wait_until
 
 
+@pytest.mark.slow
 def test_a_terminal_asks_before_anything_is_deleted(cluster, cli, amqp, topic):
     name, exchange = topic(), amqp.exchange("fanout")
     queue = amqp.bound_queue(exchange)
@@ -26,6 +28,7 @@ def test_a_terminal_asks_before_anything_is_deleted(cluster, cli, amqp, topic):
     assert on_terminal(cluster, "n", "topic", "delete", topic(), "--yes")[0] == 0
 
 
+@pytest.mark.slow
 def test_typing_errors_get_a_proposal(cli, amqp):
     queue = amqp.queue()
     cli("topic", "create", "spelling")
@@ -63,6 +66,7 @@ def test_offsets_are_reset_to_a_time_after_a_preview(cli, topic):
         assert json.loads(cli("group", "describe", name, "--json"))["progress"][0]["lag"] == lag
 
 
+@pytest.mark.slow
 def test_commands_show_what_the_page_shows(cli, cluster, amqp, topic):
     name, exchange = topic(), amqp.exchange("topic")
     queue = amqp.bound_queue(exchange, "order.*")

@@ -45,6 +45,7 @@ class AutoNode(Node):
         assert port_is_free(self.kafka_port) and not (self.data / "identity").exists()
 
 
+@pytest.mark.slow(seconds=15)
 def test_lost_volumes_lose_no_record_and_make_no_second_cluster(new_cluster):
     cluster = new_cluster(node_type=AutoNode)
     create_topic(kafka_ports(cluster), "kept", 1)
@@ -84,6 +85,7 @@ def test_lost_volumes_lose_no_record_and_make_no_second_cluster(new_cluster):
     assert run(*one.serve_command()[1:])[0] == 1 and sorted(one.data.rglob("*")) == files
 
 
+@pytest.mark.slow
 def test_all_volumes_are_replaced_in_turn(new_cluster):
     """The log needs several messages, so the last node at first knows only members that no longer exist."""
     cluster = new_cluster(node_type=AutoNode)
@@ -97,6 +99,7 @@ def test_all_volumes_are_replaced_in_turn(new_cluster):
         assert restart(cluster).status()["voters"] == [1, 2, 3]
 
 
+@pytest.mark.slow
 def test_a_peer_with_another_key_does_not_count_as_empty(new_cluster):
     cluster = new_cluster(node_type=AutoNode, nodes=2)
     one, two = cluster.nodes
@@ -111,6 +114,7 @@ def test_a_peer_with_another_key_does_not_count_as_empty(new_cluster):
     assert one.stop() == 0
 
 
+@pytest.mark.slow
 def test_an_empty_node_does_not_replace_a_running_one(new_cluster):
     cluster = new_cluster()
     real, twin = leader_and_followers(cluster)[1], AutoNode(cluster, 4)
@@ -147,6 +151,7 @@ def restart(cluster):
     return cluster.wait_ready(60)
 
 
+@pytest.mark.slow
 def test_the_first_user_is_created_once_and_never_refused(new_cluster, scratch):
     (scratch / "user").write_text("ann:se:cret\n")
     options = ("--authorization=true", f"--first-user-file={scratch}/user")
@@ -172,6 +177,7 @@ def test_the_first_user_is_created_once_and_never_refused(new_cluster, scratch):
     assert manage(restart(cluster), "ann:se:cret") == 401
 
 
+@pytest.mark.slow
 def test_a_restarted_node_does_not_accept_the_password_in_its_snapshot(new_cluster, scratch):
     (scratch / "user").write_text("ann:old")
     cluster = new_cluster(nodes=2, serve_options=(
@@ -190,6 +196,7 @@ def test_a_restarted_node_does_not_accept_the_password_in_its_snapshot(new_clust
     assert [manage(node, "ann:old"), *codes] == [503] * 3
 
 
+@pytest.mark.slow
 def test_a_running_cluster_takes_the_first_user_file_node_by_node(new_cluster, scratch):
     (scratch / "user").write_text("ann:secret")
     cluster = new_cluster(serve_options=("--authorization=true", "--allow-without-acl=true"))

@@ -431,6 +431,7 @@ def test_each_incident_is_named_everywhere_and_clears(new_cluster, prometheus, s
         assert not tab.problems
 
 
+@pytest.mark.slow
 def test_a_data_directory_in_memory_is_an_alarm_unless_it_is_allowed(new_cluster):
     if subprocess.run(["stat", "-f", "-c", "%T", "/dev/shm"], capture_output=True, text=True).stdout != "tmpfs\n":
         pytest.skip("/dev/shm is no tmpfs here")

@@ -25,6 +25,7 @@ def without_output(cluster, *words):
         assert done.returncode == 1 and b"standard output" in done.stderr, done.stderr
 
 
+@pytest.mark.slow
 def test_all_parts_of_a_record_survive_a_copy(cluster, cli, topic, scratch):
     name, copy = topic(), topic()
     for one in (name, copy):
@@ -45,6 +46,7 @@ def test_all_parts_of_a_record_survive_a_copy(cluster, cli, topic, scratch):
     assert "produced 1 record\n" in said and "line 2" in said and "'kye'" in said
 
 
+@pytest.mark.slow
 def test_ranges_by_time_and_from_the_end(cli, topic):
     name = topic(3)
     for hours in (7, 5, 3, 1):
@@ -64,6 +66,7 @@ def test_contradictions_are_refused(flags, named):
     assert code == 2 and named in err, err
 
 
+@pytest.mark.slow
 def test_only_committed_records_are_printed(cluster, cli, topic):
     name = topic()
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name})
@@ -79,6 +82,7 @@ def test_only_committed_records_are_printed(cluster, cli, topic):
     producer.abort_transaction(30)
 
 
+@pytest.mark.slow
 def test_a_group_commits_only_what_is_printed(cluster, cli, topic):
     name = topic()
     cli("produce", name, stdin="a\nb\nc\n")
@@ -105,6 +109,7 @@ def test_the_commands_of_rpk_and_nats_get_a_hint():
     assert "did you mean 'publish'?" in run("pub", "orders")[2]
 
 
+@pytest.mark.slow
 def test_bench_counts_its_records(cli, topic):
     name = topic(2)
     for mode in ("produce", "latency", "pipeline", "consume"):
@@ -112,6 +117,7 @@ def test_bench_counts_its_records(cli, topic):
     assert cli("consume", name, "--format", "%V ").split() == ["1024"] * 60
 
 
+@pytest.mark.slow
 def test_messages_are_published_and_taken(cluster, cli, amqp):
     exchange, copy = amqp.exchange("direct"), amqp.queue()
     queue = amqp.bound_queue(exchange, "k", queue_type="quorum", delivery_limit=1)
@@ -131,6 +137,7 @@ def test_messages_are_published_and_taken(cluster, cli, amqp):
     assert (body, properties.headers, properties.type, properties.expiration) == (b"c", {"h": "1"}, "t", "3600000")
 
 
+@pytest.mark.slow
 def test_produce_says_when_leader_acks_are_not_given(cluster):
     def produce(topic):
         code, _, words = run("produce", topic, "--acks", "leader", "--bootstrap", cluster.bootstrap, stdin="one\n")
@@ -145,6 +152,7 @@ def test_produce_says_when_leader_acks_are_not_given(cluster):
     wait_until(lambda: "quorum" not in produce("asks-for-leader-acks"), 30, "all nodes to know the setting")
 
 
+@pytest.mark.slow
 def test_the_flags_and_formats_of_kcat_and_rpk(cluster, cli):
     def typed(line, stdin=""):
         code, out, err = run(*shlex.split(line.replace("BROKERS", cluster.bootstrap)), stdin=stdin)

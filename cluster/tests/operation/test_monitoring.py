@@ -86,6 +86,7 @@ def test_the_comparison_finds_what_is_not_served(expression, text, missing):
     assert unserved(expression, text, ['holdfast_x{a="1"} 5']) == missing
 
 
+@pytest.mark.slow
 def test_every_metric_and_label_of_rules_and_dashboard_is_served(cluster, topic, amqp):
     name = topic()
     subprocess.run([require_binary(), "produce", name, "--bootstrap", cluster.bootstrap], input=b"a\nb\n", check=True)
@@ -117,6 +118,7 @@ def test_all_nodes_serve_the_same_buckets(cluster):
     assert buckets[0] == buckets[1] == buckets[2]
 
 
+@pytest.mark.slow
 def test_scrapes_at_the_same_time_all_get_the_lag_of_each_partition_and_topic(cluster, topic):
     leader, wide, narrow = cluster.leader(), topic(100), topic(1)
     group = f"reads-{wide}"
@@ -148,6 +150,7 @@ def promtool(prometheus, *words):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.slow
 def test_prometheus_accepts_the_rules_and_the_queries_of_the_dashboard(prometheus, scratch):
     rules = [{"record": f"query{number}", "expr": query} for number, (_, query, _) in enumerate(panels())]
     (scratch / "panels.yml").write_text(json.dumps({"groups": [{"name": "panels", "rules": rules}]}))
@@ -160,6 +163,7 @@ def test_prometheus_accepts_the_rules_and_the_queries_of_the_dashboard(prometheu
     ("000", 2, ["ClusterDown", "NodeDown"]),
     ("111", 3, ["GroupFallsBehind"]),
 ])
+@pytest.mark.slow
 def test_the_right_alerts_fire(up, lag, firing, prometheus, scratch):
     """`up` has a digit for each node. A group has an old lag of `lag` records in two partitions."""
     values = {"holdfast_topic_partitions{job='holdfast',topic='t'}": 2,
@@ -172,6 +176,7 @@ def test_the_right_alerts_fire(up, lag, firing, prometheus, scratch):
 
 @pytest.mark.parametrize("job, counts, firing", [
     ("holdfast", "000", []), ("holdfast", "010", ["Alarm"]), ("spools", "1", ["SpoolAlarm"])])
+@pytest.mark.slow
 def test_any_alarm_of_any_node_fires_an_alert(job, counts, firing, prometheus, scratch):
     values = {f"holdfast_alarm{{job='{job}',instance='{node}',code='of-a-later-version',level='red'}}": count
               for node, count in enumerate(counts)}

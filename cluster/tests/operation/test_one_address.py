@@ -58,6 +58,7 @@ def tunnel(host, port, target):
             server.shutdown()
 
 
+@pytest.mark.slow
 def test_one_address_of_a_follower_serves_all_commands(cluster, amqp, topic):
     leader, node, other = leader_and_followers(cluster)
     queue, name = amqp.queue(), topic()

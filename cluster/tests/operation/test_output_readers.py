@@ -28,6 +28,7 @@ def reading(request, cli, amqp, topic):
 
 @pytest.mark.parametrize("reading", ["queue", "queue --follow", "group"], indirect=True)
 @pytest.mark.parametrize("kind, ending", [("pipe", "close"), ("socket", "close"), ("pipe", "signal")])
+@pytest.mark.slow
 def test_messages_that_the_reader_has_not_read_stay(cluster, cli, reading, kind, ending):
     reader, writer = os.pipe() if kind == "pipe" else (end.detach() for end in socket.socketpair())
     command = subprocess.Popen([require_binary(), *reading[0], "--bootstrap", cluster.bootstrap], stdout=writer)
@@ -47,6 +48,7 @@ def test_messages_that_the_reader_has_not_read_stay(cluster, cli, reading, kind,
 
 
 @pytest.mark.parametrize("reading", ["queue", "group"], indirect=True)
+@pytest.mark.slow
 def test_a_file_gets_all_messages(cluster, reading, scratch):
     with open(scratch / "jobs", "w") as file:
         subprocess.run([require_binary(), *reading[1], "--bootstrap", cluster.bootstrap], stdout=file, check=True,

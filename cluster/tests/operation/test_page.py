@@ -11,12 +11,11 @@ from urllib.parse import quote
 
 import confluent_kafka
 import pytest
-from playwright.sync_api import expect
 
 import remoting
 from amqp_client import Client, bodies
 from bench.open_pages import POLLS, POLL_SECONDS
-from browser import SECONDS, address, chromium
+from browser import SECONDS, address, chromium, expect
 from api_client import Api
 from clients import CODECS, Confluent
 from clusters import QUICK_PARKING, delete_checked, follower, kafka_ports
@@ -33,7 +32,6 @@ ORDERS = 120
 # One worker runs all of these tests, so that they share a cluster and a browser.
 pytestmark = [pytest.mark.slow(seconds=30), pytest.mark.xdist_group("page")]
 
-expect.set_options(timeout=SECONDS * 1000)
 
 
 def time_of_order(number):

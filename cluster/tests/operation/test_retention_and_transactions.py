@@ -20,7 +20,7 @@ from page_tab import Tab
 from port_blocks import next_offset
 
 # These tests raise alarms, so they share a cluster of their own.
-pytestmark = pytest.mark.xdist_group("retention-and-transactions")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("retention-and-transactions")]
 KEEP = "holdfast.retention.keep.unread"
 
 

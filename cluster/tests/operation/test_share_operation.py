@@ -24,7 +24,7 @@ from port_blocks import next_offset
 from share_wire import REJECT, ShareMember
 
 # These tests raise alarms, so they share a cluster of their own.
-pytestmark = pytest.mark.xdist_group("share-operation")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("share-operation")]
 DELETE_RECORDS = 21
 
 

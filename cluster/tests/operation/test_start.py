@@ -41,6 +41,7 @@ def dev(scratch, *words, stop=signal.SIGINT):
         assert node.wait(30) == 0
 
 
+@pytest.mark.slow
 def test_dev_serves_all_protocols_and_leaves_nothing(scratch, port):
     with dev(scratch, *flags(port, "0.0.0.0"), stop=signal.SIGHUP) as greeting:
         assert all(f"127.0.0.1:{number}" in greeting for number in (*port.values(), port["rocketmq"] + BROKER_OFFSET))
@@ -59,6 +60,7 @@ def test_dev_serves_all_protocols_and_leaves_nothing(scratch, port):
     assert not list(scratch.iterdir())
 
 
+@pytest.mark.slow
 def test_dev_keeps_a_named_directory_and_refuses_a_foreign_one(scratch, port):
     for offset in (0, 1):
         with dev(scratch, *flags(port, "0.0.0.0"), f"--data={scratch}/kept", "--host=localhost"):
@@ -71,6 +73,7 @@ def test_dev_keeps_a_named_directory_and_refuses_a_foreign_one(scratch, port):
     assert code == 1 and "did not make" in errors
 
 
+@pytest.mark.slow
 def test_dev_serves_its_own_commands_if_its_kafka_port_is_published_as_another(scratch, port):
     published = f"127.0.0.1:{port['kafka'] + 1}"
     with dev(scratch, *flags(port, "0.0.0.0"), f"--kafka-advertise={published}"), Connection(port["kafka"]) as kafka:
@@ -108,6 +111,7 @@ def test_a_node_tells_systemd_whether_it_is_ready(new_cluster, systemd):
         wait_for("STOPPING=1")
 
 
+@pytest.mark.slow
 def test_a_spool_is_ready_without_its_cluster(scratch, port, systemd):
     variables, wait_for = systemd
     with session([require_binary(), "spool", f"--data={scratch}", "--to=127.0.0.1:1",

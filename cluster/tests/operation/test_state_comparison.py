@@ -1,5 +1,7 @@
 """Nodes compare their states, and name the one that differs."""
 
+import pytest
+
 from api_client import Api
 from clusters import leader_and_followers, metric
 from nodes import wait_until
@@ -14,6 +16,7 @@ def has_agreed(node):
     return 0 <= metric(node, "holdfast_state_agreement_age_seconds") < 10
 
 
+@pytest.mark.slow(seconds=15)
 def test_a_node_with_another_state_is_named_until_it_is_replaced(new_cluster):
     cluster = new_cluster(serve_options=FREQUENT_SNAPSHOTS)
     wait_until(lambda: all(map(has_agreed, cluster.nodes)), 30, "a comparison")

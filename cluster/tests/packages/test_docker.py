@@ -14,7 +14,7 @@ from nodes import REPOSITORY
 
 DOCKER = REPOSITORY / "docker"
 JAIL = Path(__file__).resolve().parent / "jail.py"
-pytestmark = [pytest.mark.slow(seconds=30), pytest.mark.xdist_group("packages")]
+pytestmark = [pytest.mark.optimised, pytest.mark.slow(seconds=30), pytest.mark.xdist_group("packages")]
 NODES = ("node1", "node2", "node3")
 
 

@@ -13,7 +13,8 @@ from nodes import REPOSITORY
 
 HELM, KUBERNETES = REPOSITORY / ".build/helm/bin", REPOSITORY / ".build/kubernetes/bin"
 CHART = REPOSITORY / "docker/helm"
-pytestmark = pytest.mark.skipif(not HELM.is_dir(), reason="Helm is missing; cluster/test gets it with micromamba")
+pytestmark = [pytest.mark.slow,
+              pytest.mark.skipif(not HELM.is_dir(), reason="Helm is missing; --release gets it with micromamba")]
 
 
 def helm(*words):

@@ -15,7 +15,7 @@ from nodes import REPOSITORY
 
 PAGE = REPOSITORY / "Sources" / "Handbook" / "Run" / "ThreeMachines.md"
 # One worker runs all tests of the packages, so that they are made once.
-pytestmark = [pytest.mark.slow(seconds=30), pytest.mark.xdist_group("packages")]
+pytestmark = [pytest.mark.optimised, pytest.mark.slow(seconds=30), pytest.mark.xdist_group("packages")]
 MACHINES = Path(__file__).resolve().parent / "machines.py"
 UNIT = "lib/systemd/system/holdfast.service"
 SETTINGS = "etc/holdfast/holdfast.conf"

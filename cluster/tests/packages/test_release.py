@@ -23,7 +23,7 @@ STORIES = {
     "break_the_compose_cluster": [TOOLS / "docker-compose"], "upgrade_the_debian_package": [BUILD / "debian"],
 }
 # One worker runs these tests, so that the release is made once.
-pytestmark = [pytest.mark.long, pytest.mark.slow(seconds=90), pytest.mark.timeout(1500),
+pytestmark = [pytest.mark.long, pytest.mark.optimised, pytest.mark.slow(seconds=90), pytest.mark.timeout(1500),
               pytest.mark.xdist_group("release")]
 
 

@@ -42,6 +42,7 @@ def undisturbed(cluster, name):
     assert bodies(stored(cluster.leader(), name)) == [b"before", b"after", b"fresh"]
 
 
+@pytest.mark.slow
 def test_a_malformed_frame_closes_its_connection(cluster, topic):
     with undisturbed(cluster, topic()) as port:
         for what, data in FRAMES.items():

@@ -17,6 +17,7 @@ PARKED = "TRANS_CHECK_MAX_TIME_TOPIC"
 
 
 @pytest.mark.parametrize("package", PACKAGES)
+@pytest.mark.essential
 def test_a_package_sends_and_consumes_at_a_follower(package, cluster, rocketmq):
     """The first send makes the topic. The group gets old and new messages, and continues at its offsets."""
     node, topic, group = follower(cluster), f"first-{package}", f"first-readers-{package}"

@@ -38,6 +38,7 @@ def random_condition(choose, depth):
     return choose([(common, common), (common, common), search])
 
 
+@pytest.mark.slow
 def test_random_filters_pass_what_sqlite_selects(client, topic):
     name = topic()
     rows = list(itertools.product([None, -1, 0, 0.05, 2, 2.5, 10], [None, "a", "aaab", "ababac", "it's"]))

@@ -15,7 +15,7 @@ from nodes import ephemeral_cluster, require_binary, wait_until
 from port_blocks import next_offset
 
 # One worker runs all of these tests, so that they share a cluster.
-pytestmark = pytest.mark.xdist_group("rocketmq-operation")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("rocketmq-operation")]
 OFFSET_DELETE, NON_EMPTY_GROUP = 47, 68
 
 

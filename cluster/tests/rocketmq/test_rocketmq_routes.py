@@ -2,6 +2,8 @@
 
 import socket
 
+import pytest
+
 from clusters import follower
 from nodes import Node, wait_until
 from remoting import Connection
@@ -17,6 +19,7 @@ def test_routes_name_only_the_broker_port_and_both_ports_serve(cluster, topic):
             assert raw.send(name, b"x").ok().number("queueOffset") == offset
 
 
+@pytest.mark.slow
 def test_route_and_message_have_the_same_address_for_a_host_name(new_cluster):
     class Named(Node):
         def rocketmq_options(self):

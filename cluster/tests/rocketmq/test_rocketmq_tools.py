@@ -52,6 +52,7 @@ def test_a_node_has_the_values_that_the_tools_parse(links):
     assert "RMQ_SYS_TRACE_TOPIC" in tool.call(SYSTEM_TOPICS).json()["topicList"]
 
 
+@pytest.mark.slow
 def test_rates_and_producers_are_those_of_all_nodes(links, name):
     tool, client = links
     client.heartbeat(producer_group=name).ok()

@@ -224,6 +224,7 @@ def test_acls_decide_what_users_may_do(secure, certificates):
     assert read(bob, "orders", 2, group="readers-2") == [b"1", b"2"]
 
 
+@pytest.mark.slow
 def test_a_name_with_the_prefix_of_principals_is_refused(secure):
     rule = ("--operation", "read", "--topic", "orders", "--deny")
     for words in (("acl", "add", *rule), ("acl", "remove", *rule), ("quota", "set", "producer_byte_rate=1000")):
@@ -253,6 +254,7 @@ def test_clients_are_known_by_their_certificates(secure, certificates):
             raise OSError("closed")
 
 
+@pytest.mark.slow
 def test_garbage_at_the_secure_listeners_is_refused(secure):
     node = secure.nodes[0]
     metadata = bytes.fromhex("00030000 00000001 0000 00000000")
@@ -269,6 +271,7 @@ def test_garbage_at_the_secure_listeners_is_refused(secure):
     assert node.get("/health/ready")[0] == 200
 
 
+@pytest.mark.slow
 def test_wrong_tls_and_login_settings_are_refused_by_name(secure, certificates, scratch):
     binary, node = secure.binary, secure.nodes[0]
     common = [str(binary), "serve", "--data", str(scratch), "--node-id", "1", "--peers", "1=127.0.0.1:7001"]

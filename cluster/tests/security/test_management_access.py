@@ -49,6 +49,7 @@ def test_a_guest_is_local_and_no_administrator(cluster, scratch):
     assert code != 0 and "not on loopback" in error
 
 
+@pytest.mark.slow
 def test_an_imported_guest_cannot_be_taken_over(new_cluster):
     cluster = new_cluster(serve_options=("--amqp-login", "true", "--plain-listener", "true"))
     node, users = cluster.leader(), [{"name": "guest", "password": "guest", "tags": "administrator"}]
@@ -151,6 +152,7 @@ def test_logins_tags_and_rights(new_cluster, scratch):
     assert "alter the cluster" in root("GET users", status=401)["reason"]
 
 
+@pytest.mark.slow
 def test_a_flood_of_refusals_neither_fills_the_log_nor_hides_a_deletion(cluster, amqp):
     node, name = follower(cluster), amqp.queue()
     api = Management(node.management_port)
@@ -161,6 +163,7 @@ def test_a_flood_of_refusals_neither_fills_the_log_nor_hides_a_deletion(cluster,
     assert log.count(f"no-{name}") < 200 and f"/api/queues/%2F/{name}" in log
 
 
+@pytest.mark.slow
 def test_garbage_is_refused(cluster, amqp):
     api, name = Management(follower(cluster).management_port), amqp.queue()
     chunked = "Transfer-Encoding: chunked\r\n"
@@ -184,6 +187,7 @@ def test_garbage_is_refused(cluster, amqp):
     assert amqp.ready(name) == 0
 
 
+@pytest.mark.slow
 def test_a_flood_of_abandoned_requests_leaves_nothing_behind(cluster, amqp):
     node, name, peek = follower(cluster), amqp.queue(), json.dumps(take("ack_requeue_true"))
     api = Management(node.management_port)

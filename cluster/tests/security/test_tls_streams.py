@@ -35,6 +35,7 @@ def connect(node, version=ssl.TLSVersion.TLSv1_3):
 
 
 @pytest.mark.parametrize("version", (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3))
+@pytest.mark.slow
 def test_records_arrive_unchanged_from_memory_and_from_files(node, version):
     large, small = batch([random.Random(1).randbytes(500_001)]), batch([b"small"])
     # The node keeps 64 MiB in memory, so it sends the first records from its files.
@@ -52,6 +53,7 @@ def test_records_arrive_unchanged_from_memory_and_from_files(node, version):
             assert len(found) > 8 << 20 and hash(found) == hash(expected)
 
 
+@pytest.mark.slow
 def test_a_forged_record_closes_only_its_connection(node):
     with connect(node) as forger, connect(node) as other:
         forger.api_versions()
@@ -62,6 +64,7 @@ def test_a_forged_record_closes_only_its_connection(node):
 
 
 @pytest.mark.parametrize("updates, is_served", ((2, True), (200, False)))
+@pytest.mark.slow
 def test_a_flood_of_key_updates_ends_the_connection(node, updates, is_served):
     # Python's module ssl cannot update keys.
     library, pointer = ctypes.CDLL("libssl.so.3"), ctypes.c_void_p

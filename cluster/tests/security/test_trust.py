@@ -65,6 +65,7 @@ def request(node, method, path, body=None, **headers):
     return status
 
 
+@pytest.mark.slow
 def test_strangers_at_the_peer_port_get_one_log_line_and_disturb_nobody(cluster, topic):
     node, key, own_id = cluster.node(3), key_file(cluster).read_bytes(), cluster.shape.cluster_id
     outsider, member = hello(own_id, 99, 3), hello(own_id, 1, 3)
@@ -107,6 +108,7 @@ def test_a_web_page_or_a_request_without_the_token_changes_nothing(cluster):
     assert (status["voters"], status["learners"]) == ([1, 2, 3], [])
 
 
+@pytest.mark.slow
 def test_a_stranger_at_the_address_of_a_member_gets_no_log(new_cluster):
     cluster = new_cluster(nodes=1)
     with socket.create_server(("127.0.0.1", 0)) as listener:

@@ -476,6 +476,7 @@ def test_messages_stay_in_the_spool_until_their_queue_has_its_copies(new_cluster
     assert set(values(one, DEAD)) == {b"0", b"1", b"2", b"3"}
 
 
+@pytest.mark.slow
 def test_amqp_messages_are_routed_by_the_cluster(cluster, amqp, spool):
     exchange = amqp.exchange("topic")
     red, hidden, own = amqp.bound_queue(exchange, "red.*"), amqp.bound_queue(exchange, "hidden"), amqp.name()

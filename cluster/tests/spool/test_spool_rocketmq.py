@@ -29,6 +29,7 @@ def through(new_cluster):
         spool.delete()
 
 
+@pytest.mark.slow
 def test_messages_arrive_once_and_unchanged_after_an_outage_and_a_crash(through, rocketmq):
     node, spool = through
     producers = [rocketmq.producer(package, spool) for package in PACKAGES]
@@ -57,6 +58,7 @@ def test_messages_arrive_once_and_unchanged_after_an_outage_and_a_crash(through,
         assert [message.body for pull in pulls if pull.body for message in pull.messages()] == [b"real"] * 2
 
 
+@pytest.mark.slow
 def test_only_plain_sends_are_taken(through):
     _, spool = through
     with Connection(spool.rocketmq_port) as client:
@@ -69,6 +71,7 @@ def test_only_plain_sends_are_taken(through):
         assert client.send("t", b"x").number("queueOffset") == 0
 
 
+@pytest.mark.slow
 def test_a_spool_serves_grpc_producers(through):
     node, spool = through
     with Connection(node.rocketmq_port) as admin:

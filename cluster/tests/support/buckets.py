@@ -247,7 +247,7 @@ def any_bucket(request, tmp_path):
         yield made
 
 
-@pytest.fixture(params=["built", pytest.param("packaged", marks=pytest.mark.long)])
+@pytest.fixture(params=["built", pytest.param("packaged", marks=[pytest.mark.long, pytest.mark.optimised])])
 def program(request, monkeypatch):
     """Makes the test run also with the static program, whose libcurl lacks some libraries."""
     if request.param == "packaged":

@@ -3,9 +3,8 @@
 import re
 
 import pytest
-from playwright.sync_api import expect
 
-from browser import SECONDS, address, new_tab
+from browser import SECONDS, address, expect, new_tab
 from keys import admin_token
 from nodes import ClusterError, wait_until
 

@@ -26,7 +26,8 @@ from clusters import addresses
 from commands import tool
 from nodes import REPOSITORY, wait_until
 
-pytestmark = [pytest.mark.slow(seconds=200), pytest.mark.xdist_group("swift-client"), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.long, pytest.mark.slow(seconds=200), pytest.mark.xdist_group("swift-client"),
+              pytest.mark.timeout(1800)]
 GUIDE = REPOSITORY / "Sources/Handbook/Use/SwiftClient.md"
 BY_PATH = 'name: "Holdfast", path: "../holdfast"'
 MORE_TARGETS = """

@@ -44,6 +44,7 @@ def test_a_curve_has_the_rates_that_most_runs_reached():
     assert curve_points(runs) == {1000: (2, 9), 2000: (3, 9)}
 
 
+@pytest.mark.slow
 def test_the_picture_says_who_syncs_and_has_a_panel_for_each_percentile():
     curves = [Curve("A & B", True, {1000: (0.5, 2), 2000: (3, 400)}, True), Curve("C", False, {}, False)]
     picture = ElementTree.fromstring(draw(curves, RATES, "conditions"))
@@ -126,6 +127,7 @@ def test_each_message_reaches_the_consumer_at_the_leader_and_at_a_follower(bench
     assert metric(bench.followers()[0], "kafka_follower_fetched_bytes_total") > 0
 
 
+@pytest.mark.slow
 def test_the_floor_ends_all_its_processes_and_leaves_no_file(bench, scratch):
     assert bench.run("floor", scratch, "ack", 10)["records"] > 0
     assert bench.run("floor", scratch, "bulk", 10)["mb_per_s"] > 0

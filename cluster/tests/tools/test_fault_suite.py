@@ -145,6 +145,7 @@ def test_histories_are_taken_wherever_a_round_failed(stage):
     assert history["until"] > 0 and set(history["places"]) == {-1}
 
 
+@pytest.mark.slow
 def test_a_client_that_has_ended_fails_its_round(stage):
     stage.sites[0].process.kill()
     stage.sites[0].process.wait()
@@ -155,7 +156,7 @@ def test_a_client_that_has_ended_fails_its_round(stage):
 def test_the_command_that_repeats_a_run_has_every_option():
     given = parse("--brief --proxy --lying-disks --rate 500 --only delay --only crash --rounds 3 --seed 0".split())
     assert parse(command(given, parse([])).split()[1:]) == given
-    assert command(given, parse([]), only=None, rounds=1, seed=1, rate=2000) \
+    assert command(given, parse([]), only=None, rounds=1, seed=1, rate=None) \
         == "cluster/faults --brief --lying-disks --proxy"
 
 
@@ -190,6 +191,7 @@ def test_delays_and_swaps_depend_on_the_seed_alone():
     assert delays_and_swaps("delay 1", 0) != delays_and_swaps("delay 2", 0)
 
 
+@pytest.mark.slow
 def test_losses_at_a_power_cut_depend_on_its_seed_alone(node):
     """The number of earlier mounts of a disk must not matter."""
     reason = "not root" if os.geteuid() != 0 else why_no_fuse()

@@ -124,6 +124,7 @@ def test_every_class_passes(known, part):
     play(known, list(known)[part * len(known) // PARTS:(part + 1) * len(known) // PARTS])
 
 
+@pytest.mark.slow
 def test_classes_that_cannot_run_here_say_why(known):
     reasons = [f"{name}: {reason}" for name, reason in known.items() if reason is not None]
     if reasons:

@@ -27,6 +27,7 @@ def fuzz(*words):
     return done.returncode, done.stdout, done.stderr
 
 
+@pytest.mark.long
 @pytest.mark.slow(seconds=30)
 @pytest.mark.xdist_group("fuzz")
 @pytest.mark.timeout(SECONDS)
@@ -42,6 +43,7 @@ def test_no_saved_input_is_a_finding():
             assert ran[path.stem] > len(archive.namelist()), table
 
 
+@pytest.mark.long
 @pytest.mark.slow(seconds=30)
 @pytest.mark.xdist_group("fuzz")
 @pytest.mark.timeout(SECONDS)

@@ -52,6 +52,7 @@ def machine(scratch):
 @pytest.mark.parametrize("line, build", [
     ("up", "development"), ("up --release", "release"), ("demo", "development"), ("demo --release", "release"),
     ("faults", "development"), ("faults --release", "release"), ("bench --readme", "release")])
+@pytest.mark.slow
 def test_a_command_goes_on_to_its_build_if_nothing_is_missing(machine, line, build):
     machine.stub("id", "echo 1000")
     machine.stub("strace", "")
@@ -98,6 +99,7 @@ def test_python_3_10_gets_pinned_clients_and_any_matplotlib(machine):
     assert "would build" in machine.error_of("cluster/faults")
 
 
+@pytest.mark.slow
 def test_only_a_working_environment_is_kept(machine):
     machine.python("3.10.12", pip="false")
     assert "pip could not install" in machine.error_of("cluster/demo")

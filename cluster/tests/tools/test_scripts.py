@@ -37,6 +37,7 @@ def test_the_pages_name_every_command_and_folder():
 
 
 @pytest.mark.parametrize("words", ["--quick Nod", "--quick --only swift", "--only swift --select x", "--workers 0"])
+@pytest.mark.slow
 def test_cluster_test_refuses_what_it_cannot_do(words):
     done = subprocess.run([REPOSITORY / "cluster" / "test", *words.split()], capture_output=True, text=True, timeout=60)
     assert done.returncode == 2 and words.split()[0] in done.stderr.splitlines()[-1]

@@ -8,10 +8,11 @@ import pytest
 
 from builds import fast_allocator
 from nodes import REPOSITORY, require_binary
-from planted.main import DEFECTS, bugs, planted_files
+from planted.main import DEFECTS
 
-# The rarest planted defect without a stored plan first shows in seed 229.
-SEEDS = 300
+# Last seeds of the fast and the release tier. The rarest planted defect without a stored plan first shows in seed 229,
+# which --all runs.
+FAST_SEEDS, SEEDS = 4, 100
 PLANS = REPOSITORY / "Tests/Simulation/SimulatorTests" / "Plans"
 # The simulator gets only the processor time that the other tests leave, so each test may wait for all of them.
 pytestmark = pytest.mark.timeout(4500)
@@ -25,27 +26,28 @@ def simulate(*arguments, program=None):
     return result.returncode, result.stdout + result.stderr
 
 
-@pytest.mark.simulator
-def test_no_seed_fails():
-    code, words = simulate("--seeds", f"1..{SEEDS}")
+@pytest.mark.parametrize("seeds", [pytest.param(f"1..{FAST_SEEDS}", marks=pytest.mark.essential),
+                                   pytest.param(f"{FAST_SEEDS + 1}..{SEEDS}", marks=pytest.mark.optimised)])
+def test_no_seed_fails(seeds):
+    code, words = simulate("--seeds", seeds)
     assert code == 0, words[-4000:]
 
 
 @pytest.mark.long
-@pytest.mark.simulator
+@pytest.mark.optimised
 def test_every_fault_and_pair_of_features_occurs():
     code, words = simulate("--seeds", f"{SEEDS + 1}..1000")
     assert code == 0 and "never met, without a reason: 0\n" in words, words[-4000:]
 
 
-@pytest.mark.simulator
+@pytest.mark.slow
 @pytest.mark.parametrize("plan", sorted(path.name for path in PLANS.glob("*.plan")))
 def test_a_stored_plan_passes(plan):
     code, words = simulate("--plan", PLANS / plan)
     assert code == 0, words[-4000:]
 
 
-@pytest.mark.simulator
+@pytest.mark.slow
 def test_all_other_stored_plans_are_valid():
     plans = [*PLANS.glob("open/*.plan"), *DEFECTS.glob("*/*.plan")]
     assert len(plans) > 10
@@ -54,7 +56,7 @@ def test_all_other_stored_plans_are_valid():
         assert code == 0, f"{plan.name}: {words}"
 
 
-@pytest.mark.simulator
+@pytest.mark.slow
 @pytest.mark.parametrize("choices, event", [
     ("features = +spool; workloads = transactions groups compaction queues rocketmq dedup upgrade", "spool"),
     ("features = -spool; workloads = swift-client", "client"),
@@ -70,7 +72,7 @@ def test_a_seed_and_its_printed_plan_give_the_same_output(choices, event, scratc
     assert simulate("--seed", "7", "--plan", scratch / "plan") == first
 
 
-@pytest.mark.simulator
+@pytest.mark.slow
 def test_the_same_seeds_give_the_same_runs():
     hashes = []
     for _ in range(2):
@@ -80,26 +82,25 @@ def test_the_same_seeds_give_the_same_runs():
     assert hashes[0] == hashes[1]
 
 
-@pytest.mark.simulator
+@pytest.mark.slow
 def test_every_link_graph_passes():
     """Each of the 64 graphs is run with three different leaders."""
     code, words = simulate("--link-graphs")
     assert code == 0 and "192 link graphs, 0 failed" in words, words[-4000:]
 
 
-@pytest.mark.simulator
+@pytest.mark.slow
 def test_empty_nodes_never_make_a_second_cluster():
     code, words = simulate("--first-start", "--seeds", "1..100")
     assert code == 0 and "100 first starts, 0 failed" in words, words[-4000:]
 
 
-@pytest.mark.simulator
+@pytest.mark.slow
 def test_the_continuous_backup_survives_its_schedules():
     code, words = simulate("--bucket", "--seeds", "1..6")
     assert code == 0 and "6 bucket runs, 0 failed" in words, words[-4000:]
 
 
-@pytest.mark.simulator
 @pytest.mark.parametrize("arguments, words", [
     (["--seed", "x"], "is no seed"),
     (["--seeds", "5..2"], "is no range"),
@@ -117,10 +118,3 @@ def test_wrong_arguments_are_refused(arguments, words):
     """The error names the argument."""
     code, said = simulate(*arguments)
     assert code != 0 and words in said, said
-
-
-def test_every_planted_defect_fits_the_sources():
-    """If this fails, the code near a defect has changed: make its patch in cluster/tools/planted/defects fit again."""
-    text = "".join(planted_files().values())
-    assert [bug for bug in bugs() if f'Planted.has("{bug}")' not in text] == []
-    assert len(bugs()) > 80

@@ -5,11 +5,14 @@ import sys
 
 import pytest
 
+from builds import DEVELOPMENT
 from nodes import ClusterError
-from test_runner.main import modules_of, workers
+from test_runner.main import is_complete, modules_of, parse
 from test_runner.parts import Part
 from test_runner.reports import Counts, count
+from test_runner.runs import PythonRun, workers
 from test_runner.skips import unexpected
+from test_runner.tiers import SLOW_SWIFT_TEST, append_history
 
 PASSED, FAILED = '<testcase name="a"/>', '<testcase name="b"><failure message="wrong"/></testcase>'
 
@@ -50,6 +53,7 @@ def test_a_part_without_its_tests_is_shown_as_skipped():
     assert part.result == "skipped"
 
 
+@pytest.mark.slow
 def test_quick_chooses_a_module_whose_sources_or_tests_have_changed():
     paths = ["Sources/Programs/CLICore/A.swift", "Tests/Core/RaftTests/B.swift", "Sources/Handbook/README.md",
              "cluster/up"]
@@ -69,3 +73,36 @@ def test_a_test_that_kills_its_worker_runs_once_and_fails(tmp_path):
                           capture_output=True, timeout=120)
     assert len(list(tmp_path.glob("run-*"))) == 1
     assert count("run", done.returncode, tmp_path / "report.xml").problems
+
+
+@pytest.mark.slow
+def test_a_slow_swift_test_is_left_to_the_release_tier_and_other_skips_are_reported(tmp_path):
+    skips = "".join(f"<testcase><skipped>{reason}</skipped></testcase>" for reason in (SLOW_SWIFT_TEST, "no root"))
+    (tmp_path / "report.xml").write_text(f"<testsuite>{PASSED}{skips}</testsuite>")
+    counts = count("run", 0, tmp_path / "report.xml")
+    assert (counts.passed, counts.left, len(counts.skipped), counts.problems) == (1, {"release": 1}, 1, [])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("tier, passed, left", [
+    ("quick", 1, {"fast": 1, "release": 2, "all": 1}), ("fast", 2, {"release": 2, "all": 1}),
+    ("release", 4, {"all": 1}), ("all", 5, {})])
+def test_each_client_test_runs_or_is_left_to_a_slower_tier(tmp_path, monkeypatch, tier, passed, left):
+    markers = [], ["slow", "essential"], ["slow"], ["optimised"], ["slow", "long"]
+    (tmp_path / "test_tiers.py").write_text("import pytest\n" + "".join(
+        "".join(f"@pytest.mark.{name}\n" for name in names) + f"def test_{number}(): pass\n"
+        for number, names in enumerate(markers)))
+    monkeypatch.setattr("test_runner.runs.RESULTS", tmp_path)
+    run = PythonRun("run", DEVELOPMENT, tier, *workers(2), paths=[tmp_path])
+    assert run.run(niceness=0) == Counts(passed=passed, left=left)
+    assert run.progress() == f"{passed} of {passed}"
+
+
+def test_the_history_has_a_line_for_each_complete_run(tmp_path, monkeypatch):
+    runs = "", "--release", "--all", "--quick", "--install", "--only swift", "--release --filter a", "--select a"
+    monkeypatch.setenv("CLUSTER_ROOT", str(tmp_path))
+    for arguments in filter(is_complete, (parse(words.split()) for words in runs)):
+        append_history("abc", arguments.tier, 90, Counts(passed=1, problems=["wrong"] * arguments.all))
+    assert [line.split()[1:6] for line in (tmp_path / "test-history").read_text().splitlines()] == [
+        ["abc", tier, "1.5", "min", result]
+        for tier, result in (("fast", "passed"), ("release", "passed"), ("all", "failed"))]

@@ -2,30 +2,24 @@
 
 import argparse
 import os
-import re
 import shutil
 import subprocess
 import sys
-from dataclasses import replace
+import time
 
 from arguments import positive
-from builds import TESTS, module_folders, tests_folder
+from builds import DEVELOPMENT, RELEASE_TESTS, Progress, module_folders, tests_folder
 from nodes import REPOSITORY, ClusterError, default_root, lock, running_as
-from processes import session
 from test_runner.parts import Part, run_parts, say
-from test_runner.reports import Counts, count
+from test_runner.reports import Counts
+from test_runner.runs import PROGRAMS, PYTHON_TESTS, RESULTS, PythonRun, SwiftRun, workers
 from test_runner.skips import unexpected
 from test_runner.style import changed_paths, check_style
+from test_runner.tiers import TIERS, append_history, current_commit, describe_left
 
-PYTHON = REPOSITORY / ".venv" / "bin" / "python3"
-PYTHON_TESTS = REPOSITORY / "cluster" / "tests"
-RESULTS = default_root() / "test-results"
-# A run of tests that takes longer is ended.
-LIMIT_SECONDS = 75 * 60
-# A process with this niceness gets a third of the processor time that a normal one gets.
-SIMULATOR_NICENESS = 5
-# The programs, by the variable with which a user can give others.
-PROGRAMS = {"CLUSTER_HOLDFAST": "holdfast", "CLUSTER_DEVTOOLS": "holdfast-devtools"}
+SIMULATOR_TESTS = PYTHON_TESTS / "tools" / "test_simulator.py"
+# Niceness of the work beside the client tests, which have deadlines. It gets a third of a normal share of a core.
+BACKGROUND = 5
 # Modules whose tests are in the test target of another module.
 TESTED_WITH = {"CLICore": "CLI", "holdfast": "CLI", "SimulatedIO": "LogStore", "CSystem": "SystemIO", "Queues": "Node",
                "CChecksum": "Bytes", "ClientSockets": "Server", "Access": "GatewayCore",
@@ -35,8 +29,6 @@ TESTED_WITH = {"CLICore": "CLI", "holdfast": "CLI", "SimulatedIO": "LogStore", "
 # Folder of the client tests for each module that serves only one protocol.
 PROTOCOL_FOLDERS = {"KafkaGateway": "kafka", "KafkaWire": "kafka", "AMQPGateway": "amqp", "AMQPWire": "amqp",
                     "RocketMQGateway": "rocketmq", "RocketMQWire": "rocketmq", "HTTP2": "rocketmq"}
-# Messages of Swift Testing for tests that start or pass. The arguments of a test may contain line breaks.
-ROUTINE = re.compile(r"^◇ (?s:.*?)started\.\n|^✔ .*\n", re.MULTILINE)
 
 
 def call_needs(function):
@@ -48,109 +40,112 @@ def call_needs(function):
     return done.returncode, done.stdout
 
 
-def install(runs_all):
-    code, output = call_needs("require_test_tools all" if runs_all else "require_test_tools")
+def install(tier):
+    code, output = call_needs(f"require_test_tools {tier}")
     if code != 0:
         raise ClusterError(f"something could not be installed:\n{output}")
 
 
-def build_part(build, *targets):
+def installation(tier):
+    return Part("installation", lambda: install(tier))
+
+
+def build_part(name, build, *targets, needs=(), niceness=0, done=()):
+    progress = Progress(done=done)
+
     def work():
-        build.run(*targets)
+        build.run(*targets, progress=progress, niceness=niceness)
         if warnings := build.messages():
             say(warnings)
 
-    return Part("build", work)
+    return Part(name, work, needs, progress=progress.__str__)
 
 
-def run_tests(name, command, report, variables, niceness=0):
-    """Runs a test program with its output in a file. Prints that output if a test has failed."""
-    log = report.with_name(f"{file_name(name)}.txt")
-    with open(log, "wb") as file, session(command, niceness, cwd=REPOSITORY, env={**os.environ, **variables},
-                                          stdout=file, stderr=file) as process:
-        try:
-            code = process.wait(LIMIT_SECONDS)
-        except subprocess.TimeoutExpired:
-            code = None
-    counts = count(name, code, report)
-    if code is None:
-        counts.problems.append(f"{name}: not finished after {LIMIT_SECONDS // 60} minutes, and ended")
-    if counts.problems:
-        say(f"\nOutput of {name} ({log}):\n{ROUTINE.sub('', log.read_text(errors='replace'))}")
-    return counts
+def programs_part(build, names):
+    if all(map(os.environ.get, PROGRAMS)):
+        return Part("given programs", lambda: None)
+    return build_part("build programs", build, *names)
 
 
-def file_name(name):
-    return name.lower().replace(" ", "-")
+def swift_parts(build, pattern, after=()):
+    built = build_part("build Swift tests", build)
+    return [built, SwiftRun(build, pattern).part(built, after=after)]
 
 
-def swift_part(needs, pattern=None):
-    """Runs the program that `swift test` would run. That command would lock the build until the tests have ended."""
-    name, report = "Swift tests", RESULTS / "swift-tests.xml"
-    command = [TESTS.products / "HoldfastPackageTests.xctest", "--testing-library", "swift-testing",
-               "--xunit-output", report, *(["--filter", pattern] if pattern else [])]
-    return Part(name, lambda: run_tests(name, command, report, {}), needs)
+def selected_parts(arguments, build):
+    """Client tests that are chosen by name run whatever their tier, with the tools and the build that they need."""
+    say("finding the selected tests, and installing their tools")
+    install("fast")
+    selection = PythonRun("selection", build, "all", "-k", arguments.select).collect()
+    if selection["optimised"] and build is DEVELOPMENT:
+        say("some of them need the release build, so all use it")
+        build = RELEASE_TESTS
+    try:
+        install(max("fast", *selection["selected"], key=TIERS.index))
+    except ClusterError as error:
+        say(f"{error}continuing, because the selected tests may not need it")
+    programs = programs_part(build, PROGRAMS.values())
+    selected = PythonRun("selected tests", build, "all", "-k", arguments.select,
+                         *workers(arguments.workers or 0)).part(programs)
+    return [programs, selected, *(swift_parts(build, arguments.filter, (selected,)) if arguments.filter else [])]
 
 
-def python_part(name, needs, markers, *options, folders=(PYTHON_TESTS,), niceness=0):
-    """Runs the client tests in `folders` that have `markers`."""
-    report = RESULTS / f"{file_name(name)}.xml"
-    command = [PYTHON, "-m", "pytest", *folders, "-m", markers, f"--junitxml={report}", *options]
-    variables = {key: os.environ.get(key) or str(TESTS.products / program) for key, program in PROGRAMS.items()}
-    return Part(name, lambda: run_tests(name, command, report, variables, niceness), needs)
-
-
-def workers(number):
-    """Options of pytest for `number` workers. They take the tests in the order that conftest.py gives them."""
-    # A crashed worker is not replaced: its successor would have no ports, and would repeat the test that crashed.
-    return f"--numprocesses={number}", "--dist=loadgroup", "--no-loadscope-reorder", "--max-worker-restart=0"
-
-
-def full_parts(arguments):
-    installed, build = Part("installation", lambda: install(arguments.all)), build_part(TESTS)
-    swift, wanted = swift_part((build,), arguments.filter), ["not long"] * (not arguments.all)
-    if arguments.install:
-        return [installed]
-    if arguments.only == "swift" or arguments.filter and not arguments.select:
-        return [build, swift]
-    if (arguments.only or arguments.select) and not arguments.filter:
-        are_given = all(map(os.environ.get, PROGRAMS))
-        build = Part("given programs", lambda: None) if are_given else build_part(TESTS, *PROGRAMS.values())
-    needs = (installed, build)
-    if arguments.select:
-        selected = python_part("selected tests", needs, "".join(wanted), "-k", arguments.select,
-                               *workers(arguments.workers or 0))
-        return [*needs, selected, *([swift] if arguments.filter else [])]
-    clients = python_part("client tests", needs, " and ".join(["not simulator", *wanted]),
-                          *workers(arguments.workers or 6))
-    if arguments.only:
-        return [*needs, clients]
-    # Client tests have deadlines, so they do not compete with the Swift tests. The simulator has none, and yields.
-    clients.after = (swift,)
-    simulator = python_part("simulator", needs, " and ".join(["simulator", *wanted]), niceness=SIMULATOR_NICENESS)
-    return [*needs, Part("style", check_style, (installed,)), clients, swift, simulator]
+def tier_parts(arguments, build):
+    """The client tests run while the Swift tests compile. Both have deadlines, so they never run at the same time."""
+    tier = arguments.tier
+    # The fast client tests need only the program that cluster/up has built.
+    names = ["holdfast"] if tier == "fast" else PROGRAMS.values()
+    installed, programs = installation(tier), programs_part(build, names)
+    clients = PythonRun("client tests", build, tier, f"--ignore={SIMULATOR_TESTS}",
+                        *workers(arguments.workers or (3 if tier == "fast" else 6))).part(installed, programs)
+    if arguments.only == "clients":
+        return [installed, programs, clients]
+    built = build_part("build Swift tests", build, needs=(programs,), niceness=BACKGROUND, done=names)
+    simulator = PythonRun("simulator", build, tier, paths=[SIMULATOR_TESTS])
+    # The formatter needs over a minute for all files, so the fast tier checks only those that are not committed.
+    style = Part("style", lambda: check_style(changed_paths() if tier == "fast" else None), (installed,))
+    return [installed, programs, style, clients, built,
+            simulator.part(installed, built if tier == "fast" else programs, niceness=BACKGROUND),
+            SwiftRun(build).part(built, after=(clients,))]
 
 
 def quick_parts(arguments):
     changed = changed_paths()
     modules = [arguments.quick] if arguments.quick else modules_of(changed or [])
-    edited = modules_of([path for path in changed or [] if path.startswith("Sources/") and path.endswith(".swift")])
     say(f"testing {', '.join(modules) or 'all modules'}")
     targets = [*modules, *sorted(set(filter(None, map(test_target, modules))))]
     if modules:
         targets += ["TidyTests"] if arguments.filter else ["TidyTests", "holdfast"]
-    build = build_part(replace(TESTS, edited=tuple(edited)), *targets)
-    swift = swift_part((build,), arguments.filter)
+    built = build_part("build", DEVELOPMENT, *targets)
+    swift = SwiftRun(DEVELOPMENT, arguments.filter).part(built)
     if arguments.filter:
-        return [build, swift]
+        return [built, swift]
     folders = {PYTHON_TESTS / PROTOCOL_FOLDERS.get(name, "") for name in modules} or {PYTHON_TESTS}
-    clients = python_part("quick client tests", (build,), "not slow and not long and not simulator",
-                          *workers(arguments.workers or 4),
-                          folders=[PYTHON_TESTS] if PYTHON_TESTS in folders else sorted(folders))
+    clients = PythonRun("quick client tests", DEVELOPMENT, "quick", f"--ignore={SIMULATOR_TESTS}",
+                        *workers(arguments.workers or 3),
+                        paths=[PYTHON_TESTS] if PYTHON_TESTS in folders else sorted(folders)).part(built)
     if call_needs("have_quick_tools")[0] != 0:
         reason = "all quick client tests: their clients are missing; to install them, run: cluster/test --install"
         clients = Part(clients.name, lambda: Counts(skipped=[reason]))
-    return [build, Part("style", lambda: check_style(changed)), swift, clients]
+    return [built, Part("style", lambda: check_style(changed)), swift, clients]
+
+
+def chosen_parts(arguments):
+    build = DEVELOPMENT if arguments.tier == "fast" else RELEASE_TESTS
+    if arguments.install:
+        return [installation(arguments.tier)]
+    if arguments.quick is not None:
+        return quick_parts(arguments)
+    if arguments.select:
+        return selected_parts(arguments, build)
+    if arguments.only == "swift" or arguments.filter:
+        return swift_parts(build, arguments.filter)
+    return tier_parts(arguments, build)
+
+
+def is_complete(arguments):
+    """Whether the run has all tests of its tier."""
+    return arguments.quick is None and not (arguments.install or arguments.only or arguments.filter or arguments.select)
 
 
 def all_modules():
@@ -170,7 +165,8 @@ def modules_of(paths):
 
 
 def module(text):
-    if text and text not in all_modules():
+    # Only SwiftPM knows the modules, and the first check of the arguments runs before it has been found.
+    if text and not os.environ.get("CLUSTER_ONLY_CHECK") and text not in all_modules():
         raise argparse.ArgumentTypeError(f"there is no module {text!r}; the modules are: {', '.join(all_modules())}")
     return text
 
@@ -178,31 +174,37 @@ def module(text):
 def parse(arguments):
     parser = argparse.ArgumentParser(
         prog="cluster/test", allow_abbrev=False,
-        description="Installs what the tests need, builds, and runs the Swift tests, the client tests against clusters "
-                    "of their own, and the simulator. The last line is 'N passed, N failed'. The output of each part "
-                    "is in .cluster/test-results.")
+        description="Installs what is missing, builds, and runs the fast tier on the development build: Swift tests of "
+                    "every module, real clients against real nodes, and some simulator seeds. The last line is "
+                    "'N passed, N failed'. The output of each part is in .cluster/test-results, and each complete run "
+                    "adds a line to .cluster/test-history.")
+    parser.add_argument("--release", action="store_true",
+                        help="use the release build, and add the slow tests; installs a browser, a JDK and more")
+    parser.add_argument("--all", action="store_true",
+                        help="like --release, and add containers, Kubernetes, every class of faults, and the tests "
+                             "that compile other builds")
     kind = parser.add_mutually_exclusive_group()
     kind.add_argument("--quick", nargs="?", const="", type=module, metavar="MODULE",
-                      help="after an edit: the Swift tests of MODULE (such as Raft), its client tests that take "
+                      help="after an edit: the fast Swift tests of MODULE (such as Raft), its client tests that take "
                            "under a second, the tidy test and the style. Without MODULE: the modules that differ from "
                            "the last commit, or all if none does. Installs nothing")
     kind.add_argument("--only", choices=("swift", "clients"), help="run only these tests")
-    kind.add_argument("--install", action="store_true", help="only install what the tests need")
-    parser.add_argument("--all", action="store_true",
-                        help="also run the long scenarios, such as the Helm chart and every class of faults")
+    kind.add_argument("--install", action="store_true", help="only install what the tier needs")
     parser.add_argument("--check-skips", action="store_true",
                         help="fail if a test is skipped although this machine should run it")
     parser.add_argument("--filter", metavar="PATTERN",
-                        help="run only the Swift tests that match (swift test --filter); builds the tests of all "
-                             "modules, or with --quick only those of its modules")
-    parser.add_argument("--select", metavar="PATTERN", help="run only the client tests that match (pytest -k)")
+                        help="run only the Swift tests that match (swift test --filter), whatever their tier; "
+                             "builds the tests of all modules, or with --quick only those of its modules")
+    parser.add_argument("--select", metavar="PATTERN",
+                        help="run only the client tests that match (pytest -k), whatever their tier")
     parser.add_argument("--workers", type=positive, metavar="N",
-                        help="client tests that run at once (default 6; 4 with --quick, 1 with --select)")
+                        help="client tests that run at once (default 3; 6 with --release, 1 with --select)")
     parsed = parser.parse_args(arguments)
+    parsed.tier = "all" if parsed.all else "release" if parsed.release else "fast"
     if parsed.install and (parsed.filter or parsed.select):
         parser.error("--filter and --select cannot be combined with --install")
-    if parsed.quick is not None and (parsed.select or parsed.all):
-        parser.error("--select and --all cannot be combined with --quick")
+    if parsed.quick is not None and (parsed.select or parsed.tier != "fast"):
+        parser.error("--select, --release and --all cannot be combined with --quick")
     if (parsed.only, True) in (("swift", bool(parsed.select)), ("clients", bool(parsed.filter))):
         parser.error("--filter chooses Swift tests and --select client tests, but --only leaves those out")
     if (parsed.workers or 0) > 16:
@@ -218,13 +220,18 @@ def main():
         if RESULTS.exists():
             shutil.rmtree(RESULTS)
         RESULTS.mkdir()
-        counts = run_parts(full_parts(arguments) if arguments.quick is None else quick_parts(arguments))
+        commit, began = current_commit(), time.monotonic()
+        counts = run_parts(chosen_parts(arguments))
     for words in counts.skipped:
         print(f"skipped: {words}")
     if arguments.check_skips:
         counts.problems += [f"unexpected skip: {words}" for words in unexpected(counts.skipped)]
     for words in counts.problems:
         print(f"failed: {words}")
+    if counts.left.total():
+        print(describe_left(counts.left))
+    if is_complete(arguments):
+        append_history(commit, arguments.tier, time.monotonic() - began, counts)
     if not arguments.install:
         print(f"{counts.passed} passed, {len(counts.problems)} failed", flush=True)
     return 1 if counts.problems or not (counts.passed or arguments.install) else 0

@@ -6,13 +6,11 @@ import traceback
 from dataclasses import dataclass, field
 from typing import Callable
 
-from builds import minutes
+from builds import PROGRESS_SECONDS, minutes
 from nodes import ClusterError
 from processes import end_all_sessions
 from test_runner.reports import Counts
 
-# Seconds between two lines that name the running parts.
-STATUS_SECONDS = 60
 _printing = threading.Lock()
 
 
@@ -31,6 +29,8 @@ class Part:
     work: Callable
     needs: tuple = ()
     after: tuple = ()
+    # Returns how much is done, such as "3 of 40 modules", or "" if that is unknown.
+    progress: Callable = str
     counts: Counts = field(default_factory=Counts)
     # Seconds since the start of the run; None if the part has not begun, or not ended.
     began: float | None = None
@@ -82,9 +82,10 @@ def run_parts(parts):
         for part in parts:
             threading.Thread(target=part.run, args=(clock,), daemon=True).start()
         for part in parts:
-            while not part.done.wait(STATUS_SECONDS):
-                running = [other.name for other in parts if other.began is not None and not other.done.is_set()]
-                say(f"{minutes(clock()):>6}  running: {', '.join(running)}")
+            while not part.done.wait(PROGRESS_SECONDS):
+                running = [f"{other.name} {other.progress()}".strip() for other in parts
+                           if other.began is not None and not other.done.is_set()]
+                say(f"{minutes(clock()):>6}  running: {'; '.join(running)}")
     finally:
         end_all_sessions()
     say(f"\n{'part':<26}{'start':>6}{'end':>7}{'minutes':>9}  result")

@@ -1,7 +1,10 @@
 """Counts the results of tests from JUnit reports."""
 
 import xml.etree.ElementTree as ElementTree
+from collections import Counter
 from dataclasses import dataclass, field
+
+from test_runner.tiers import SLOW_SWIFT_TEST
 
 
 @dataclass
@@ -10,9 +13,12 @@ class Counts:
     passed: int = 0
     problems: list = field(default_factory=list)
     skipped: list = field(default_factory=list)
+    # Number of tests that are left to each slower tier.
+    left: Counter = field(default_factory=Counter)
 
     def __add__(self, other):
-        return Counts(self.passed + other.passed, self.problems + other.problems, self.skipped + other.skipped)
+        return Counts(self.passed + other.passed, self.problems + other.problems, self.skipped + other.skipped,
+                      self.left + other.left)
 
 
 def count(name, code, report):
@@ -30,11 +36,13 @@ def count(name, code, report):
         problem = next((child for child in case if child.tag in ("failure", "error")), None)
         if problem is not None:
             counts.problems.append(f"{test}: {summary(problem)}")
-        elif (skip := case.find("skipped")) is not None:
-            counts.skipped.append(f"{test}: {summary(skip)}")
-        else:
+        elif (skip := case.find("skipped")) is None:
             counts.passed += 1
-    if counts == Counts():
+        elif summary(skip).startswith(SLOW_SWIFT_TEST):
+            counts.left["release"] += 1
+        else:
+            counts.skipped.append(f"{test}: {summary(skip)}")
+    if counts == Counts(left=counts.left):
         counts.problems.append(f"{name}: no test has run (exit code {code}); does --filter or --select match none?")
     elif not counts.problems and code != 0:
         counts.problems.append(f"{name}: ended with exit code {code} after {counts.passed} tests, of which none failed")

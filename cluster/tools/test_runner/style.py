@@ -36,6 +36,7 @@ def check_style(changed=None):
     paths = SWIFT_PATHS
     if changed is not None and ".swift-format" not in changed:
         paths = [path for path in changed if path.endswith(".swift") and (REPOSITORY / path).exists()]
+        counts.left["release"] += not paths
     if paths:
         counts += check("swift format", ["swift", "format", "lint", "--strict", "--recursive", *paths],
                         "most findings go away with: swift format --in-place FILE")
