@@ -104,6 +104,10 @@ package struct SkippedCommands {
         case .topics(.delete(let topic)):
             undeletedTopics.insert(topic)
             notes.append("lost: the deletion of \(broker.storedTopic(number: topic)?.name ?? "a topic"); it stays")
+        case .producers(.startSeries(let random)):
+            // Later entries name the ids of this series.
+            broker.state.producers.startSeries(random: random)
+            notes.append("entry \(index) only chooses the next producer ids; they stay as they were")
         case .transactions, .producers:
             hasSkippedProducerChange = true
             notes.append("lost: the change of entry \(index); an open transaction may be committed without it")

@@ -174,7 +174,25 @@ struct SequenceTests {
         #expect(registry.hasExpired(through: 60) && !registry.hasExpired(through: 9))
         registry.expire(through: 60)
         #expect(give(ProducerIdentity(id: 1, epoch: 0), 200) == ProducerIdentity(id: 6, epoch: 0))
-        #expect(registry.entries.count == 1 && registry.nextId == 7)
+        #expect(registry.entries.count == 1 && registry.serials.count == 7)
         #expect(registry.entry(of: 5) == nil && registry.entry(of: 7) == nil && registry.entry(of: 6) != nil)
+    }
+
+    @Test func seriesThatOverlapAssignNoNumberTwice() throws {
+        var serials = SerialNumbers()
+        var assigned: [Int64] = []
+        for random in [10, 20, 8, 11, 19, 0] as [UInt64] {
+            serials.startSeries(random: random)
+            for _ in 0..<3 { assigned.append(serials.assign()) }
+        }
+        #expect(assigned == [10, 11, 12, 20, 21, 22, 8, 9, 13, 14, 15, 16, 19, 23, 24, 0, 1, 2])
+        for serial in Int64(0)..<30 {
+            #expect(serials.ordinal(of: serial) == assigned.firstIndex(of: serial).map { Int64($0) })
+        }
+        serials.startSeries(random: .max)
+        var writer = ByteWriter()
+        writer.write(serials)
+        var reader = ByteReader(writer.finish())
+        #expect(try SerialNumbers(from: &reader) == serials)
     }
 }

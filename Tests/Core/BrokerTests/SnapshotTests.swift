@@ -93,7 +93,7 @@ struct SnapshotTests {
         #expect(restored.clock == 50_000)
         #expect(restored.appliedIndex == leader.broker.appliedIndex && restored.appliedIndex == 13)
         #expect(restored.appliedTerm == 6)
-        #expect(restored.state.producers.nextId == 1)
+        #expect(restored.state.producers.serials == leader.broker.state.producers.serials)
         #expect(restored.state.producers.entries == leader.broker.state.producers.entries)
         let found = try #require(restored.topic(named: "t"))
         let original = try #require(leader.broker.topic(named: "t"))

@@ -104,7 +104,7 @@ def test_a_restored_cluster_has_everything_and_goes_on(single, new_cluster, scra
 
     new = restored(new_cluster, scratch, 3)
     assert new.leader().status()["cluster"] != single.shape.cluster_id
-    assert producer_id(new) > late_producer
+    assert producer_id(new) != late_producer
     assert listings(new) == before
     with Client(new.nodes[0].amqp_port) as client:
         client.publish("job.new", b"new", exchange="amq.topic")

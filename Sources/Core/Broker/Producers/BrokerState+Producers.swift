@@ -13,6 +13,9 @@ extension BrokerState {
             producers.expire(through: index)
             directory.expireProducers(through: index, in: slots)
             return .done
+        case .startSeries(let random):
+            producers.startSeries(random: random)
+            return .done
         }
     }
 }

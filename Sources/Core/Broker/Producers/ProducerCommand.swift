@@ -8,18 +8,33 @@ package enum ProducerCommand: Equatable, Sendable {
     /// Forgets everything about idempotent producers that is older than this time (milliseconds since 1970): their ids,
     /// their state in partitions, and the names of deleted topics that they may have written to.
     case expire(before: Int64, in: SlotRange = .all)
+    /// Lets new ids continue at a random number. Each leader logs this before it assigns its first id.
+    case startSeries(random: UInt64)
+}
+
+extension Command {
+    /// Whether applying the command may assign a new producer id.
+    package var mayAssignProducerID: Bool {
+        switch self {
+        case .producers(.allocate), .transactions(.initialize): true
+        case .transactions(.end(let end)): end.producer.epoch >= Int16.max - 1
+        default: false
+        }
+    }
 }
 
 extension ProducerCommand {
     enum Kind: UInt8 {
         case allocate = 5
         case expire = 26
+        case startSeries = 150
     }
 
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .allocate(let bumping): writer.command(Kind.allocate, bumping)
         case .expire(let time, let slots): writer.command(Kind.expire, time, slots)
+        case .startSeries(let random): writer.command(Kind.startSeries, random)
         }
     }
 
@@ -27,6 +42,7 @@ extension ProducerCommand {
         switch kind {
         case .allocate: self = .allocate(bumping: try reader.read())
         case .expire: self = .expire(before: try reader.read(), in: try reader.read())
+        case .startSeries: self = .startSeries(random: try reader.read())
         }
     }
 }

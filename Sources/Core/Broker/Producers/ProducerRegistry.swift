@@ -5,7 +5,7 @@ import HoldfastBytes
 /// An id has the number of its owner in the high bits, and a serial number in the low bits. So the owner is known even
 /// after the id has expired, while partitions still remember the producer. The anonymous user has the number 0.
 struct ProducerRegistry: Sendable {
-    private static let serialBits: Int64 = 44
+    private static let serialBits = SerialNumbers.bits
     static let maximumOwners = 1 << 19
 
     struct Entry: Hashable, Sendable {
@@ -16,9 +16,8 @@ struct ProducerRegistry: Sendable {
         var owner: UInt32
     }
 
-    /// Serial number of the next id.
-    private(set) var nextId: Int64 = 0
-    /// One entry for each unexpired id, in order. The last entry is for the serial number `nextId - 1`.
+    private(set) var serials = SerialNumbers()
+    /// One entry for each unexpired id, in the order of assignment.
     private(set) var entries: [Entry] = []
     /// All principals that have ever had an id, by their numbers.
     private(set) var owners = [Principal.anonymous]
@@ -34,7 +33,8 @@ struct ProducerRegistry: Sendable {
     func count(of owner: Principal) -> Int { number(of: owner).map { entryCounts[Int($0)] } ?? 0 }
 
     private func position(of id: Int64) -> Int? {
-        let position = Int(id & (1 << Self.serialBits - 1)) - (Int(nextId) - entries.count)
+        guard let ordinal = serials.ordinal(of: id & (1 << Self.serialBits - 1)) else { return nil }
+        let position = Int(ordinal - serials.count) + entries.count
         return entries.indices.contains(position) && entries[position].owner == id >> Self.serialBits ? position : nil
     }
 
@@ -62,9 +62,8 @@ struct ProducerRegistry: Sendable {
         }
         let number = numberOfOwner[owner] ?? register(owner)
         entries.append(Entry(epoch: 0, allocatedAt: index, owner: number))
-        nextId += 1
         entryCounts[Int(number)] += 1
-        return ProducerIdentity(id: Int64(number) << Self.serialBits | (nextId - 1), epoch: 0)
+        return ProducerIdentity(id: Int64(number) << Self.serialBits | serials.assign(), epoch: 0)
     }
 
     private mutating func register(_ owner: Principal) -> UInt32 {
@@ -90,11 +89,7 @@ struct ProducerRegistry: Sendable {
         entries.removeFirst(count)
     }
 
-    /// Skips the next `count` ids. All earlier ids then count as expired, but partitions keep their producer states.
-    mutating func skip(_ count: Int64) {
-        nextId = nextId.saturatingAdding(count)
-        removeFirst(entries.count)
-    }
+    mutating func startSeries(random: UInt64) { serials.startSeries(random: random) }
 
     func hasExpired(through index: UInt64) -> Bool { entries.first.map { $0.allocatedAt <= index } ?? false }
 
@@ -113,15 +108,15 @@ extension ProducerRegistry.Entry: BinaryCodable {
 
 extension ProducerRegistry {
     func encode(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.write(nextId)
+        snapshot.writer.write(serials)
         snapshot.list(entries)
         snapshot.list(Array(owners.dropFirst()))
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
-        nextId = try reader.read()
+        serials = try reader.read()
         entries = try reader.read()
-        if nextId < Int64(entries.count) { throw .badValue("next producer id", nextId) }
+        if serials.count < entries.count { throw .badValue("number of producer ids", serials.count) }
         for owner in try reader.read() as [Principal] {
             guard numberOfOwner[owner] == nil, refusal(of: owner) == nil else {
                 throw .badValue("owner of producers", 0)

@@ -118,7 +118,7 @@ package struct ClusterImage {
             progress(entry.index)
         }
         var state = state
-        state.skipProducerIDs()
+        state.retireProducers()
         state.restartLifetimes()
         let members = SnapshotCodec.encode([.init(index: 0, configuration: configuration(of: identity.membership))])
         try log.finish(timestamp: state.clock, membership: members, state: state.encodeSnapshot())

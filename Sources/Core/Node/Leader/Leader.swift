@@ -36,6 +36,7 @@ package final class Leader {
     private var scheduler: WriteScheduler
     private var readBarriers = ReadBarriers()
     private var tasks: LeaderTasks?
+    private var hasProducerSeries = false
 
     private let context: ReplicaContext
     private let consensus: Consensus
@@ -154,6 +155,7 @@ package final class Leader {
         if let refusal = command.refusal(at: machine.broker.level) { return .refused(refusal) }
         let claims: [Reservation]
         do { claims = isReserved ? [] : try ledger.reserve(for: command, by: author) } catch { return .refused(error) }
+        startProducerSeries(before: command)
         queueService?.willPropose(command)
         return appendInOrder(waiter, ticket) { index in
             admission.onProposed(command, index: index)
@@ -164,8 +166,18 @@ package final class Leader {
 
     /// Proposes to commit or abort a transaction. The caller has checked that the producer may end it now.
     package func endTransaction(_ end: TransactionEnd, waiter: any CommitWaiter, ticket: UInt64) -> AppendResult {
-        appendInOrder(waiter, ticket) {
+        startProducerSeries(before: .transactions(.end(end)))
+        return appendInOrder(waiter, ticket) {
             admission.endTransaction(end, index: $0, broker: machine.broker, now: appender.nextTimestamp)
+        }
+    }
+
+    /// Logs a random start for the producer ids of this term, if `command` is the first that may assign one.
+    private func startProducerSeries(before command: Command) {
+        guard !hasProducerSeries, command.mayAssignProducerID else { return }
+        _ = appendInOrder(nil, 0) { _ in
+            hasProducerSeries = true
+            return [Command.producers(.startSeries(random: context.entropy.next())).encode()]
         }
     }
 

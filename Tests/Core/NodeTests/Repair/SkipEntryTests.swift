@@ -244,7 +244,14 @@ import Testing
         #expect(offsets == [0, 4])
     }
 
+    @Test func producersKeepTheirIDsWithoutTheStartOfTheirSeries() throws {
+        var producer: ProducerIdentity?
+        let series = try entry { producer = try transactionalProducer() }
+        #expect(try image(without: [series]).state.transaction(named: "payer")?.producer == producer)
+    }
+
     @Test func recordsThatWouldBeRefusedAreDependents() throws {
+        try propose(.producers(.allocate(bumping: nil)))  // The term's first id takes two entries.
         var producers: [ProducerIdentity] = []
         let start = try entry { producers.append(try transactionalProducer()) }
         let records = try entry { try produce("open", as: producers[0], 0, attributes: RecordBatch.transactionalBit) }

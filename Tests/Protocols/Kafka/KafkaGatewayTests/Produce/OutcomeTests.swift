@@ -1,8 +1,10 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
+import HoldfastOperations
 import HoldfastRaft
 import HoldfastTestSupport
 import HoldfastTestTiers
@@ -17,6 +19,10 @@ struct OutcomeTests {
         let client = try cluster.connect()
         try client.create("t")
         let request = InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: 60_000)
+        // Replace the leader's random series, which its first id begins.
+        let _: InitProducerIdResponse = try client.call(request)
+        let hub = cluster.gateways[try #require(cluster.leader)].hub
+        hub.proposer.propose([.producers(.startSeries(random: 0))]) { _ in }
         let identity: InitProducerIdResponse = try client.call(request)
         #expect(identity.producerId == Self.producer.id && identity.producerEpoch == Self.producer.epoch)
         return (cluster, client)
