@@ -40,6 +40,7 @@ extension QueueManager {
                 return declare(declaration, isExclusive: isExclusive, by: client, permit: permit, isLogged: true, reply)
             }
             if lifecycle.isTakenByTopic(name) { throw .nameTakenByTopic(name) }
+            if !isExclusive, let error = context.environment.shardRefusal?(declaration) { throw error }
             if registry.policies.match(declaration) == .tooCostly { throw .costlyPolicies(.queue(name)) }
             let empty = QueueCounts(ready: 0, consumers: 0)
             if isExclusive, context.broker.exclusiveQueues.numbers(of: client).count >= Self.maximumExclusiveQueues {

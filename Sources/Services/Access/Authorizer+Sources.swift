@@ -51,8 +51,7 @@ extension Authorizer {
     }
 
     /// Whether a user, who need not be connected, has a right at some host.
-    private func may(_ user: Principal, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool
-    {
+    func may(_ user: Principal, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
         user == .cluster || settings.superUsers.contains(user)
             || allows(broker.rules(for: type, name).authorize(operation, by: user, at: nil))
     }

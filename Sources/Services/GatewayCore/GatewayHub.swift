@@ -154,6 +154,9 @@ package final class GatewayHub {
     package func joinShards(_ settings: ShardSettings, calls: any ShardCalls) {
         shards = Shards(settings, calls: calls, node: node, proposer: proposer, proxy: proxy, protocols: protocols)
         proposer.rules = shards?.spreadTopics
+        node.replica.queueEnvironment.shardRefusal = { [weak shards, unowned authorizer, clock = node.clock] in
+            shards?.spreadTopics.refusal(of: $0, authorizer, now: clock.now)
+        }
     }
 
     // MARK: Connections

@@ -12,6 +12,8 @@ package final class QueueEnvironment {
     /// Access rights and quotas for work done on behalf of users; nil if there are no clients. The policy's owner must
     /// set this to nil before it is freed: a weak reference would slow down the owner's reference counting.
     package unowned var policy: (any QueuePolicy)?
+    /// Returns an error if another shard keeps a new queue from having its name. Nil in a cluster with one shard.
+    package var shardRefusal: ((QueueDeclaration) -> QueueError?)?
     /// Called when messages were dropped or have gone to `dlq.<queue>`, or when a queue has an alarm.
     package var onNotice: ((QueueNotice) -> Void)?
     package var halfMessages = HalfMessageSettings()

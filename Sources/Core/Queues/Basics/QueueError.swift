@@ -63,6 +63,7 @@ package enum QueueError: Error, Equatable, Sendable {
     /// values; nil if a value is missing or has no text form.
     case inequivalent(QueueResource, field: String, received: String?, current: String?)
     case nameTakenByTopic(QueueName)
+    case nameTakenInShard(QueueName, shard: Int)
     /// The user's share of the memory pool is used up. An empty `user` stands for the operator.
     case outOfMemory(MemoryPool, user: ByteString)
     case tooManyConsumers(QueueName, limit: Int)
@@ -130,6 +131,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .inequivalent(let resource, let field, let received, let current):
             "\(resource) exists with an inequivalent '\(field)': it has \(current ?? "none"), not \(received ?? "none")"
         case .nameTakenByTopic(let name): "a Kafka topic has the name of \(QueueResource.queue(name)); delete it first"
+        case .nameTakenInShard(let name, let shard): "shard \(shard) uses the name of \(QueueResource.queue(name))"
         case .outOfMemory(let pool, let user):
             (user.isEmpty ? "the operator" : "user '\(user)'")
                 + " has no memory left for \(pool.rawValue); delete some first"

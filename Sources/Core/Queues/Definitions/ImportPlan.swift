@@ -147,6 +147,7 @@ package final class ImportPlan {
             return false
         }
         if manager.lifecycle.isTakenByTopic(name) { throw .nameTakenByTopic(name) }
+        if let error = manager.context.environment.shardRefusal?(new) { throw error }
         var cost = 0
         for list in [registry.policies.list(of: name.host), policies[name.host] ?? []]
         where registry.policies.match(new, in: list, steps: &cost) == .tooCostly {

@@ -20,7 +20,7 @@ extension GatewayHub {
     package func preview(_ command: Command, for rights: Rights) -> ApplyResult {
         do { try rights.require(command) } catch { return .refused(error) }
         do { try replica.requireBucket(for: command) } catch { return .refused(error) }
-        do { _ = try proposer.rules?.reviewed(command) } catch { return .refused(error) }
+        do { _ = try proposer.rules?.reviewed(command, for: rights) } catch { return .refused(error) }
         // A preview may copy the table that the command changes.
         scans.charge(4 * Steps.command + broker.reach(of: command))
         let refusal = replica.ledger.refusal(of: command, by: rights.client.principal)

@@ -101,19 +101,22 @@ package final class ShardReporter {
         if !areTopicsStale { index = node.replica.appliedIndex }
     }
 
-    /// Use of a name in this node's state. It never counts what the status leaves out.
+    /// Use of a name in this node's state. Unlike the status, it counts auto-delete queues.
     func use(of name: ByteString) -> NameUse {
         guard let topic = node.replica.broker.topic(named: name) else { return .free }
-        return describe(topic).map(NameUse.init) ?? (listedName(ofQueue: topic) == nil ? .free : .queue)
+        return describe(topic).map(NameUse.init) ?? (isRoutable(queue: topic) ? .queue : .free)
     }
 
     /// Name for `ShardTopics.queues`; nil for a topic, and for a queue that is left out. Auto-delete queues come and
     /// go, and each change sends the whole list again.
     private func listedName(ofQueue topic: Topic) -> ByteString? {
-        guard topic.queue?.declaration.isAutoDelete == false, topic.name.count <= NameKind.rocketMQTopic.maximumBytes,
-            TopicName.invalidReason(of: topic.name) == nil, lists(topic.name)
-        else { return nil }
-        return topic.name
+        topic.queue?.declaration.isAutoDelete == false && isRoutable(queue: topic) ? topic.name : nil
+    }
+
+    /// Whether `topic` is a queue that RocketMQ's producers can name.
+    private func isRoutable(queue topic: Topic) -> Bool {
+        topic.queue != nil && topic.name.count <= NameKind.rocketMQTopic.maximumBytes
+            && TopicName.invalidReason(of: topic.name) == nil && lists(topic.name)
     }
 
     private func describe(_ topic: Topic) -> ShardTopic? {

@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
@@ -9,6 +10,8 @@ import HoldfastQueues
 ///
 /// - Order by key and deduplication need a topic in one shard, and only a user's command spreads a topic. The leader
 ///   asks the other shards first (`NameChecks`), and refuses each command that would or might break these rules.
+/// - A second topic or queue with a name takes RocketMQ's producers from the first. So the name of another shard's
+///   topic needs permission to alter it, and the name of another shard's queue is refused.
 /// - A silent shard may have any name, so no topic is created meanwhile. The exceptions are the topics that each shard
 ///   has for itself (`TopicName.isPerShard`). They never get FIFO or deduplication.
 /// - The leader logs `ConfigEntry.spreadMark` for each spread topic. Statuses are lost at a restart, and the mark must
@@ -24,6 +27,7 @@ package final class SpreadTopics: CommandRules {
         var silentShard: Int?
 
         var holders: [(shard: Int, use: NameUse)] { users.filter(\.use.isTopic) }
+        var queueShard: Int? { users.first { $0.use == .queue }?.shard }
         var mayBeSpread: Bool { silentShard != nil || !holders.isEmpty }
     }
 
@@ -56,8 +60,8 @@ package final class SpreadTopics: CommandRules {
 
     // MARK: Commands
 
-    package func reviewed(_ command: Command) throws(BrokerError) -> Command {
-        try reviewed(command) { usage(of: $0, answers: nil) }
+    package func reviewed(_ command: Command, for rights: Rights) throws(BrokerError) -> Command {
+        try reviewed(command, for: rights) { usage(of: $0, answers: nil) }
     }
 
     package func mustWait(_ command: Command) -> Bool { nameToCheck(for: command) != nil }
@@ -88,8 +92,8 @@ package final class SpreadTopics: CommandRules {
     }
 
     private func review(with answers: NameChecks.Uses) -> Review {
-        { [unowned self] command throws(BrokerError) in
-            try reviewed(command) { usage(of: $0, answers: Self.needsCheck($0) ? answers : nil) }
+        { [unowned self] command, rights throws(BrokerError) in
+            try reviewed(command, for: rights) { usage(of: $0, answers: Self.needsCheck($0) ? answers : nil) }
         }
     }
 
@@ -97,7 +101,7 @@ package final class SpreadTopics: CommandRules {
     private func nameToCheck(for command: Command) -> ByteString? {
         var needed: ByteString?
         do throws(BrokerError) {
-            _ = try reviewed(command) { name in
+            _ = try reviewed(command, for: nil) { name in
                 needed = name
                 return usage(of: name, answers: nil)
             }
@@ -125,8 +129,10 @@ package final class SpreadTopics: CommandRules {
         return usage
     }
 
-    /// Calls `usage` only if the result depends on other shards.
-    private func reviewed(_ command: Command, usage: (ByteString) -> Usage) throws(BrokerError) -> Command {
+    /// Calls `usage` only if the result depends on other shards. Checks no permission if `rights` is nil.
+    private func reviewed(_ command: Command, for rights: Rights?, usage: (ByteString) -> Usage) throws(BrokerError)
+        -> Command
+    {
         let mark = ConfigEntry.spreadMark
         switch command {
         case .topics(.create(let name, let id, let count, let configs, let isAutomatic)):
@@ -138,7 +144,11 @@ package final class SpreadTopics: CommandRules {
                 if isAutomatic || configs.contains(.notSpread) {
                     try requireUnused(name, usage, isAutomatic: isAutomatic)
                 }
+                if !usage.users.isEmpty { try rights?.requireSpreading(name) }
+                if let shard = usage.queueShard { throw wrongShard(shard, has: "a queue '\(name)'") }
                 try requireNoSingleShardSetting(name, usage)
+            } else if usage.mayBeSpread, !name.hasPrefix(TopicName.spoolPrefix) {
+                try rights?.requireSpreading(name)
             }
             for entry in configs { try check(entry, of: name, usage) }
             guard usage.mayBeSpread else { return command }
@@ -214,6 +224,22 @@ package final class SpreadTopics: CommandRules {
                 expected: "\(allowed), because shard \(other.shard) has topic '\(name)', too")
         }
         if let shard = usage.silentShard { throw .shardSilent(shard, topic: name) }
+    }
+
+    // MARK: Queues
+
+    /// Error if a new queue may not have its name. The last statuses decide, so no declaration waits for another shard.
+    func refusal(of queue: QueueDeclaration, _ authorizer: Authorizer, now: Instant) -> QueueError? {
+        let name = queue.name.topicName
+        // The broker chooses the names that begin with "amq.", at random.
+        guard Self.needsCheck(name), !name.hasPrefix("amq.") else { return nil }
+        let usage = usage(of: name, answers: nil)
+        if let shard = usage.queueShard { return .nameTakenInShard(queue.name, shard: shard) }
+        if authorizer.allowsSpreading(name, by: Principal(declaredBy: queue.owner)) { return nil }
+        if let other = usage.holders.first { return .nameTakenInShard(queue.name, shard: other.shard) }
+        // Routes prefer the queue in the lowest shard, so only a higher shard can lose its producers.
+        let silent = shards.others.first { $0.shard > shards.settings.own && !$0.works(now: now) }
+        return silent.map { .broker(.shardSilent($0.shard, topic: name)) }
     }
 
     // MARK: Marks and conflicts

@@ -42,7 +42,7 @@ package final class CommandBatch: CommitWaiter {
             do throws(BrokerError) {
                 try rights.require(command)
                 try replica.requireBucket(for: command)
-                _ = try rules?.reviewed(command)
+                _ = try rules?.reviewed(command, for: rights)
             } catch {
                 complete(position, .applied(.refused(error)))
             }
@@ -53,7 +53,10 @@ package final class CommandBatch: CommitWaiter {
         rules.prepare(allowed, deadline: deadline) { [self] result in
             isPreparing = false
             switch result {
-            case .success(let review): append(commands, by: author, to: replica, review)
+            case .success(let review):
+                append(commands, by: author, to: replica) { command throws(BrokerError) in
+                    try review(command, rights)
+                }
             case .failure(let error):
                 for position in commands.indices { complete(position, error == .timedOut ? .timedOut : .notLeading) }
             }
@@ -61,8 +64,10 @@ package final class CommandBatch: CommitWaiter {
     }
 
     /// Appends the commands that have no outcome yet.
-    private func append(_ commands: [Command], by author: Principal, to replica: Replica, _ review: CommandRules.Review)
-    {
+    private func append(
+        _ commands: [Command], by author: Principal, to replica: Replica,
+        _ review: (Command) throws(BrokerError) -> Command
+    ) {
         for (position, var command) in commands.enumerated() where outcomes[position] == nil {
             do throws(BrokerError) {
                 command = try review(command).withoutConditions

@@ -7,10 +7,10 @@ import HoldfastPorts
 /// Rules that depend on more than the replicated state, so that only the leader can check them.
 package protocol CommandRules: AnyObject {
     /// Returns the command to propose in place of the given one. Throws if that breaks a rule.
-    typealias Review = (Command) throws(BrokerError) -> Command
+    typealias Review = (Command, Rights) throws(BrokerError) -> Command
 
     /// Reviews a command by what this node knows now. A refusal is final, but an approval may be outdated.
-    func reviewed(_ command: Command) throws(BrokerError) -> Command
+    func reviewed(_ command: Command, for rights: Rights) throws(BrokerError) -> Command
 
     /// Whether `prepare` would have to wait for facts about this command.
     func mustWait(_ command: Command) -> Bool

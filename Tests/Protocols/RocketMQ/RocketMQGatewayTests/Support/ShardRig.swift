@@ -34,8 +34,8 @@ final class ShardRig {
     private var now = 0
     private var events: [(time: Int, happen: () -> Void)] = []
 
-    init(count: Int = 2, unreachable: Set<Int> = []) throws {
-        clusters = try (0..<count).map { _ in try RocketMQCluster() }
+    init(count: Int = 2, unreachable: Set<Int> = [], clients: (inout GatewaySettings) -> Void = { _ in }) throws {
+        clusters = try (0..<count).map { _ in try RocketMQCluster(clients: clients) }
         self.unreachable = unreachable
         links.owner = self
         for (own, cluster) in clusters.enumerated() {
