@@ -462,12 +462,12 @@ class Cluster:
                                f"use: cluster/reseed{name_flag(self.directory)} {number}") from None
         return node
 
-    def add(self, node, seconds=120):
-        """Starts a node that was formatted with --join, and waits until it votes."""
+    def add(self, node, seconds=120, as_learner=False):
+        """Starts a node that was formatted with --join, and waits until it votes, unless it stays a learner."""
         node.start()
         others = [other for other in self.running() if other is not node]
         self.change("add", "--node", node.number, "--peer", f"{node.host}:{node.peer_port}", "--wait-s", int(seconds),
-                    seconds=seconds + 30, via=others)
+                    *["--learner"] * as_learner, seconds=seconds + 30, via=others)
 
     def shrink(self, node):
         """Removes a node and waits until its process has ended. Its data stays, but no node can use it again."""
@@ -477,7 +477,7 @@ class Cluster:
         self.shape.removed.append(node.number)
         self.save()
 
-    def reseed(self, node, seconds=120):
+    def reseed(self, node, seconds=120, as_learner=False):
         """DELETES the data of a node and copies it again from the other nodes. The node keeps its number.
 
         The node runs until the others have removed it. They refuse that if they are no majority without it, and then
@@ -496,7 +496,7 @@ class Cluster:
             self.shape.added.append(node.number)
         self.save()
         node.format()
-        self.add(node, seconds)
+        self.add(node, seconds, as_learner)
 
     def kill_all(self):
         """Sends SIGKILL to all nodes at once, then waits until they have ended."""

@@ -17,7 +17,7 @@ from port_blocks import next_offset
 
 PROGRAM = REPOSITORY / "cluster" / "tools" / "faults" / "main.py"
 # The classes are divided among so many runs, so that each stays within the time limit of a test.
-PARTS = 3
+PARTS = 5
 
 
 def command(*arguments):

@@ -13,12 +13,12 @@ from faults.outcomes import READ_AGAIN, RunFolder
 from faults.placed import PlacedNode
 from faults.proxied import ProxyNetwork
 from faults.rounds import Round, read_again
-from faults.stage import Stage
+from faults.stage import GrownStage, Stage
 from nodes import ClusterError, default_root, require_binary
 
 SITES = 3
-# Stages that have not three nodes, and those whose nodes are no plain `PlacedNode`
-NODE_COUNTS = {"five": 5}
+# Stages that do not begin with three nodes, and those whose nodes are no plain `PlacedNode`
+NODE_COUNTS = {"five": 5, "grown": 1}
 NODE_TYPES = {"clocks": ClockNode, "moving": MovingNode}
 # Further rounds that the control gets to lose a record. A stalled disk can keep a cut-off leader from acknowledging.
 CONTROL_ATTEMPTS = 3
@@ -104,7 +104,7 @@ class Campaign:
         self.total, self.number = sum(map(len, plan.values())), 0
         self.folder = RunFolder.create(self.description(skipped))
         print(f"Each round breaks something while clients write, heals it, and checks all they were told.\n"
-              f"Rounds: {self.total}, of about 10 s each. History: {report.shown(self.folder.path)}\n", flush=True)
+              f"Rounds: {self.total}, most of about 10 s. History: {report.shown(self.folder.path)}\n", flush=True)
         try:
             for stage, rounds in plan.items():
                 random.Random(self.arguments.seed).shuffle(rounds)
@@ -168,8 +168,9 @@ class Campaign:
 
     def open_stage(self, name):
         rate = self.arguments.rate or default_rate(require_binary())
-        stage = Stage(name, self.network(name), self.storage(name), require_binary(), self.arguments.port_offset,
-                      rate, NODE_COUNTS.get(name, 3), NODE_TYPES.get(name, PlacedNode))
+        kind = GrownStage if name == "grown" else Stage
+        stage = kind(name, self.network(name), self.storage(name), require_binary(), self.arguments.port_offset,
+                     rate, NODE_COUNTS.get(name, 3), NODE_TYPES.get(name, PlacedNode))
         try:
             stage.open()
             if self.arguments.lying_disks and name == "forgetful":

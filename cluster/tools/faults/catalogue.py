@@ -29,7 +29,8 @@ class Fault:
 FAULTS = {}
 # Each family, with the modules that define its classes
 FAMILIES = {"partition": ("cuts",), "crash": ("crashes", "storms"), "disk": ("disks",), "members": ("members",),
-            "network": ("networks",), "clock": ("clocks",), "five": ("five_nodes",)}
+            "network": ("networks",), "clock": ("clocks",), "five": ("five_nodes",),
+            "recovery": ("lost_entries",), "outage": ("outages",)}
 
 
 def fault(name, words, stage="links", needs=(), second=True, control_loses=False):

@@ -3,6 +3,7 @@
 import subprocess
 
 from faults.catalogue import fault
+from faults.segments import FIRST_POSITION, HEADER, entries_of, segments_of
 from faults.spaces import die_with_parent
 from nodes import ClusterError, wait_until
 
@@ -141,11 +142,13 @@ def flip(round_, path, start, end):
 
 
 def turn_bit(round_, path, at):
+    """Returns the new byte."""
     with open(path, "r+b") as handle:
         handle.seek(at)
-        byte = handle.read(1)[0]
+        byte = bytes([handle.read(1)[0] ^ 1 << round_.random.randrange(8)])
         handle.seek(at)
-        handle.write(bytes([byte ^ 1 << round_.random.randrange(8)]))
+        handle.write(byte)
+    return byte
 
 
 def group_files(node, pattern):
@@ -172,38 +175,49 @@ def flip_vote(round_):
     start_and_notice(node, path)
 
 
-@fault("flip-log", "one bit is flipped in a sealed segment of a stopped node, which repairs it",
-       second=False)
-def flip_log(round_):
-    # The newest file may end with unsynced entries. Damage there looks like a torn tail and is cut off.
-    flip_and_start(round_, "*.log", spared=1)
+def await_sealed_segment(node):
+    wait_until(lambda: len(segments_of(node)) > 1, 120, f"a sealed segment of {node}")
 
 
-@fault("flip-snapshot", "one bit is flipped in a snapshot of a stopped node, which recovers without it",
-       second=False)
-def flip_snapshot(round_):
-    flip_and_start(round_, "*.snapshot", spared=0)
-
-
-def flip_and_start(round_, pattern, spared):
-    """Flips a bit in a stopped node's file and starts the node, which must repair itself. Spares the newest files."""
-    def candidates():
-        found = [(node, group_files(node, pattern)) for node in round_.cluster.nodes]
-        return [(node, path) for node, paths in found for path in paths[:len(paths) - spared]]
-
-    node, path = round_.pick(wait_until(candidates, 60, f"files {pattern}"))
-    node.kill()
-    whole = path.read_bytes()
+def flip_data(round_, node, path, start, end):
+    """Flips a bit between two positions. Returns its position, and the content of the file afterwards."""
+    content = path.read_bytes()
     # Only bytes other than zero: where zeros fill the space between entries, a flipped bit damages nothing.
-    at = round_.pick([at for at in round_.random.sample(range(len(whole)), min(len(whole), 1000)) if whole[at]])
-    turn_bit(round_, path, at)
-    round_.injected(f"bit flipped at {at} of {path.name} of node {node.number}")
-    if pattern == "*.log":
-        node.start()
-        wait_until(node.ready, 30, f"node {node.number} to be ready")
-        await_repair(round_, node, path, whole, at, 0)
-    else:
-        start_and_notice(node, path)
+    at = round_.pick([at for at in round_.random.sample(range(start, end), min(end - start, 1000)) if content[at]])
+    damaged = turn_bit(round_, path, at)
+    round_.injected(f"bit flipped at {at} of {path.name} of {'running ' * (node.pid is not None)}{node}")
+    return at, content[:at] + damaged + content[at + 1:]
+
+
+def flip_segment(round_, node, start):
+    """Flips a bit in any segment, between `start` and the end of its entries. Returns the path, and as `flip_data`."""
+    paths = segments_of(node)
+    last = next(filter(None, map(entries_of, round_.random.sample(paths, len(paths)))))[-1]
+    return last.path, *flip_data(round_, node, last.path, start, last.end)
+
+
+@fault("flip-log", "one bit is flipped in any segment of a stopped node, which repairs it", second=False)
+def flip_log(round_):
+    node = round_.pick(round_.cluster.nodes)
+    await_sealed_segment(node)
+    node.kill()
+    damage = flip_segment(round_, node, 0)
+    node.start()
+    wait_until(node.ready, 30, f"node {node.number} to be ready")
+    await_repair(round_, node, *damage, 0)
+    round_.await_failover()
+
+
+@fault("flip-snapshot", "one bit is flipped in a snapshot of a stopped node, which recovers without it")
+def flip_snapshot(round_):
+    def candidates():
+        return [node for node in round_.cluster.nodes if group_files(node, "*.snapshot")]
+
+    node = round_.pick(wait_until(candidates, 60, "a snapshot"))
+    node.kill()
+    path = round_.pick(group_files(node, "*.snapshot"))
+    flip_data(round_, node, path, 0, path.stat().st_size)
+    start_and_notice(node, path)
     round_.await_failover()
 
 
@@ -212,40 +226,34 @@ def repaired_entries(node):
     return node.metric("holdfast_repaired_entries_total")
 
 
-def await_repair(round_, node, path, whole, at, before):
+def await_repair(round_, node, path, at, damaged, before):
     """Waits until a running node has repaired a damaged segment, which its background check reads at the latest.
 
-    whole: the content before the damage; at: position of the damaged byte; before: entries repaired until then.
-    A repaired header differs from the old one, because it says what was durable when it was written. So one more
-    repaired entry also counts as success.
+    at: position of the damaged byte; damaged: the content with the damage; before: entries repaired until then.
+    A repaired header differs from the old one, and other entries may replace a torn tail. So any change of the bytes
+    counts as success, and so does one more repaired entry.
     """
     check = sum(other.stat().st_size for other in group_files(node, "*.log")) / CHECKED_BYTES_PER_SECOND
+    near = slice(max(at - HEADER.size, 0), at + 1)
 
     def is_whole():
-        return not path.exists() or path.read_bytes()[at] == whole[at] or repaired_entries(node) > before
+        return not path.exists() or path.read_bytes()[near] != damaged[near] or repaired_entries(node) > before
 
     wait_until(is_whole, 90 + 2 * check, f"byte {at} of {path} to be repaired")
     round_.say("repaired")
 
 
-@fault("flip-running", "one bit is flipped in a sealed segment of a running node, which repairs it and never serves it")
+@fault("flip-running", "one bit is flipped in any segment of a running node, which repairs it and never serves it")
 def flip_running(round_):
-    def candidates():
-        found = [(node, group_files(node, "*.log")[:-1]) for node in round_.cluster.nodes]
-        return [(node, path) for node, paths in found for path in paths]
-
-    node, path = round_.pick(wait_until(candidates, 60, "a sealed segment"))
-    content = path.read_bytes()
-    # Only bytes other than zero: where zeros fill the space between entries, a flipped bit damages nothing.
-    at = round_.pick([at for at in round_.random.sample(range(8192, 3 << 20), 1000) if content[at]])
+    node = round_.pick(round_.cluster.nodes)
+    await_sealed_segment(node)
     before = repaired_entries(node)
-    turn_bit(round_, path, at)
-    round_.injected(f"bit flipped at {at} of {path.name} of running node {node.number}")
+    damage = flip_segment(round_, node, FIRST_POSITION)
     verdict = round_.stage.records.read_again(60)
     if not verdict.good:
         raise ClusterError(f"reading while a segment was damaged: {verdict}; {verdict.examples[:3]}")
 
-    await_repair(round_, node, path, content, at, before)
+    await_repair(round_, node, *damage, before)
 
 
 @fault("flip-index", "one bit is flipped in an index file of a stopped node, which reads the segment instead")

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from arguments import positive, positive_number, whole
 from faults import clocks, crashes, cuts, disks, five_nodes, members, networks, storms  # noqa: F401 (they register)
+from faults import lost_entries, outages  # noqa: F401 (they register)
 from faults import spaces
 from faults.catalogue import FAMILIES, FAULTS
 from faults.masters import shard_run

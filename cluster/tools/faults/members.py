@@ -7,6 +7,7 @@ import time
 from copies import copy_data, restart_and_meet, restore_data
 from faults.catalogue import fault
 from faults.cuts import both_ways, place
+from faults.lost_entries import await_rejoining, start_intact_node_last
 from nodes import wait_until
 
 
@@ -41,13 +42,8 @@ def old_copy(round_):
     restored.kill()
     keeper.kill()
     restore_data(restored, copy, as_image)
-    restored.start()
-    behind.start()
-    # The two nodes get time for an election, which must fail.
-    time.sleep(2)
-    round_.heal()
-    wait_until(lambda: (restored.status() or {}).get("rejoining") is False, 30,
-               f"node {restored.number} to rejoin")
+    start_intact_node_last(round_, keeper)
+    await_rejoining(restored)
 
 
 class Nuisance(threading.Thread):

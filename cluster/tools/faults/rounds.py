@@ -98,8 +98,8 @@ class Round:
     def hold(self, low, high):
         time.sleep(self.random.uniform(low, high) * self.pace)
 
-    def heal(self):
-        # The queue clients are awaited only here, so that they reconnect while the fault lasts anyway.
+    def await_other_clients(self):
+        """Waits until the AMQP and RocketMQ clients at the sites of `await_failover` are served, too."""
         if self.awaited:
             names, self.awaited = self.awaited, []
             # Deliveries wait 3 s for the consumers of a silent node. A brief fault is over sooner.
@@ -110,6 +110,10 @@ class Round:
             if not self.is_brief:
                 self.outcome.rocketmq_failover = self.stage.rocketmq.wait_served(
                     self.injected_at, LIVENESS_SECONDS, names)
+
+    def heal(self):
+        # The queue clients are awaited only here, so that they reconnect while the fault lasts anyway.
+        self.await_other_clients()
         self.stage.restore()
         self.healed_at = time.monotonic()
         self._end_fault()

@@ -8,6 +8,7 @@ import signal
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from copies import copy_data
 from faults import rocketmq_traffic
 from faults.extra_clients import ExtraClients
 from faults.kafka_workloads import kafka_traffic
@@ -63,13 +64,16 @@ class Stage:
             node_type=lambda cluster, n: node_type(cluster, n, network))
 
     def open(self):
+        self._start_cluster()
+        for workload in self.workloads.values():
+            workload.open()
+        self.resources = Resources(self.cluster)
+
+    def _start_cluster(self):
         self.storage.prepare(self.cluster)
         self.cluster.format_and_start()
         self.cluster.wait_ready(60)
         self._change_topics(create=TOPICS)
-        for workload in self.workloads.values():
-            workload.open()
-        self.resources = Resources(self.cluster)
 
     def _change_topics(self, create, delete=(), settings=None):
         admin = AdminClient({"bootstrap.servers": self.cluster.bootstrap, **QUIET})
@@ -150,3 +154,13 @@ class Stage:
         for node in self.cluster.nodes:
             if node.log.exists():
                 shutil.copy(node.log, folder / f"node-{node.number}.log")
+
+
+class GrownStage(Stage):
+    """A cluster that has grown from one voter to three. `first_copy` is the data of that voter before."""
+
+    def _start_cluster(self):
+        super()._start_cluster()
+        self.first_copy = copy_data(self.cluster.node(1))
+        for _ in range(2):
+            self.cluster.grow()

@@ -50,7 +50,7 @@ def storm_and_power(round_):
     cut_power(round_, round_.cluster.nodes, round_.seed)
 
 
-@fault("left-behind", "a follower misses many records and catches up while another node is killed", second=False)
+@fault("left-behind", "a follower misses many records and catches up while another node is killed")
 def left_behind(round_):
     follower = round_.pick(round_.followers())
     follower.kill()

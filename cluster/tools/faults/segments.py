@@ -1,0 +1,40 @@
+"""Finds the entries in the log files of a node. Sources/Core/LogStore describes the layout, in `EntryHeader`."""
+
+import struct
+from pathlib import Path
+from typing import NamedTuple
+
+FIRST_POSITION = 8192
+# Magic, salt, index and payload length
+HEADER = struct.Struct(">4s4xQQ32xI36x")
+
+
+class Entry(NamedTuple):
+    path: Path
+    index: int
+    # Positions of its header, and of the end of its payload
+    start: int
+    end: int
+
+
+def entries_of(path):
+    """The entries of one segment, in order. Old bytes of a recycled file may follow them."""
+    content, entries, start, salts = path.read_bytes(), [], FIRST_POSITION, set()
+    while start + HEADER.size <= len(content):
+        magic, salt, index, length = HEADER.unpack_from(content, start)
+        salts.add(salt)
+        if magic != b"HFe1" or len(salts) > 1 or index != int(path.stem) + len(entries):
+            break
+        entries.append(Entry(path, index, start, start + HEADER.size + length))
+        start = (entries[-1].end + 7) // 8 * 8
+    return entries
+
+
+def segments_of(node):
+    """Paths of the node's segments, oldest first."""
+    return sorted(path for path in node.data.rglob("*.log") if path.stem.isdigit())
+
+
+def newest_entries(node):
+    """The entries of the newest segment that has any."""
+    return next(filter(None, map(entries_of, reversed(segments_of(node)))))
