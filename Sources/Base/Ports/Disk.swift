@@ -86,6 +86,10 @@ package protocol Disk: AnyObject, Sendable {
     func remove(_ path: String) throws(DiskError)
     func syncDirectory(_ path: String) throws(DiskError)
     func space() throws(DiskError) -> DiskSpace
+    /// Makes a finished file one of the `LiveFiles`, until this disk removes or replaces it.
+    func keep(_ path: String) throws(DiskError)
+    /// Live files that another program has deleted, renamed or replaced, in any order. See `RewritableDisk`.
+    func missingFiles() -> [DiskFile]
 }
 
 extension Disk {
@@ -94,6 +98,13 @@ extension Disk {
             let file = try open(path, .readOnly)
             defer { close(file) }
             return try read(file, offset: 0, count: min(count, Int(try size(file))))
+        }
+    }
+
+    /// Removes the files that `DiskOperation.remove` has discarded, if their deletion has failed or is not done yet.
+    package func removeDiscarded(in directory: String) throws(DiskError) {
+        for entry in try list(directory) where entry.name.hasSuffix(DiskOperation.discardedSuffix) {
+            try removeIfPresent(directory + "/" + entry.name)
         }
     }
 
@@ -108,6 +119,9 @@ extension Disk {
 
 /// One operation for the log-writer thread. Operations submitted together are a batch. Batches run in order.
 package enum DiskOperation: Sendable {
+    /// Suffix of a removed file whose space is not freed yet.
+    package static let discardedSuffix = ".deleted" + LiveFiles.temporarySuffix
+
     case write(DiskFile, offset: UInt64, [ByteSlice])
     /// Calls `Disk.reclaim`. Without this, a later write to a part of an unreadable block would fail.
     case reclaim(DiskFile, Range<UInt64>)
@@ -118,6 +132,9 @@ package enum DiskOperation: Sendable {
     case remove(String)
     case syncDirectory(String)
     case close(DiskFile)
+    /// Checks all live files, and rewrites the missing ones. The log writer also does so if a file that it syncs or
+    /// renames is missing. No batch finishes until that has succeeded.
+    case rewriteMissingFiles
 }
 
 /// Result of a batch, a read or a job of a `DiskQueue`. Results of batches arrive in the order of submission.
@@ -129,6 +146,8 @@ package enum DiskCompletion: Sendable {
     case readFailed(token: UInt64, DiskError)
     /// A job has ended. The error is nil if it succeeded.
     case job(token: UInt64, DiskError?)
+    /// The log writer has rewritten these missing files. With an error, others are still missing, and it tries again.
+    case rewritten([String], DiskError?)
 }
 
 /// Runs disk work of a node on other threads, so that the event loop never waits for the disk.

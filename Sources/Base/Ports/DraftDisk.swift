@@ -35,4 +35,7 @@ extension DraftDisk {
     package func rename(_ from: String, to: String) throws(DiskError) { try base.rename(from, to: to) }
     package func remove(_ path: String) throws(DiskError) { try base.remove(path) }
     package func space() throws(DiskError) -> DiskSpace { try base.space() }
+    /// Does nothing: no node runs from a draft.
+    package func keep(_ path: String) {}
+    package func missingFiles() -> [DiskFile] { [] }
 }

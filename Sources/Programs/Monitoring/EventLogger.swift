@@ -12,6 +12,7 @@ import HoldfastSystemIO
 package struct EventLogger {
     private static let oldCopyAdvice = "this node neither votes nor acknowledges until the other nodes answer"
     private static let chainText = "log differs from a peer's; stop both nodes and compare them with 'holdfast verify'"
+    private static let missingText = "deleted data files cannot be rewritten; do not stop this node"
     private static let idInUseText =
         "the cluster knows this node's id with another data directory; remove that member first"
 
@@ -102,20 +103,9 @@ package struct EventLogger {
         case .statesDiffer(let difference, let index): log(difference, at: index)
         case .statesAgree: logger.info("the states of the nodes no longer differ")
         case .unreadable(let first): logger.error("entry cannot be read for a peer", ["index": first])
-        case .diskLow(let space) where configuration.spoolBytes != nil:
-            logger.error("the spool is full; raise --max-bytes, or free disk space", ["free": space.free])
-        case .diskLow(let space):
-            let text = "disk is low on space; free some, or lower min-free-bytes"
-            logger.error(text, ["free": space.free, "total": space.total, "minimum": replica.diskSpace.watermark])
-        case .diskHasCapacity(let space):
-            logger.info("disk has enough free space again", ["free": space.free, "total": space.total])
-        case .writesBlocked(let low):
-            let nodes = low.map { "\($0)" }.joined(separator: ",")
-            logger.error("records are refused until disks have enough free space", ["low": nodes])
-        case .writesUnblocked: logger.info("records are accepted again")
-        case .transferringForSpace(let peer): logger.warning("leadership moves to a node with free space", ["to": peer])
-        case .transferringForSlowDisk(let peer, let bytes):
-            logger.warning("this disk is slow: leadership moves to another node", ["to": peer, "unflushed": bytes])
+        case .diskLow, .diskHasCapacity, .writesBlocked, .writesUnblocked, .transferringForSpace,
+            .transferringForSlowDisk, .resignedForStalledDisk, .filesRewritten, .filesMissing:
+            logDiskEvent(event)
         case .cleaned(let key, let offset):
             logger.info("partition compacted", ["topic": key.topic, "partition": key.partition, "through": offset])
         case .rewritten(let bytes): logger.info("records moved out of old segments", ["bytes": bytes])
@@ -145,6 +135,30 @@ package struct EventLogger {
         case .nodeIDInUse:
             logger.error("\(Self.idInUseText): 'holdfast cluster remove --node \(configuration.node)'")
         case .backup(let event): log(event)
+        }
+    }
+
+    private func logDiskEvent(_ event: ReplicaEvent) {
+        switch event {
+        case .diskLow(let space) where configuration.spoolBytes != nil:
+            logger.error("the spool is full; raise --max-bytes, or free disk space", ["free": space.free])
+        case .diskLow(let space):
+            let text = "disk is low on space; free some, or lower min-free-bytes"
+            logger.error(text, ["free": space.free, "total": space.total, "minimum": replica.diskSpace.watermark])
+        case .diskHasCapacity(let space):
+            logger.info("disk has enough free space again", ["free": space.free, "total": space.total])
+        case .writesBlocked(let low):
+            let nodes = low.map { "\($0)" }.joined(separator: ",")
+            logger.error("records are refused until disks have enough free space", ["low": nodes])
+        case .writesUnblocked: logger.info("records are accepted again")
+        case .transferringForSpace(let peer): logger.warning("leadership moves to a node with free space", ["to": peer])
+        case .transferringForSlowDisk(let peer, let bytes):
+            logger.warning("this disk is slow: leadership moves to another node", ["to": peer, "unflushed": bytes])
+        case .resignedForStalledDisk: logger.error("this disk hangs: leadership moves to another node")
+        case .filesRewritten(let first, let count):
+            logger.error("data files were deleted or replaced; they are rewritten", ["first": first, "count": count])
+        case .filesMissing(let failure): logger.error(Self.missingText, ["failure": failure.description])
+        default: break
         }
     }
 

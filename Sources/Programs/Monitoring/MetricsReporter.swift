@@ -180,7 +180,8 @@ package final class MetricsReporter: AdminHandler {
             replica.comparison.agreementAge?.wholeSeconds ?? -1)
         page.counter(
             "holdfast_verified_bytes_total", "bytes of entries checked before they were sent", counts.verifiedBytes)
-        page.counter("holdfast_rewritten_files_total", "damaged files written again", counts.rewrittenFiles)
+        page.counter("holdfast_rewritten_files_total", "damaged or deleted files written again", counts.rewrittenFiles)
+        page.counter("holdfast_failed_jobs_total", "background jobs that have failed", counts.failedJobs)
         page.counter("holdfast_moved_bytes_total", "bytes moved or compacted as leader", counts.rewrittenBytes)
         page.gauge("holdfast_held_bytes", "old log files kept only for followers and backups", counts.heldBytes)
         page.counter("holdfast_shared_bytes_total", "bytes saved as leader by shared messages", counts.sharedBytes)

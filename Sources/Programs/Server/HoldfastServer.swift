@@ -52,7 +52,7 @@ package final class HoldfastServer {
         }
         do { try Node.requireKnownVersion(on: disk) } catch { throw .node(error, data: configuration.data) }
         let queue = try Self.system { () throws(SystemError) in try SystemDiskQueue(loop: loop, disk: disk) }
-        queue.onDeletionFailed = { logger.warning("a file cannot be deleted until the next start", ["error": "\($0)"]) }
+        queue.onDeletionFailed = { logger.warning("a file cannot be deleted; this is retried", ["error": "\($0)"]) }
         try LogRebuild(disk: disk, configuration: configuration, logger: logger).resume()
         if configuration.formatsItself { try FirstStart.formatIfEmpty(disk, configuration, loop, logger) }
         let identity = try Self.identity(disk, configuration, logger)
@@ -66,6 +66,7 @@ package final class HoldfastServer {
             entropy: entropy, queueFactory: QueueEnvironment(clock: loop, entropy: entropy, format: queueMessageFormat),
             objectStore: try configuration.startObjectStore(loop))
         let node = try Self.openNode(environment, identity, configuration, logger)
+        try Self.keepCompanions(on: disk)
         var settings = configuration.gatewaySettings
         if let key { settings.access.mockSaltSecret = key.current.mockSaltSecret }
         var gateways: [any Gateway] = []
@@ -105,6 +106,12 @@ package final class HoldfastServer {
                 context.credentials?.reloader.reloadAll()
             }
         }
+    }
+
+    /// Lets the disk rewrite the cluster key and the markers of a shard or a spool, if the data directory is deleted.
+    private static func keepCompanions(on disk: SystemDisk) throws(ServerError) {
+        let names = try Self.disk { () throws(DiskError) in try disk.list("").map(\.name) }
+        disk.keepCompanions(names.filter { $0.hasPrefix("shard-") } + [ClusterKey.fileName, "spool.json"])
     }
 
     /// Hides the data directory from other accounts. Some file systems cannot change modes, so a failure only warns.

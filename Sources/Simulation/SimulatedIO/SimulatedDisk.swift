@@ -3,7 +3,7 @@ import HoldfastPorts
 
 /// Disk in memory that can lose data like a real one. A power failure may undo any write without a later `sync`, and
 /// any new, renamed or removed file name without a later `syncDirectory`. Not thread-safe.
-package final class SimulatedDisk: Disk, @unchecked Sendable {
+package final class SimulatedDisk: RewritableDisk, @unchecked Sendable {
     /// Planned failure of one call: the next `skip` calls of `operation` succeed, the one after them fails.
     package struct Fault: Sendable {
         package var operation: String
@@ -25,6 +25,9 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     private var created: UInt64 = 1
     private var tree = SimulatedDiskTree()
     private var handles: [Int64: (file: SimulatedDiskFile, path: String)] = [:]
+    private var live = LiveFiles()
+    /// Whether `lose` was called since the process started. No live file can be missing otherwise.
+    private var hasLostFiles = false
     private var nextHandle: Int64 = 1
     private var random: SimulationRandom
 
@@ -85,6 +88,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
 
     private func closeAll() {
         handles.removeAll()
+        live = LiveFiles()
+        hasLostFiles = false
         filesBeingSent = []
         callsUntilPowerLoss = nil
         losesPower = nil
@@ -124,7 +129,10 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     }
 
     /// Removes a file without the node's knowledge, as an operator might.
-    package func lose(_ path: String) { tree.remove(path) }
+    package func lose(_ path: String) {
+        tree.remove(path)
+        hasLostFiles = true
+    }
 
     package func flip(_ path: String, byte: Int, mask: UInt8) {
         damage(path) { $0[byte] ^= mask }
@@ -216,16 +224,24 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
         }
         defer { nextHandle += 1 }
         handles[nextHandle] = (file, path)
+        if mode != .readOnly {
+            forget(path)
+            live.add(DiskFile(id: nextHandle), at: path)
+        }
         return DiskFile(id: nextHandle)
     }
 
-    package func close(_ file: DiskFile) { handles[file.id] = nil }
+    package func close(_ file: DiskFile) {
+        handles[file.id] = nil
+        live.onClosed(file)
+    }
 
     package func renumber(_ file: DiskFile) -> DiskFile? {
         guard !filesBeingSent.contains(file), path(of: file) != nil, let found = handles.removeValue(forKey: file.id)
         else { return nil }
         defer { nextHandle += 1 }
         handles[nextHandle] = found
+        live.onRenumbered(file, to: DiskFile(id: nextHandle))
         return DiskFile(id: nextHandle)
     }
 
@@ -304,11 +320,15 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
             throw failure("rename", from, 18, "Invalid cross-device link")
         }
         tree.rename(from, to: to)
+        forget(to)
+        live.onRenamed(from, to: to)
+        forget(from)
         try endChange("rename", from, isLast: isLast)
     }
 
     package func remove(_ path: String) throws(DiskError) {
         let isLast = try beginChange("remove", path)
+        forget(path)
         guard tree.exists(path) else { throw failure("remove", path, 2, "No such file or directory") }
         guard tree.list(path)?.isEmpty ?? true else { throw failure("remove", path, 39, "Directory not empty") }
         tree.remove(path)
@@ -324,5 +344,31 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     package func space() throws(DiskError) -> DiskSpace {
         let used = UInt64(tree.usedBytes)
         return DiskSpace(free: reportedFreeBytes ?? (used > capacity ? 0 : capacity - used), total: capacity)
+    }
+
+    // MARK: Live files
+
+    private func forget(_ path: String) {
+        for file in live.forget(path) { close(file) }
+    }
+
+    package func keep(_ path: String) throws(DiskError) {
+        let file = try open(path, .readOnly)
+        forget(path)
+        live.add(file, at: path, isKept: true)
+    }
+
+    package func missingFiles() -> [DiskFile] { hasLostFiles ? live.all.filter { missingPath(of: $0) != nil } : [] }
+
+    package func missingPath(of file: DiskFile) -> String? {
+        live.path(of: file).flatMap { tree.file($0) === handles[file.id]?.file ? nil : $0 }
+    }
+
+    /// Does nothing, because `lose` removes only files.
+    package func prepareDirectories(for paths: [String]) {}
+
+    package func substitute(_ copy: DiskFile, at temporary: String, for file: DiskFile, at path: String) {
+        tree.rename(temporary, to: path)
+        handles[file.id] = handles[copy.id].map { ($0.file, path) }
     }
 }

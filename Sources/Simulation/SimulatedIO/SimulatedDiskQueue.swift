@@ -74,7 +74,7 @@ package final class SimulatedDiskQueue: DiskQueue {
     }
 
     @discardableResult package func runNextBatch() -> Bool {
-        guard !batches.isEmpty else { return false }
+        guard let next = batches.first, rewriteMissingFiles(before: next) else { return false }
         let batch = batches.removeFirst()
         do throws(DiskError) {
             if let failure { throw failure }
@@ -85,6 +85,25 @@ package final class SimulatedDiskQueue: DiskQueue {
             deliver?(.failed(token: batch.token, error))
         }
         return true
+    }
+
+    /// Rewrites the missing files if a real log writer could notice them in `batch`. Returns false if that fails.
+    private func rewriteMissingFiles(before batch: Batch) -> Bool {
+        let missing = disk.missingFiles()
+        if missing.isEmpty { return true }
+        let isNoticed = batch.operations.contains { operation in
+            switch operation {
+            case .sync(let file): missing.contains(file)
+            case .rename, .rewriteMissingFiles: true
+            default: false
+            }
+        }
+        guard isNoticed else { return true }
+        var paths: [String] = []
+        var failure: DiskError?
+        do { try disk.rewriteMissingFiles(&paths) } catch { failure = error }
+        deliver?(.rewritten(paths, failure))
+        return failure == nil
     }
 
     @discardableResult package func runNextRead() -> Bool {

@@ -125,6 +125,18 @@ int holdfast_has_name(int descriptor) {
     return status.stx_nlink > 0;
 }
 
+int holdfast_is_at(int descriptor, const char *path) {
+    // Asking for the times would make the next write update them, and its sync slower.
+    struct statx open, named;
+    if (statx(descriptor, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &open)) return -errno;
+    if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &named))
+        return errno == ENOENT || errno == ENOTDIR ? 0 : -errno;
+    return open.stx_ino == named.stx_ino && open.stx_dev_major == named.stx_dev_major
+        && open.stx_dev_minor == named.stx_dev_minor;
+}
+
+int holdfast_redirect(int descriptor, int target) { RETRY(int, dup3(target, descriptor, O_CLOEXEC)) }
+
 int holdfast_disk_space(const char *path, uint64_t *free_bytes, uint64_t *total_bytes) {
     struct statvfs buffer;
     if (statvfs(path, &buffer)) return -errno;

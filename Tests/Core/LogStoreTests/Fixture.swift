@@ -33,7 +33,7 @@ final class Fixture {
             case .finished(let token): finished.append(token)
             case .failed(_, let failure): failed = failure
             case .job(let token, let failure): jobs.removeValue(forKey: token)?(failure)
-            case .read, .readFailed: break
+            case .read, .readFailed, .rewritten: break
             }
         }
     }

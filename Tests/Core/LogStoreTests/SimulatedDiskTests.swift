@@ -88,6 +88,7 @@ import Testing
             case .finished(let token): log.append("finished \(token)")
             case .failed(let token, _): log.append("failed \(token)")
             case .read(let token, let bytes): log.append("read \(token) \(bytes.array)")
+            case .rewritten: log.append("rewritten")
             case .readFailed(let token, _): log.append("read failed \(token)")
             case .job(let token, let failure): log.append("job \(token) \(failure == nil)")
             }

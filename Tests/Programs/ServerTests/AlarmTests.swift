@@ -38,6 +38,11 @@ import Testing
         #expect(health["summary"]?.text == "1 problem needs attention, although all 3 nodes are up.")
     }
 
+    @Test func writesThatWaitLongForACommitAreRed() {
+        #expect(Alarm.ofCommits(wait: .seconds(9)).isEmpty)
+        #expect(Alarm.ofCommits(wait: .seconds(10)).map(\.level) == [.red])
+    }
+
     @Test func aNodeWithoutALeaderSpeaksOnlyForItself() {
         let alarms = reports([["clusterAlarms": [alarm(.backupOverdue)]], nil, nil], leader: nil).alarms
         #expect(alarms.map(\.code) == [.noLeader, .nodeDown, .nodeDown])

@@ -21,6 +21,7 @@ import Testing
             case .rename: "rename"
             case .remove: "remove"
             case .syncDirectory: "dir"
+            case .rewriteMissingFiles: "rewrite"
             case .close(let file): "c\(file.id)"
             case .reclaim: "reclaim"
             case nil: "-"

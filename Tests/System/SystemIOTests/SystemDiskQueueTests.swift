@@ -123,11 +123,33 @@ import Testing
         let operations: [DiskOperation] = [.remove("gone"), .remove("a"), .rename(from: "b", to: "a")]
         _ = writer.execute([DiskBatch(token: 1, operations: operations)])
         #expect(!writer.hasFailed)
-        #expect(try disk.list("").map(\.name) == ["a", "a.deleted-2.tmp"])
+        #expect(try disk.list("").map(\.name) == ["a", "a.2.deleted.tmp"])
         deleter.close()
         deleter.run { Issue.record($0) }
         #expect(try disk.list("") == [DirectoryEntry(name: "a", size: 1, isDirectory: false)])
         #expect(disk.renumber(old) == nil && disk.renumber(new) != nil, "a file that is gone is not used again")
+    }
+
+    @Test func deletedFilesAreRewrittenBeforeTheBatchFinishes() throws {
+        let disk = try SystemDisk(root: directory.path + "/d")
+        let writer = LogWriter(disk: disk, metrics: DiskMetrics(), deleter: FileDeleter(disk: disk))
+        let file = try disk.open("spare", .createNew)
+        try disk.write(file, offset: 0, [ByteSlice([1])])
+        // A file in the place of the root makes the first attempt fail.
+        #expect(rename(disk.root + "/spare", directory.path + "/f") == 0 && rmdir(disk.root) == 0)
+        #expect(rename(directory.path + "/f", disk.root) == 0)
+        var attempts: [[String]] = []
+        writer.rewritePause = 0
+        writer.onRewritten = { paths, _ in
+            attempts.append(paths)
+            return unlink(disk.root) == 0
+        }
+        _ = writer.execute([DiskBatch(token: 1, operations: [.sync(file)])])
+        #expect(attempts == [[], ["spare"]] && unlink(disk.root + "/spare") == 0)
+        let roll: [DiskOperation] = [.rename(from: "spare", to: "log"), .write(file, offset: 1, [ByteSlice([2])])]
+        _ = writer.execute([DiskBatch(token: 2, operations: roll)])
+        #expect(try !writer.hasFailed && disk.startRead("log", count: 9)().array == [1, 2])
+        #expect(throws: DiskError.self, "the new root is locked") { try SystemDisk(root: disk.root) }
     }
 
     @Test func nothingIsExecutedAfterAFailedWrite() throws {
@@ -190,7 +212,7 @@ import Testing
             case .job(let token, let failure):
                 #expect((token == 3 && failure == nil) || (token == 4 && failure?.errno == ENOENT))
                 seen.insert(token)
-            case .finished, .failed: Issue.record("\(completion)")
+            case .finished, .failed, .rewritten: Issue.record("\(completion)")
             }
         }
         #expect(seen == [1, 2, 3, 4])

@@ -203,3 +203,16 @@ def test_a_new_leader_waits_for_a_node_that_has_not_replied_yet(new_cluster):
         finally:
             slow.signal(signal.SIGCONT)
         assert channel.queue_declare("strict", passive=True).method.message_count == 1
+
+
+@pytest.mark.slow
+def test_more_copies_than_voters_are_an_alarm(new_cluster):
+    def alarms():
+        return run("alarm", "list", "--admin", cluster.leader().admin)[1]
+
+    cluster = new_cluster()
+    create(cluster, "three", 3)
+    create(cluster, "four", 4)
+    wait_until(lambda: "1 topic refuses acks=all, because the cluster has only 3" in alarms(), SECONDS, "the alarm")
+    cluster.shrink(followers(cluster)[0])
+    wait_until(lambda: "2 topics refuse acks=all, because the cluster has only 2" in alarms(), SECONDS, "the alarm")

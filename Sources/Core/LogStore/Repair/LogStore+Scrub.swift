@@ -31,4 +31,10 @@ extension LogStore {
     }
 
     package func rewriteState() -> [DiskOperation] { saveState() }
+
+    /// Saves the creation time of a rewritten state file, which the next start would otherwise take for an old copy.
+    package func onFilesRewritten() -> [DiskOperation] {
+        state.creationTime = disk.creationTime(stateFile)
+        return saveState()
+    }
 }

@@ -123,6 +123,7 @@ extension Disk {
         try sync(file)
         try rename(temporary, to: finalPath)
         try syncDirectory(directory)
+        try keep(finalPath)
     }
 
     /// Removes unfinished files of received snapshots. Only one snapshot is received at a time.

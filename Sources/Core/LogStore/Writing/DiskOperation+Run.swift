@@ -11,6 +11,8 @@ extension DiskOperation {
         case .syncDirectory(let path):
             try disk.syncDirectory(path)
         case .close(let file): disk.close(file)
+        // Only a `DiskQueue` can hold back later batches until a rewrite succeeds.
+        case .rewriteMissingFiles: break
         }
     }
 }

@@ -75,7 +75,7 @@ package final class BackupServer {
                 stateChecksum: CRC32C.checksum(pieces), configuration: configuration)
             return (manifest, writer.finish())
         }
-        storage.run(job, then: completed)
+        storage.run(job, as: .backup, then: completed)
         return first
     }
 

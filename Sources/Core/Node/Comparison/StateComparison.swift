@@ -82,7 +82,7 @@ package final class StateComparison {
         let time = context.clock.now
         isHashing = true
         // The thread for long jobs does this work, because consumers wait for the thread for computations.
-        storage.run({ _ in state.checksum() }) { [unowned self] result in
+        storage.run({ _ in state.checksum() }, as: .comparison) { [unowned self] result in
             isHashing = false
             guard let checksum = result.value else { return }
             period = Self.period(forBytes: checksum.byteCount, context.settings)

@@ -154,6 +154,7 @@ package final class DiskSpaceMonitor {
             return (DiskSpace(free: min(space.free, limit - min(limit, used)), total: min(space.total, limit)), used)
         }
         storage.lookUp(reading) { [unowned self] result in
+            storage.record(result.failure, of: .freeSpace)
             switch result {
             case .success(let found):
                 logBytes = found.logBytes

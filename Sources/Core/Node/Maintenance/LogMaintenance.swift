@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
+import HoldfastPorts
 import HoldfastRaft
 
 /// Detects when nothing was written to the log for a second.
@@ -33,6 +34,7 @@ final class LogMaintenance {
     /// Called after each background job, because the job may have prepared the spare file that a log reset waits for.
     var onJobEnded: () -> Void = {}
     private var idleDetector = IdleDetector()
+    private var isDeleting = false
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -57,7 +59,7 @@ final class LogMaintenance {
     /// segments.
     func startJobs(mayPrepareSpare: Bool) {
         while let job = storage.log.takeMaintenanceJob(mayPrepareSpare: mayPrepareSpare) {
-            storage.run(job.work) { [unowned self] result in
+            storage.run(job.work, as: .logFiles) { [unowned self] result in
                 for index in job.suspects { reader.suspect(index) }
                 let cleanup = storage.log.onMaintenanceDone(job, failure: result.failure)
                 if !cleanup.isEmpty { storage.submit(cleanup) }
@@ -68,6 +70,7 @@ final class LogMaintenance {
 
     func tick(mayReleasePositions: Bool) {
         if context.isDue(every: context.settings.rewriteCheckInterval) { snapshots.deleteFirstSegment() }
+        if context.isDue(every: Self.retryInterval), !isDeleting { retryDeletions() }
         // A spool has no peer that could repair a damaged entry. Frequent snapshots let it restart without the entries
         // that it has already delivered.
         if context.settings.isSpool, context.isDue(every: Self.spoolSnapshotInterval),
@@ -84,6 +87,13 @@ final class LogMaintenance {
             isWriting: !storage.isIdle, lastIndex: storage.log.lastIndex,
             milliseconds: context.settings.tickMilliseconds)
         if isIdle { saveFlushedMark() }
+    }
+
+    /// Repeats deletions as a job, so that those that keep failing or never end raise an alarm.
+    private func retryDeletions() {
+        isDeleting = true
+        let job = { @Sendable (disk: any Disk) throws(DiskError) in try disk.removeDiscarded(in: Node.groupDirectory) }
+        storage.run(job, as: .deletion) { [unowned self] _ in isDeleting = false }
     }
 
     /// Writes to disk that the last entries of the log are durable. Without this, the next start could mistake damage

@@ -120,7 +120,9 @@ final class RollbackDetector {
         }
     }
 
-    private func writeBootMarker() { storage.run(storage.log.bootMarkerJob(bootEpochExchange.durable)) { _ in } }
+    private func writeBootMarker() {
+        storage.run(storage.log.bootMarkerJob(bootEpochExchange.durable), as: .bootMarker) { _ in }
+    }
 
     private func announceBootEpochs(after operations: [DiskOperation]) {
         saveBootEpochs(operations) { [unowned self] in

@@ -212,6 +212,7 @@ final class LogReader {
             isFound ? withPositions(of: indexes, followingBytes: followingBytes, body) : body(false)
         }
         storage.lookUp(job.read) { [unowned self] result in
+            storage.record(result.failure, of: .entryPositions)
             if let failure = result.failure { context.report(.jobFailed(failure)) }
             guard let found = result.value else { return body(false) }
             if let segment = found.unindexed { return restorePositions(of: segment, then: retry) }
@@ -224,7 +225,7 @@ final class LogReader {
     func restorePositions(of segment: ReleasedSegment, then waiter: @escaping PositionWaiter) {
         positionWaiters[segment.file, default: []].append(waiter)
         guard positionWaiters[segment.file]?.count == 1 else { return }
-        storage.run(segment.readPositions, reportsFailure: false) { [unowned self] result in
+        storage.run(segment.readPositions, as: .entryPositions, reportsFailure: false) { [unowned self] result in
             let isFound = positionsRead(result, of: segment)
             for waiter in positionWaiters.removeValue(forKey: segment.file) ?? [] { waiter(isFound) }
         }
@@ -243,7 +244,7 @@ final class LogReader {
             return true
         case .success(.needsRecovery(let operations)):
             storage.restartProcess(.damageWithoutIndex(first: segment.first), after: operations)
-        case .failure(let failure): context.report(.jobFailed(failure))
+        case .failure(let failure): storage.report(failure, of: .entryPositions)
         }
         return false
     }

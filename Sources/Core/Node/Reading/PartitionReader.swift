@@ -112,7 +112,7 @@ package final class PartitionReader {
         }
         offsetIndex.isIndexing = true
         let build = OffsetIndexBuilder(segment: segment)
-        storage.run(build.makeFile, reportsFailure: false) { [unowned self] result in
+        storage.run(build.makeFile, as: .offsetIndex, reportsFailure: false) { [unowned self] result in
             offsetIndex.isIndexing = false
             if let failure = result.failure { return buildFailed(build, failure) }
             context.metrics.indexesWritten += 1
@@ -127,7 +127,7 @@ package final class PartitionReader {
 
     private func buildFailed(_ build: OffsetIndexBuilder, _ failure: DiskError) {
         // The failure is expected if the segment was deleted meanwhile.
-        if build.segment.last >= storage.log.firstIndex { context.report(.jobFailed(failure)) }
+        if build.segment.last >= storage.log.firstIndex { storage.report(failure, of: .offsetIndex) }
         offsetIndex.noteFailure(of: build)
         if let index = build.damage.value { entries.suspect(index) }
     }

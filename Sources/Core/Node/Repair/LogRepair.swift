@@ -240,7 +240,7 @@ final class LogRepair {
                 copiesWritten(range, from: peer, matchesRecovery: matchesRecovery)
             }
         case .byRebuild(let job?)?:
-            storage.run(job.work) { [unowned self] result in
+            storage.run(job.work, as: .repair) { [unowned self] result in
                 if result.failure == nil { segmentRebuilt(job) } else { repair.endWriting() }
             }
         case .byRebuild(nil)?: repair.endWriting()

@@ -45,7 +45,7 @@ final class Scrubber {
             return checkMetadataFiles()
         }
         scrub.isBusy = true
-        storage.run(job.work) { [unowned self] result in
+        storage.run(job.work, as: .scrub) { [unowned self] result in
             scrub.isBusy = false
             guard result.failure == nil else {
                 // Reading the entries one by one shows which of them are damaged.
@@ -68,7 +68,7 @@ final class Scrubber {
     /// Checks the index files of a segment whose entries have all been checked. Damaged ones are rebuilt.
     private func checkIndexes(of segment: StoredSegment) {
         scrub.isBusy = true
-        storage.run({ IndexCheck($0, of: segment) }) { [unowned self] result in
+        storage.run({ IndexCheck($0, of: segment) }, as: .scrub) { [unowned self] result in
             scrub.isBusy = false
             if let check = result.value { indexesChecked(check, of: segment) }
         }
@@ -92,7 +92,7 @@ final class Scrubber {
     func checkMetadataFiles() {
         if scrub.isBusy { return }
         scrub.isBusy = true
-        storage.run(storage.log.metadataScrubJob()) { [unowned self] result in
+        storage.run(storage.log.metadataScrubJob(), as: .scrub) { [unowned self] result in
             scrub.isBusy = false
             if let damage = result.value { onMetadataChecked(damage) }
         }

@@ -60,6 +60,10 @@ extension Replica {
     package var level: ClusterLevel { membership.level }
     /// Memory for the entries that wait for this node's disk, in bytes.
     package var unflushedBytes: Int { appender.unflushedBytes }
+    package var diskProblems: [DiskProblem] { liveFiles.problems + storage.problems }
+    package var areDiskWritesStalled: Bool { storage.areWritesStalled }
+    /// Time for which writes have waited while no entry was committed and applied.
+    package var commitWait: Duration { stalls.commitWait }
     /// Whether this node leads and has too many uncommitted or unflushed bytes. Gateways then stop reading.
     package var isCongested: Bool {
         leader?.isCongested ?? (isLeader && appender.unflushedBytes > context.settings.maximumUnflushedBytes)

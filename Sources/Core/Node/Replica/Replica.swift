@@ -40,6 +40,8 @@ package final class Replica {
     let repair: LogRepair
     let scrubber: Scrubber
     let rollback: RollbackDetector
+    let stalls: StallMonitor
+    let liveFiles: LiveFileMonitor
     private let maintenance: LogMaintenance
     private let slowDisk: SlowDiskMonitor
     private let schedule = TaskSchedule()
@@ -106,6 +108,8 @@ package final class Replica {
         slowDisk = SlowDiskMonitor(
             context: context, storage: storage, consensus: consensus, appender: appender, transfer: transfer,
             diskSpace: diskSpace)
+        stalls = StallMonitor(context: context, storage: storage, consensus: consensus, transfer: transfer)
+        liveFiles = LiveFileMonitor(context: context, storage: storage, disk: environment.disk)
 
         connect()
         context.metrics.damagedEntries = storage.log.damagedRanges.reduce(0) { $0 + $1.last - $1.first + 1 }
@@ -159,7 +163,7 @@ package final class Replica {
         if leader != nil || !isLeader && leaderID != nil { lastLedAt = context.clock.inputTime }
         leader?.queueService?.tick()
         machine.broker.sweepBindings(limit: Self.bindingsSweptPerTick)
-        consensus.raft.mustNotCampaign = mustNotCampaign || isStopping
+        consensus.raft.mustNotCampaign = mustNotCampaign || isStopping || stalls.mustNotCampaign
         consensus.raft.isDiskStalled = storage.isStalled
         consensus.updateBacklogs()
         consensus.raft.tick()
@@ -179,6 +183,8 @@ package final class Replica {
         diskSpace.tick(writtenBytes: appender.writtenBytes)
         diskShares.tick()
         slowDisk.tick()
+        stalls.tick(leader: leader, applied: machine.appliedIndex)
+        liveFiles.tick()
         continuousBackup?.tick()
         leader?.runTasks()
         consensus.drain()
@@ -224,6 +230,7 @@ package final class Replica {
         case .read(let token, let bytes): storage.onRead(token, bytes)
         case .readFailed(let token, _): storage.onRead(token, nil)
         case .job(let token, let failure): storage.onJobEnded(token, failure)
+        case .rewritten(let paths, let failure): liveFiles.onRewritten(paths, failure: failure)
         }
         consensus.drain()
     }
@@ -233,6 +240,9 @@ package final class Replica {
 
     /// Writes to disk that the last entries of the log are durable; see `LogMaintenance.saveFlushedMark`.
     package func saveFlushedMark() { maintenance.saveFlushedMark() }
+
+    /// Rewrites deleted live files. Call this before the process exits, which closes their descriptors.
+    package func rewriteMissingFiles() { storage.submit([.rewriteMissingFiles]) }
 
     /// Drops all waiters without notifying them. Called when a simulated process has ended.
     func abandon() {

@@ -46,6 +46,8 @@ final class ReplicaContext {
         return ticks % period == (atOnce ? 1 % period : 0)
     }
 
+    func time(ofTicks count: Int) -> Duration { .milliseconds(count * settings.tickMilliseconds) }
+
     /// Value that `ticks` will have after `time`.
     func tick(in time: Duration) -> Int { ticks + settings.ticks(in: time) }
 }

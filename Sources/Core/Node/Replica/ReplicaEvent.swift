@@ -43,6 +43,12 @@ package enum ReplicaEvent {
     case transferringForSpace(to: NodeID)
     /// This leader's disk is much slower than the disks of a majority.
     case transferringForSlowDisk(to: NodeID, unflushedBytes: Int)
+    /// This node has given up leadership, because its disk finishes no reads or no writes.
+    case resignedForStalledDisk
+    /// Another program has deleted, renamed or replaced live files, and they were written again.
+    case filesRewritten(first: String, count: Int)
+    /// Such files cannot be written again. The node acknowledges nothing, and keeps trying.
+    case filesMissing(DiskError)
     /// This leader has compacted a partition up to this offset.
     case cleaned(PartitionKey, through: Int64)
     /// This leader has moved this many bytes of batches to the end of the log, so that old segments can be deleted.
@@ -80,6 +86,7 @@ package struct ReplicaMetrics: Sendable {
     /// Bytes of entries compared with their checksums before they were sent to clients.
     package var verifiedBytes: UInt64 = 0
     package var rewrittenFiles: UInt64 = 0
+    package var failedJobs: UInt64 = 0
     /// Bytes of batches that were moved to the end of the log, either unchanged or compacted.
     package var rewrittenBytes: UInt64 = 0
     /// Size of the segments that only followers or backups have kept from the last deletion, in bytes.

@@ -9,6 +9,9 @@ typealias EntryRun = (start: EntryLocation, count: Int, byteCount: Int)
 /// The log on disk, its newest entries in memory, and the disk work that is in progress. No method blocks: each one
 /// submits work, and calls `completed` on the event loop when it is done.
 final class Storage {
+    /// Time after which a background job that has not ended is a problem.
+    private static let maximumJobTime = Duration.seconds(30)
+
     var log: LogStore
     var cache = EntryCache()
     var restart = ProcessRestart.notNeeded
@@ -19,8 +22,13 @@ final class Storage {
     private let disk: any DiskQueue
     private let context: ReplicaContext
     private var work = DiskWork()
-    /// Tick at which the disk began the oldest write in progress.
-    private var progressTick = 0
+    private var writes = StallTimer()
+    private var reads = StallTimer()
+    private var jobs = StallTimer()
+    private var computations = StallTimer()
+    /// Kinds of the unfinished calls of `run`. The first one is running.
+    private var queuedJobs = Deque<BackgroundJob>()
+    private var jobHealth = JobHealth()
 
     init(log: LogStore, disk: any DiskQueue, context: ReplicaContext) {
         self.log = log
@@ -30,22 +38,56 @@ final class Storage {
 
     /// Whether no write is in progress.
     var isIdle: Bool { work.isIdle }
+
+    // MARK: Health
+
     /// Whether writes wait, and the disk has finished none for `RaftSettings.maximumLagTicks`. Beside an idle log, the
     /// renewal of the boot epoch is the write that shows this.
-    var isStalled: Bool { !isIdle && context.ticks - progressTick > context.settings.raft.maximumLagTicks }
+    var areWritesStalled: Bool { writes.stalledTicks(at: context.ticks) > context.settings.raft.maximumLagTicks }
+    var areReadsStalled: Bool { reads.stalledTicks(at: context.ticks) > context.settings.raft.maximumLagTicks }
+    var isStalled: Bool { areWritesStalled || areReadsStalled }
+    var stalledTicks: Int { max(writes.stalledTicks(at: context.ticks), reads.stalledTicks(at: context.ticks)) }
+
+    var problems: [DiskProblem] {
+        let time = { [context] (timer: StallTimer) in context.time(ofTicks: timer.stalledTicks(at: context.ticks)) }
+        var found: [DiskProblem] = []
+        if areWritesStalled { found.append(.writesStalled(time(writes))) }
+        if areReadsStalled { found.append(.readsStalled(time(reads))) }
+        if let job = queuedJobs.first, time(jobs) >= Self.maximumJobTime { found.append(.jobStalled(job, time(jobs))) }
+        if time(computations) >= Self.maximumJobTime { found.append(.jobStalled(.computation, time(computations))) }
+        for job in BackgroundJob.allCases {
+            if let failure = jobHealth.lastingFailure(of: job, now: uptime) { found.append(.jobFails(job, failure)) }
+        }
+        return found
+    }
+
+    private var uptime: Duration { context.time(ofTicks: context.ticks) }
+
+    /// Counts the outcome of a job for `problems`. `failure` is nil after a success.
+    func record(_ failure: DiskError?, of job: BackgroundJob) {
+        guard let failure else { return jobHealth.onSuccess(of: job) }
+        context.metrics.failedJobs += 1
+        jobHealth.onFailure(failure, of: job, now: uptime)
+    }
+
+    /// Counts and logs the failure of a job.
+    func report(_ failure: DiskError, of job: BackgroundJob) {
+        record(failure, of: job)
+        context.report(.jobFailed(failure))
+    }
 
     // MARK: Writing
 
     /// Runs `operations` after all earlier ones.
     func submit(_ operations: [DiskOperation], then completed: @escaping () -> Void = {}) {
-        if isIdle { progressTick = context.ticks }
+        writes.onSubmitted(at: context.ticks)
         disk.submit(operations, token: work.addBatch(completed))
     }
 
     /// Runs `operations`, then stops the node with `fault`, which must be an error that makes the process restart.
     func restartProcess(_ fault: NodeError, after operations: [DiskOperation], replacesLog: Bool = false) {
         restart = .writing(replacesLog: replacesLog || restart.hasReplacedLog)
-        submit(operations) { [context] in context.stop(fault) }
+        submit(operations + [.rewriteMissingFiles]) { [context] in context.stop(fault) }
     }
 
     // MARK: Reading
@@ -61,6 +103,7 @@ final class Storage {
 
     /// Reads `count` bytes of a file. The result is nil if the read fails.
     func readBytes(_ file: DiskFile, offset: UInt64, count: Int, then completed: @escaping (ByteSlice?) -> Void) {
+        reads.onSubmitted(at: context.ticks)
         disk.read(file, offset: offset, count: count, token: work.addRead(completed))
     }
 
@@ -83,21 +126,28 @@ final class Storage {
 
     /// Runs a long blocking job on a background thread. Its segment may be deleted meanwhile, which is not reported.
     func run<Value: Sendable>(
-        _ job: @escaping @Sendable (any Disk) throws(DiskError) -> Value, reportsFailure: Bool = true,
-        then completed: @escaping (Result<Value, DiskError>) -> Void
+        _ job: @escaping @Sendable (any Disk) throws(DiskError) -> Value, as kind: BackgroundJob,
+        reportsFailure: Bool = true, then completed: @escaping (Result<Value, DiskError>) -> Void
     ) {
         let result = JobResult<Value>()
+        jobs.onSubmitted(at: context.ticks)
+        queuedJobs.append(kind)
         let token = work.addJob { [unowned self] failure in
+            jobs.onFinished(at: context.ticks)
+            queuedJobs.removeFirst()
+            if failure == nil { record(nil, of: kind) }
             if let failure, reportsFailure, !(failure.isMissing && log.isDeletedSegment(failure.path)) {
-                context.report(.jobFailed(failure))
+                report(failure, of: kind)
             }
             completed(result.outcome(failure))
         }
         disk.run({ (disk: any Disk) throws(DiskError) in result.value = try job(disk) }, token: token)
     }
 
-    func run<Value>(_ job: SnapshotJob<Value>, then completed: @escaping (Result<Value, DiskError>) -> Void) {
-        run(job.work) { result in
+    func run<Value>(
+        _ job: SnapshotJob<Value>, as kind: BackgroundJob, then completed: @escaping (Result<Value, DiskError>) -> Void
+    ) {
+        run(job.work, as: kind) { result in
             completed(
                 result.map { _ in
                     guard let value = job.result else { fatalError("a snapshot job succeeded without a result") }
@@ -112,14 +162,20 @@ final class Storage {
         then completed: @escaping (Result<Value, DiskError>) -> Void
     ) {
         let result = JobResult<Value>()
-        let token = work.addJob { completed(result.outcome($0)) }
+        reads.onSubmitted(at: context.ticks)
+        let token = work.addJob { [unowned self] failure in
+            reads.onFinished(at: context.ticks)
+            completed(result.outcome(failure))
+        }
         disk.lookUp({ (disk: any Disk) throws(DiskError) in result.value = try job(disk) }, token: token)
     }
 
     /// Runs `job` on another thread. It may compute for long, but not use the disk.
     func compute<Value: Sendable>(_ job: @escaping @Sendable () -> Value, _ completed: @escaping (Value) -> Void) {
         let result = JobResult<Value>()
-        let token = work.addJob { _ in
+        computations.onSubmitted(at: context.ticks)
+        let token = work.addJob { [unowned self] _ in
+            computations.onFinished(at: context.ticks)
             guard let value = result.value else { fatalError("a computation ended without a result") }
             completed(value)
         }
@@ -129,11 +185,15 @@ final class Storage {
     // MARK: Completions
 
     func onBatchFinished(_ token: UInt64) {
-        progressTick = context.ticks
+        writes.onFinished(at: context.ticks)
         work.endBatch(token)()
     }
 
-    func onRead(_ token: UInt64, _ bytes: ByteSlice?) { work.endRead(token)?(bytes) }
+    func onRead(_ token: UInt64, _ bytes: ByteSlice?) {
+        reads.onFinished(at: context.ticks)
+        work.endRead(token)?(bytes)
+    }
+
     func onJobEnded(_ token: UInt64, _ failure: DiskError?) { work.endJob(token)?(failure) }
 
     /// Forgets the work that is in progress. Called when a simulated process has ended.

@@ -84,7 +84,8 @@ final class SnapshotTransfers {
         snapshots.onServed(from: offset)
         uploads[peer] = CopyProgress(source: .snapshot, done: offset, total: newest.fileSize)
         let count = Int(min(UInt64(length), UInt64(context.settings.snapshotChunkBytes), newest.fileSize - offset))
-        storage.run(storage.log.snapshotReadJob(newest, offset: offset, count: count)) { [unowned self] result in
+        let job = storage.log.snapshotReadJob(newest, offset: offset, count: count)
+        storage.run(job, as: .snapshotTransfer) { [unowned self] result in
             guard let bytes = result.value else {
                 scrubber.checkMetadataFiles()
                 return sendNoSnapshot(to: peer)
@@ -148,7 +149,7 @@ final class SnapshotTransfers {
         case .store(let part, let transfer):
             consensus.raft.onCommitted(inTerm: part.term)
             let job = storage.log.snapshotReceiveJob(index: part.source.index, offset: part.offset, bytes: part.bytes)
-            storage.run(job) { [unowned self] result in
+            storage.run(job, as: .snapshotTransfer) { [unowned self] result in
                 perform(download.onStored(result.value, transfer: transfer))
             }
         case .install(let transfer, let source): install(transfer, source)
@@ -160,7 +161,8 @@ final class SnapshotTransfers {
     // MARK: Installing
 
     private func install(_ transfer: SnapshotTransfer, _ source: Position) {
-        storage.run(storage.log.snapshotInstallJob(index: source.index, term: source.term)) { [unowned self] result in
+        let job = storage.log.snapshotInstallJob(index: source.index, term: source.term)
+        storage.run(job, as: .snapshotTransfer) { [unowned self] result in
             if let metadata = result.value { return snapshotInstalled(metadata, transfer) }
             guard case .restart = transfer.purpose else { return }
             consensus.raft.onSnapshotFailed(from: transfer.peer.rawValue)
@@ -173,7 +175,7 @@ final class SnapshotTransfers {
         {
             return restartLog(after: offer, chain: chain, with: metadata)
         }
-        storage.run(storage.log.snapshotLoadJob(metadata)) { [unowned self] result in
+        storage.run(storage.log.snapshotLoadJob(metadata), as: .snapshotTransfer) { [unowned self] result in
             switch result {
             case .success(let state): snapshotLoaded(state, metadata: metadata, transfer: transfer)
             case .failure(let failure): context.stop(.disk(failure))

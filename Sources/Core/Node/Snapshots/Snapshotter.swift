@@ -76,7 +76,7 @@ final class Snapshotter {
         let job = storage.log.snapshotWriteJob(index: index, membership: SnapshotCodec.encode(known)) {
             state.encodeSnapshot()
         }
-        storage.run(job) { [unowned self] result in
+        storage.run(job, as: .snapshot) { [unowned self] result in
             schedule.end()
             if let metadata = result.value { onWritten(metadata) }
         }

@@ -26,6 +26,7 @@ extension AdminHandler {
         let sources: [[Alarm]] = [
             stateAlarms,
             intakeAlarms,
+            Alarm.ofCommits(wait: replica.commitWait),
             copyAlarms,
             followerAlarms,
             Alarm.ofClocks(uncertainty: .milliseconds(replica.clusterClock.uncertaintyMilliseconds)),

@@ -14,7 +14,7 @@ extension AdminHandler {
     private static var briefLag: Duration { .seconds(1) }
 
     var diskAlarms: [Alarm] {
-        var alarms: [Alarm] = []
+        var alarms = replica.diskProblems.map { Alarm($0, on: localID) }
         if let disk = node.status.diskSpace, disk.isLow {
             alarms.append(
                 .diskLow(on: localID, free: Int(clamping: disk.space.free), minimum: Int(replica.diskSpace.watermark)))
@@ -81,26 +81,55 @@ extension AdminHandler {
         }
     }
 
-    /// Alarms about topics and queues that need more copies than the answering voters can store.
+    /// Alarms about topics and queues that need more copies than the voters can store.
     var copyAlarms: [Alarm] {
         guard replica.isLeader else { return [] }
+        let status = node.status
+        let voters = status.voters.count
+        let lagging = status.followers.count {
+            $0.answers && status.voters.contains($0.node) && .milliseconds($0.lagMilliseconds) >= Alarm.maximumWriteWait
+        }
         let inTouch = replica.membership.activeVoterCount
-        let isUnmet = { [replica] (minimum: Int) in replica.membership.copiesBeyondMajority(minimum) > inTouch }
+        let storing = inTouch - lagging - (replica.areDiskWritesStalled ? 1 : 0)
+        // A wrong setting of one user's topic or policy must not turn a healthy cluster red.
+        let level: Alarm.Level = broker.configs.minimumInsyncReplicas > voters ? .red : .yellow
+        let impossible = copyAlarms(
+            because: "the cluster has only \(voters == 1 ? "1 voter" : "\(voters) voters")", remedy: "Add nodes",
+            level: level
+        ) { $0 > voters }
+        guard storing < voters else { return impossible }
+        let cause = inTouch < voters ? "too few nodes answer" : "too few nodes keep up"
+        let remedy = inTouch < voters ? "Start the missing nodes" : "Check the disks and the network"
+        return impossible
+            + copyAlarms(because: cause, remedy: remedy, level: .red) {
+                replica.membership.copiesBeyondMajority($0) > storing
+            }
+    }
+
+    private func copyAlarms(because cause: String, remedy: String, level: Alarm.Level, isUnmet: (Int) -> Bool)
+        -> [Alarm]
+    {
         var alarms: [Alarm] = []
-        let count = inTouch < replica.raft.membership.voters.count ? broker.topicCount(whereMinimumCopies: isUnmet) : 0
+        let count = broker.topicCount(whereMinimumCopies: isUnmet)
         if count > 0 {
             let topics = count == 1 ? "1 topic refuses" : "\(count) topics refuse"
             alarms.append(
                 Alarm(
-                    code: .tooFewCopies, level: .red, text: "\(topics) acks=all, because too few nodes answer.",
-                    advice: "Start the missing nodes, or lower min.insync.replicas of these topics."))
+                    code: .tooFewCopies, level: level, text: "\(topics) acks=all, because \(cause).",
+                    advice: "\(remedy), or lower min.insync.replicas of these topics."))
         }
         if let queues = blockedQueues(isUnmet: isUnmet) {
             alarms.append(
                 Alarm(
-                    code: .tooFewCopies, level: .red,
-                    text: "\(queues) refuse confirmed publishes, because too few nodes answer.",
-                    advice: "Start the missing nodes, or lower that setting."))
+                    code: .tooFewCopies, level: level,
+                    text: "\(queues) refuse confirmed publishes, because \(cause).",
+                    advice: "\(remedy), or lower that setting."))
+        }
+        if alarms.isEmpty, isUnmet(broker.configs.minimumInsyncReplicas) {
+            alarms.append(
+                Alarm(
+                    code: .tooFewCopies, text: "New topics and queues would refuse writes, because \(cause).",
+                    advice: "\(remedy), or lower the cluster's min.insync.replicas."))
         }
         return alarms
     }

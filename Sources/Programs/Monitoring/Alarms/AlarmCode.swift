@@ -17,6 +17,10 @@ package enum AlarmCode: String, CaseIterable {
     case diskLow = "disk-low"
     case intakeStopped = "intake-stopped"
     case damaged
+    case diskStalled = "disk-stalled"
+    case commitsStalled = "commits-stalled"
+    case filesDeleted = "files-deleted"
+    case jobFails = "job-fails"
     case volatileData = "volatile-data"
     case shareUsedUp = "share-used-up"
     case dedupWindowShortened = "dedup-window-shortened"

@@ -107,6 +107,7 @@ final class GracefulShutdown {
             listeners.closeConnections("shutting down")
             closeOtherPorts()
             replica.saveFlushedMark()
+            replica.rewriteMissingFiles()
         }
         guard queue.pendingBatches == 0 || isTimedOut else { return }
         loop.stop()

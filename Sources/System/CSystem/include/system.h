@@ -156,6 +156,10 @@ int holdfast_rename(const char *from, const char *to);
 int holdfast_remove(const char *path);
 /// Returns 1 if a directory still lists the open file, otherwise 0. The kernel answers from memory.
 int holdfast_has_name(int descriptor);
+/// Returns 1 if the path leads to the open file, and 0 if it leads to another file or to none.
+int holdfast_is_at(int descriptor, const char *path);
+/// Makes `descriptor` refer to the file of `target`, atomically.
+int holdfast_redirect(int descriptor, int target);
 int holdfast_disk_space(const char *path, uint64_t *free_bytes, uint64_t *total_bytes);
 /// Returns 1 if the path is on a file system in memory, 2 on an overlay, and 3 on one that is mounted without write
 /// barriers. Returns 0 otherwise, also if the kernel does not tell.

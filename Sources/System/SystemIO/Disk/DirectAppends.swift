@@ -77,6 +77,9 @@ final class DirectAppends {
         if file == id { select(nil) }
     }
 
+    /// Closes the descriptor, which may belong to a deleted file.
+    func reset() { select(nil) }
+
     private func select(_ id: DiskFile?) {
         guard file != id else { return }
         closeDescriptor()

@@ -12,13 +12,13 @@ final class FileDeleter: Sendable {
     /// Renames the file and queues its deletion, so that the old name can be reused at once. The new name ends in
     /// `.tmp`, so the next start removes the file after a crash. A missing file is not an error.
     func discard(_ path: String) throws(DiskError) {
-        let unique = "\(path).deleted-\(count.add(1, ordering: .relaxed).newValue).tmp"
+        let unique = "\(path).\(count.add(1, ordering: .relaxed).newValue)" + DiskOperation.discardedSuffix
         do {
             try disk.rename(path, to: unique)
             paths.push(unique)
         } catch {
             // A full disk may have no space for the new name, but it can still remove the file.
-            if !error.isMissing { try disk.removeIfPresent(path) }
+            try disk.removeIfPresent(path)
         }
     }
 

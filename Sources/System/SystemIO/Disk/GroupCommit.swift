@@ -47,7 +47,7 @@ struct GroupCommit {
                     }
                 case .write, .reclaim:
                     onlySyncsFollow = false
-                case .rename, .remove, .syncDirectory, .close:
+                case .rename, .remove, .syncDirectory, .close, .rewriteMissingFiles:
                     onlySyncsFollow = false
                     laterSync.removeAll(keepingCapacity: true)
                 }

@@ -1,3 +1,4 @@
+import Glibc
 import HoldfastBytes
 import HoldfastCSystem
 import HoldfastPorts
@@ -6,6 +7,11 @@ import Synchronization
 /// Runs batches of disk operations in order, on the log-writer thread. Stops for good after a failure, because the
 /// kernel may have dropped the data of a failed fsync, and the next fsync would then falsely succeed.
 final class LogWriter {
+    /// Pause before each attempt to rewrite missing files, in microseconds. A running `rm -r` should finish first.
+    var rewritePause: UInt32 = 500_000
+    /// Gets the result of each such attempt. Returns whether a failed one should be repeated.
+    var onRewritten: ([String], DiskError?) -> Bool = { _, _ in false }
+
     private let disk: SystemDisk
     private let metrics: DiskMetrics
     private let deleter: FileDeleter
@@ -91,9 +97,12 @@ final class LogWriter {
                 direct.forget(file)
                 try disk.reclaim(file, range)
             case .sync(let file): try sync(file)
-            case .rename(let from, let to): try disk.rename(from, to: to)
+            case .rename(let from, let to):
+                try retryingIfMissing { () throws(DiskError) in try disk.rename(from, to: to) }
             case .remove(let path): try deleter.discard(path)
-            case .syncDirectory(let path): try disk.syncDirectory(path)
+            case .syncDirectory(let path):
+                try retryingIfMissing { () throws(DiskError) in try disk.syncDirectory(path) }
+            case .rewriteMissingFiles: try rewriteMissingFiles()
             case .close(let file):
                 direct.forget(file)
                 disk.close(file)
@@ -138,5 +147,38 @@ final class LogWriter {
         let start = SystemClock.now
         try disk.sync(file)
         metrics.syncTimes.record(SystemClock.now - start)
+        if disk.missingPath(of: file) != nil { try rewriteMissingFiles() }
+    }
+
+    private func retryingIfMissing(_ operation: () throws(DiskError) -> Void) throws(DiskError) {
+        do {
+            try operation()
+        } catch {
+            guard error.isMissing else { throw error }
+            try rewriteMissingFiles()
+            try operation()
+        }
+    }
+
+    /// Blocks until no live file is missing, so that the node acknowledges nothing meanwhile. A failure is not final
+    /// here: an exit would close the descriptors, and each attempt writes new files.
+    private func rewriteMissingFiles() throws(DiskError) {
+        var failure: DiskError?
+        var directories: Set<String> = []
+        while failure != nil || !disk.missingFiles().isEmpty {
+            direct.reset()
+            usleep(rewritePause)
+            var paths: [String] = []
+            do throws(DiskError) {
+                try disk.rewriteMissingFiles(&paths)
+                // The previous attempt may have failed between a rename and its sync.
+                for directory in directories { try disk.syncDirectory(directory) }
+                failure = nil
+            } catch {
+                failure = error
+                directories.formUnion(paths.map(SystemDisk.directory))
+            }
+            if !onRewritten(paths, failure), let failure { throw failure }
+        }
     }
 }

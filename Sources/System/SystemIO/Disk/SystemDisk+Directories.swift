@@ -1,6 +1,7 @@
 import Glibc
 import HoldfastCSystem
 import HoldfastPorts
+import Synchronization
 
 extension SystemDisk {
     package func list(_ directory: String) throws(DiskError) -> [DirectoryEntry] {
@@ -56,12 +57,16 @@ extension SystemDisk {
     }
 
     package func rename(_ from: String, to: String) throws(DiskError) {
+        forget(to)
         let result = holdfast_rename(absolute(from), absolute(to))
         if result < 0 { throw diskFailure("rename to \(to)", from, -result) }
+        table.withLock { $0.live.onRenamed(from, to: to) }
+        forget(from)
     }
 
     /// Removes a file or an empty directory.
     package func remove(_ path: String) throws(DiskError) {
+        forget(path)
         let result = holdfast_remove(absolute(path))
         if result < 0 { throw diskFailure("remove", path, -result) }
     }

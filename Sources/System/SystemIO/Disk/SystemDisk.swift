@@ -9,12 +9,15 @@ import Synchronization
 package final class SystemDisk: Disk {
     package let root: String
     package let cacheIdentity: UInt64
-    private let rootDescriptor: Int32
-    private let table = Mutex(Table())
+    let rootDescriptor: Int32
+    let table = Mutex(Table())
 
-    private struct Table {
+    struct Table {
         var files: [Int64: OpenFile] = [:]
         var nextID: Int64 = 1
+        var live = LiveFiles()
+        /// See `keepCompanions`. The value is nil for a file that has never existed.
+        var companions: [String: OpenFile?] = [:]
     }
 
     /// Opens the root directory. With `creating`, creates a missing directory. With `exclusive`, locks the directory
@@ -38,7 +41,7 @@ package final class SystemDisk: Disk {
     }
 
     /// Syncs the parent directory. Otherwise a loss of power could remove the new directory, with all files in it.
-    private static func syncParent(of root: String) throws(DiskError) {
+    static func syncParent(of root: String) throws(DiskError) {
         let parent = holdfast_open_directory(root + "/..")
         if parent < 0 { throw diskFailure("opening the parent directory", root, -parent) }
         let result = holdfast_fsync(parent)
@@ -71,17 +74,22 @@ package final class SystemDisk: Disk {
         let descriptor = holdfast_open(absolute(path), flag)
         if descriptor < 0 { throw diskFailure("open", path, -descriptor) }
         let file = OpenFile(descriptor: descriptor, path: path)
-        return table.withLock { table in
+        let opened = table.withLock { table in
             let id = table.nextID
             table.nextID += 1
             table.files[id] = file
             return DiskFile(id: id)
         }
+        if mode != .readOnly { track(opened, at: path) }
+        return opened
     }
 
     package func close(_ file: DiskFile) {
         // Releasing the `OpenFile` may close its descriptor. Do that outside the lock, so that no other thread waits.
-        _ = table.withLock { $0.files.removeValue(forKey: file.id) }
+        _ = table.withLock { table in
+            table.live.onClosed(file)
+            return table.files.removeValue(forKey: file.id)
+        }
     }
 
     package func renumber(_ file: DiskFile) -> DiskFile? {
@@ -92,6 +100,7 @@ package final class SystemDisk: Disk {
             let id = table.nextID
             table.nextID += 1
             table.files[id] = open
+            table.live.onRenumbered(file, to: DiskFile(id: id))
             return DiskFile(id: id)
         }
     }

@@ -12,7 +12,7 @@ import HoldfastPorts
 /// continue.
 package final class SystemDiskQueue: DiskQueue {
     package var deliver: ((DiskCompletion) -> Void)?
-    /// Called if a discarded file cannot be deleted. The file stays until the next start.
+    /// Called if a discarded file cannot be deleted.
     package var onDeletionFailed: ((DiskError) -> Void)?
     package let metrics = DiskMetrics()
     package private(set) var pendingBatches = 0
@@ -115,7 +115,7 @@ package final class SystemDiskQueue: DiskQueue {
         for message in messages {
             switch message {
             case .finished, .failed: pendingBatches -= 1
-            case .read, .readFailed, .job: break
+            case .read, .readFailed, .job, .rewritten: break
             }
             deliver?(message)
         }
@@ -158,6 +158,10 @@ extension SystemDiskQueue {
     ) {
         defer { deleter.close() }
         let writer = LogWriter(disk: disk, metrics: metrics, deleter: deleter)
+        writer.onRewritten = { paths, failure in
+            completions.post(.rewritten(paths, failure))
+            return !batches.isClosed
+        }
         while let taken = batches.takeAll() {
             if !writer.hasFailed { completions.post(contentsOf: writer.execute(taken)) }
         }

@@ -25,6 +25,8 @@ package final class WorkQueue<Work: Sendable>: Sendable {
         }
     }
 
+    var isClosed: Bool { state.withLock { $0.isClosed } }
+
     func wake() { semaphore.signal() }
 
     /// Closes the queue, from any thread. The worker finishes the queued work and then gets nil.

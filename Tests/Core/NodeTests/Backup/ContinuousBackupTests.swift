@@ -237,7 +237,9 @@ import Testing
         try rig.leader().callbacks.onEvent = { if case .jobFailed(let failure) = $0 { reported.append(failure.path) } }
         for path in [deleted, kept] {
             let failure = DiskError(operation: "open", path: path, errno: 2, reason: "No such file")
-            try rig.leader().storage.run({ (_: any Disk) throws(DiskError) -> Int in throw failure }) { _ in }
+            try rig.leader().storage.run({ (_: any Disk) throws(DiskError) -> Int in throw failure }, as: .backup) {
+                _ in
+            }
         }
         rig.cluster.settle()
         #expect(reported == [kept])

@@ -245,6 +245,6 @@ final class BaseKeeper {
             guard case .success(let value) = result else { fatalError("a job without the disk has failed") }
             then(value)
         }
-        replica.storage.run({ (_: any Disk) throws(DiskError) -> Value in job() }, then: completed)
+        replica.storage.run({ (_: any Disk) throws(DiskError) -> Value in job() }, as: .backup, then: completed)
     }
 }

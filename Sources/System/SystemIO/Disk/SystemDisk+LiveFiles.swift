@@ -1,0 +1,104 @@
+import Glibc
+import HoldfastBytes
+import HoldfastCSystem
+import HoldfastPorts
+import Synchronization
+
+extension SystemDisk: RewritableDisk {
+    package func keep(_ path: String) throws(DiskError) { track(try open(path, .readOnly), at: path, isKept: true) }
+
+    /// Names small files in the root that others may replace, such as the cluster key. Their last contents are
+    /// written again only together with missing live files.
+    package func keepCompanions(_ names: [String]) {
+        table.withLock { for name in names { $0.companions[name] = .some(nil) } }
+        reopenCompanions()
+    }
+
+    private func reopenCompanions() {
+        for name in table.withLock({ Array($0.companions.keys) }) {
+            let descriptor = holdfast_open(absolute(name), HOLDFAST_OPEN_READ)
+            guard descriptor >= 0 else { continue }
+            let file = OpenFile(descriptor: descriptor, path: name)
+            _ = table.withLock { $0.companions.updateValue(file, forKey: name) }
+        }
+    }
+
+    func track(_ file: DiskFile, at path: String, isKept: Bool = false) {
+        forget(path)
+        table.withLock { $0.live.add(file, at: path, isKept: isKept) }
+    }
+
+    func forget(_ path: String) {
+        for file in table.withLock({ $0.live.forget(path) }) { close(file) }
+    }
+
+    package func missingFiles() -> [DiskFile] {
+        reopenCompanions()
+        return table.withLock { $0.live.all }.filter { missingPath(of: $0) != nil }
+    }
+
+    package func missingPath(of file: DiskFile) -> String? {
+        guard case (let open?, let path?) = table.withLock({ ($0.files[file.id], $0.live.path(of: file)) }),
+            withExtendedLifetime(open, { holdfast_is_at(open.descriptor, absolute(path)) }) == 0
+        else { return nil }
+        // Another thread may have renamed or removed the file meanwhile.
+        return table.withLock { $0.live.path(of: file) } == path ? path : nil
+    }
+
+    package func prepareDirectories(for paths: [String]) throws(DiskError) {
+        if holdfast_is_at(rootDescriptor, root) == 0 { try replaceRoot() }
+        let live = table.withLock { $0.live }
+        let inUse = Set(live.all.compactMap(live.path)).subtracting(paths).map(Self.directory)
+        for directory in Set(paths.map(Self.directory)).subtracting(inUse + [""]) {
+            // Files of another log must neither be overwritten nor be mixed with this one.
+            if paths.contains(where: { Self.directory(of: $0) == directory && exists($0) }) {
+                let result = holdfast_rename(absolute(directory), absolute("\(directory).replaced-\(time(nil))"))
+                if result < 0 { throw diskFailure("moving aside", directory, -result) }
+            }
+            try createDirectory(directory)
+        }
+        for case (let name, let file?) in table.withLock({ $0.companions }) where !exists(name) {
+            let temporary = name + ".rewritten.tmp"
+            try removeIfPresent(temporary)
+            let copy = try open(temporary, .createNew)
+            defer { close(copy) }
+            try write(copy, offset: 0, [try file.read(offset: 0, count: Int(try file.fileSize()))])
+            try sync(copy)
+            try rename(temporary, to: name)
+        }
+        try syncDirectory("")
+    }
+
+    private func exists(_ path: String) -> Bool { access(absolute(path), F_OK) == 0 }
+
+    /// Creates and locks the root again. Refuses another file system: if the volume was unmounted, its return would
+    /// hide all later writes.
+    private func replaceRoot() throws(DiskError) {
+        let made = holdfast_mkdir(root)
+        if made < 0 && made != -EEXIST { throw diskFailure("creating", root, -made) }
+        let descriptor = holdfast_open_directory(root)
+        if descriptor < 0 { throw diskFailure("opening", root, -descriptor) }
+        defer { holdfast_close(descriptor) }
+        var old = stat()
+        var new = stat()
+        guard fstat(rootDescriptor, &old) == 0, fstat(descriptor, &new) == 0, old.st_dev == new.st_dev else {
+            if made == 0 { _ = holdfast_remove(root) }
+            throw DiskError(operation: "opening", path: root, errno: EXDEV, reason: "it is on another file system now")
+        }
+        try Self.syncParent(of: root)
+        var result = holdfast_lock_exclusive(descriptor)
+        if result >= 0 { result = holdfast_redirect(rootDescriptor, descriptor) }
+        if result < 0 { throw diskFailure("locking", root, -result) }
+    }
+
+    package func substitute(
+        _ copy: DiskFile, at temporary: String, for file: DiskFile, at path: String
+    ) throws(DiskError) {
+        let old = try openFile(file, "rewriting")
+        let new = try openFile(copy, "rewriting")
+        defer { withExtendedLifetime((old, new)) {} }
+        var result = holdfast_rename(absolute(temporary), absolute(path))
+        if result >= 0 { result = holdfast_redirect(old.descriptor, new.descriptor) }
+        if result < 0 { throw diskFailure("rewriting", path, -result) }
+    }
+}
