@@ -9,14 +9,14 @@ extension FaultClass: CustomStringConvertible {
             .pauseAndKill, .noSpace, .lowSpace, .stall, .slowDisk, .helix, .clockJump, .clockDrift, .transfer,
             .transferToMember, .clientKilled, .clientStalled, .overload, .leaderFrozen, .cutAtRequest,
         ] + powerFaults + dataLossFaults + membershipFaults.filter { !dataLossFaults.contains($0) }
-        + [.largePacketsDropped, .silentMachine, .newAddress]
+        + [.largePacketsDropped, .silentMachine, .newAddress, .endlessStall]
 
     /// Chance that a run has this fault among others.
     var perMille: Int {
         switch self {
         case .helix, .crashAtAnswer, .leaderFrozen, .cutAtRequest: 120
         case .lostBlock, .truncatedFile: 200
-        case .silentMachine, .newAddress: 150
+        case .silentMachine, .newAddress, .endlessStall: 150
         default: 300
         }
     }

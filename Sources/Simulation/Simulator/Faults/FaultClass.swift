@@ -43,6 +43,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case readError = "read-error"
     case noSpace = "no-space"
     case stall
+    case endlessStall = "endless-stall"
     case slowDisk = "slow-disk"
     // Damage to the files of stopped nodes, on a minority of the machines.
     case damagedLog = "damaged-log"

@@ -121,6 +121,7 @@ final class Nemesis {
         case .cutAtRequest: armCut(in: simulation)
         case .leaderFrozen: freezeLeader(in: simulation)
         case .silentMachine, .newAddress: silenceMachine(fault, in: simulation)
+        case .endlessStall: stallForever(in: simulation)
         case .lowSpace: fillDisks(in: simulation)
         case .leaderRelay: isolateLeaders(4 + random.below(6), after: nil, in: simulation)
         case .clockJump, .clockDrift: disturbClock(fault, in: simulation)

@@ -49,6 +49,8 @@ package final class Machine {
     var diskDelay: UInt64 = 0
     /// No disk work runs before this time, in microseconds.
     var stalledUntil: UInt64 = 0
+    /// Threads whose disk work never finishes.
+    var hungThreads: [DiskThread] = []
     var health = MachineHealth()
     /// True while the machine is gone: it closes no connection, and refuses no new one.
     var isSilent = false

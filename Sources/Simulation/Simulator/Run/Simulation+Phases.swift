@@ -95,7 +95,7 @@ extension Simulation {
         logEvent("phase", "liveness", "faults end")
         nemesis.stop(in: self)
         backup?.beginRecovery()
-        guard endChanges(), workload.upgrade?.finish() ?? true else { return 0 }
+        guard outlastStalls(), endChanges(), workload.upgrade?.finish() ?? true else { return 0 }
         let voters = machines.filter { clusterOperator.membership.voters.contains($0.id.rawValue) }
         let majority = voters.count / 2 + 1
         var core = voters.filter { !$0.health.isKeptDown && !$0.health.isDamaged }

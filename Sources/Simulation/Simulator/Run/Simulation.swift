@@ -394,6 +394,7 @@ package final class Simulation {
         if machine.stalledUntil > now { return queue.add(event, at: machine.stalledUntil) }
         trace.event(now, 4, number, thread.rawValue)
         machine.isThreadBusy[thread.rawValue] = false
+        if machine.hungThreads.contains(thread) { return }
         let isLeft: Bool
         switch thread {
         case .writer:
