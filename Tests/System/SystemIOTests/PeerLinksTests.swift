@@ -289,22 +289,24 @@ import Testing
         shutDown(loop, one, two)
     }
 
-    /// One or two duplicates are normal after a restart. If they continue, two processes have the same id.
-    @Test func duplicateConnectionsAreReportedOnlyIfTheyContinue() throws {
+    @Test(.slow) func aCloneIsReportedAndNeverLocksTheMemberOut() throws {
         let loop = try EventLoop()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         #expect(connected(loop, one, two))
-        let log = try LogCapture(.debug)
-        let second = try Peer(loop, 2, logger: log.logger) { $0.reverseDialDelay = .milliseconds(2) }
+        let second = try Peer(loop, 2) { $0.reverseDialDelay = .milliseconds(2) }
         second.links.setPeers([one.address])
         #expect(turn(loop) { !second.reports.isEmpty })
-        let duplicate = "duplicate connection closed; node 1 opens this link"
-        let report = duplicate + "; another process may be running with the id of this node"
-        #expect(second.reports == [.refused(by: one.id, reason: report)])
-        let levels = log.lines().filter { $0.contains(duplicate) }.map { $0.split(separator: " ")[1] }
-        #expect(levels == ["DEBUG", "DEBUG", "ERROR"])
-        #expect(one.reports.isEmpty)
-        shutDown(loop, one, two, second)
+        let reason = "another process runs as node 2, at 127.0.0.1; stop one of them"
+        #expect(second.reports == [.refused(by: one.id, reason: reason)] && one.refusals == [reason])
+        #expect(one.events == ["up 2"])
+        // The clone takes the link while the member restarts, and has to give it back.
+        #expect(turn(loop) { one.links.links[two.id]?.cloneID != nil })
+        shutDown(loop, two)
+        #expect(turn(loop) { second.events == ["up 1"] })
+        let restarted = try Peer(loop, 2) { $0.reverseDialDelay = .milliseconds(2) }
+        restarted.links.setPeers([one.address])
+        #expect(turn(loop) { restarted.events == ["up 1"] && second.events == ["up 1", "down 1"] })
+        shutDown(loop, one, restarted, second)
     }
 
     /// A peer may have moved while this node was down. Its call is then the only way to learn the new address.
@@ -506,6 +508,19 @@ import Testing
         for _ in 0..<3 { loop.turn(maximumWait: .zero) }
         #expect(two.events.count == 4)
         shutDown(loop, two)
+    }
+
+    @Test(.slow) func aSecondProcessIsRefusedUntilTheFirstIsSilent() throws {
+        let loop = try EventLoop()
+        let (second, two) = (try Peer(loop, 1), try Peer(loop, 2))
+        let first = try RawClient(port: two.links.port)
+        first.send(proof(loop, first), loop)
+        #expect(turn(loop) { two.events == ["up 1"] })
+        second.links.setPeers([two.address])
+        #expect(turn(loop) { !second.reports.isEmpty })
+        #expect(two.events == ["up 1"] && two.links.secondProcesses.map(\.node) == [second.id])
+        #expect(turn(loop) { two.events == ["up 1", "down 1", "up 1"] } && two.links.secondProcesses.isEmpty)
+        shutDown(loop, second, two)
     }
 
     @Test func namesAreResolvedAwayFromTheLoop() throws {

@@ -43,6 +43,8 @@ enum PeerHandshake: Equatable {
     static let magic: UInt32 = 0x4846_504c
     static let clusterIDSize = 16
     static let nonceSize = 32
+    /// Each nonce begins with the random id of its sender's process, which has this size.
+    static let processIDSize = 8
     private static let proofSize = 32
     /// Maximum size of a handshake frame, in bytes.
     static let maximumFrame = 1024

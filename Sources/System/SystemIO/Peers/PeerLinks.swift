@@ -7,8 +7,8 @@ import HoldfastPorts
 ///
 /// In each pair of nodes, the node with the lower id connects. The node with the higher id connects only after a long
 /// time without a link, and once after the loss of a link, to learn whether the peer's process has ended. A new link
-/// replaces an older link, which may be dead after a crash. A connection becomes a link only after both sides have
-/// proved that they know the cluster key; until then it delivers and replaces nothing.
+/// replaces an older link, unless that leads to another process which still answers. A connection becomes a link only
+/// after both sides have proved that they know the cluster key; until then it delivers and replaces nothing.
 ///
 /// A non-member is a node that was removed from the cluster or has not joined yet. It may connect to this node to learn
 /// that it is not a member. This node never connects to a non-member.
@@ -21,6 +21,7 @@ package final class PeerLinks: Transport {
 
     let loop: EventLoop
     let settings: PeerLinksSettings
+    let processID = SystemEntropy().bytes(PeerHandshake.processIDSize)
     private let logger: LineLogger?
     private let resolver: NameResolver
     private let entropy = SystemEntropy()
@@ -33,10 +34,6 @@ package final class PeerLinks: Transport {
     private var isShutDown = false
     /// Peers whose frames this node drops, as a broken network would. Only `setCuts` changes it.
     package private(set) var cuts: Set<NodeID> = []
-
-    /// Number of consecutive duplicate refusals that is still normal, because after a restart both nodes may connect at
-    /// once. More suggest that another process is running with this node's id.
-    private static let expectedDuplicates = 2
 
     /// Starts listening. Call `setPeers` to connect to other nodes.
     package init(
@@ -148,7 +145,10 @@ extension PeerLinks {
     private func scheduleActivityCheck() {
         loop.schedule(after: LinkActivity.checkInterval) { [weak self] in
             guard let self, !isShutDown else { return }
-            for link in links.values { link.session?.checkActivity() }
+            for link in links.values {
+                link.session?.checkActivity()
+                link.detectClone()
+            }
             scheduleActivityCheck()
         }
     }
@@ -378,6 +378,30 @@ extension PeerLinks {
 // MARK: - Sessions
 
 extension PeerLinks {
+    /// Time for which a refused process is reported. It dials again several times within that.
+    private static let secondProcessMemory = Duration.seconds(15)
+
+    /// Peers whose identity a second process has recently claimed, each with the host of that process; ascending.
+    package var secondProcesses: [(node: NodeID, host: String)] {
+        links.values.sorted { $0.id < $1.id }.compactMap { link in
+            guard let second = link.secondProcess, link.session?.isHeard == true else { return nil }
+            return loop.now - second.refusedAt < Self.secondProcessMemory ? (link.id, second.host) : nil
+        }
+    }
+
+    /// Reason to refuse `session`, if another process answers as `peer`. A peer that has rebooted or moved is accepted
+    /// as soon as its old link has been silent for two seconds.
+    func refuseSecondProcess(_ session: PeerSession, as peer: NodeID) -> String? {
+        guard let link = links[peer], let first = link.session, first.isHeard, !link.leadsToClone,
+            first.authentication.processID != session.authentication.processID
+        else { return nil }
+        link.detectClone()
+        link.secondProcess = PeerLink.SecondProcess(
+            id: session.authentication.processID, host: withoutPort(session.connection.peer), refusedAt: loop.now,
+            receivedBytes: first.connection.bytesReceived)
+        return "another process runs as node \(peer), at \(withoutPort(first.connection.peer)); stop one of them"
+    }
+
     /// Reason to refuse a node that has connected and authenticated; nil if it is accepted.
     func reasonToRefuse(_ peer: NodeID) -> String? {
         guard let link = links[peer], link.address != nil else {
@@ -385,7 +409,7 @@ extension PeerLinks {
             return nonMembers < settings.maximumNonMembers ? nil : "too many nodes that are not peers of this one"
         }
         // Accept a peer that this node cannot reach: the peer may have a new address, and announce it over this link.
-        guard dials(link), link.failures == 0 else { return nil }
+        guard dials(link), link.failures == 0, !link.leadsToClone else { return nil }
         return PeerHandshake.duplicate(openedBy: settings.localID)
     }
 
@@ -402,8 +426,8 @@ extension PeerLinks {
         link.session = session
         link.handshake = nil
         link.failures = 0
-        link.refusals = 0
         link.lastReport = nil
+        link.secondProcess = nil
         if let replaced {
             replaced.connection.close(.closedLocally("replaced by a newer link"))
             deliver?(.disconnected(peer))
@@ -456,14 +480,10 @@ extension PeerLinks {
         link.handshake = nil
         if reason == PeerHandshake.notFormatted { return dialFailed(link, reason) }
         link.failures = 32
-        link.refusals += 1
-        if reason != PeerHandshake.duplicate(openedBy: peer) {
-            reportOnce(.refused(by: peer, reason: reason), about: link)
-        } else if link.refusals <= Self.expectedDuplicates {
+        if reason == PeerHandshake.duplicate(openedBy: peer) {
             logger?.debug(reason, ["peer": peer])
         } else {
-            let cause = "another process may be running with the id of this node"
-            reportOnce(.refused(by: peer, reason: "\(reason); \(cause)"), about: link)
+            reportOnce(.refused(by: peer, reason: reason), about: link)
         }
         retryLater(link)
     }

@@ -42,8 +42,9 @@ final class PeerSession: ConnectionHandler {
         self.connection = connection
         self.links = links
         phase = peer.map { .dialled($0) } ?? .accepted
+        let random = SystemEntropy().bytes(PeerHandshake.nonceSize - PeerHandshake.processIDSize)
         authentication = PeerAuthentication(
-            links.settings, nonce: SystemEntropy().bytes(PeerHandshake.nonceSize), certifiedName: certifiedName)
+            links.settings, nonce: ByteSlice(links.processID.array + random.array), certifiedName: certifiedName)
         connection.handler = self
         startDeadline(links)
     }
@@ -180,6 +181,9 @@ final class PeerSession: ConnectionHandler {
             cancelDeadline()
             phase = .answering(peer)
         case .proven(let peer, let welcome):
+            if let reason = links?.refuseSecondProcess(self, as: peer) {
+                return welcome == nil ? fail(reason) : refuse(reason)
+            }
             if let welcome {
                 if let reason = links?.reasonToRefuse(peer) { return refuse(reason) }
                 sendFrame(welcome.encode())

@@ -30,6 +30,8 @@ struct PeerAuthentication {
     private var phase = Phase.awaitingHello
     /// Whether an empty node has opened the connection, to ask for a cluster.
     private(set) var isInquiry = false
+    /// Random id of the other side's process; empty until its nonce has arrived.
+    private(set) var processID = ByteSlice.empty
     /// Key that the other side has proved, and the frames that identify this connection.
     private var proven: (key: ClusterKey, transcript: ByteSlice)?
 
@@ -79,14 +81,16 @@ struct PeerAuthentication {
 
     private mutating func step(_ frame: PeerHandshake, in before: Phase) -> Step {
         switch (before, frame) {
-        case (.awaitingHello, .hello(let identity, _)):
+        case (.awaitingHello, .hello(let identity, let theirs)):
+            processID = ByteSlice(theirs.slice(0, PeerHandshake.processIDSize).array)
             if let reason = problem(with: identity) { return .refuse(reason) }
             isInquiry = identity.clusterID == PeerLinksSettings.noCluster
             let challenge = PeerHandshake.challenge(nonce: nonce)
             let transcript = ByteSlice(frame.encode().array + challenge.encode().array)
             phase = .awaitingProof(identity.sender, transcript: transcript)
             return .send(challenge)
-        case (.awaitingChallenge(let peer, let hello), .challenge):
+        case (.awaitingChallenge(let peer, let hello), .challenge(let theirs)):
+            processID = ByteSlice(theirs.slice(0, PeerHandshake.processIDSize).array)
             let transcript = ByteSlice(hello.array + frame.encode().array)
             phase = .awaitingWelcome(peer, transcript: transcript)
             return .send(.proof(keys[0].sign(transcript, as: .dialler)))
