@@ -6,12 +6,14 @@ package struct TopicShape {
     package let number: UInt32
     package let partitionCount: Int
     package let isQueue: Bool
+    package let isAutoDeleteQueue: Bool
 
     init?(_ number: UInt32, _ broker: Broker) {
         guard let count = broker.partitionCount(ofTopic: number) else { return nil }
         self.number = number
         partitionCount = count
         isQueue = broker.isQueue(topic: number) == true
+        isAutoDeleteQueue = isQueue && broker.queue(ofTopic: number)?.declaration.isAutoDelete == true
     }
 }
 

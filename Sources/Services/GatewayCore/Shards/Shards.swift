@@ -47,8 +47,8 @@ package final class Shards {
         others.compactMap { watch in watch.topics[name].map { (watch, $0) } }
     }
 
-    /// The first other shard that has a queue with this stored name, by the last statuses.
-    package func holder(ofQueue name: ByteString) -> ShardWatch? { others.first { $0.topics.queues.contains(name) } }
+    /// The other shards that have a queue with this stored name, by the last statuses.
+    package func holders(ofQueue name: ByteString) -> [ShardWatch] { others.filter { $0.topics.queues.contains(name) } }
 
     /// Answers another shard. `respond` runs once.
     package func answer(_ request: ShardRequest, _ respond: @escaping (Result<ByteSlice, ShardCallError>) -> Void) {

@@ -231,7 +231,9 @@ struct ShardTests {
         #expect(try refusal(of: automatic, at: shards[0]) != nil)
         try shards[0].declareQueue("jobs")
         shards.run(milliseconds: 1000)
-        for shard in 0...1 { #expect(try names("jobs", at: shards[shard]) == ["holdfast-0"]) }
+        for shard in 0...1 { #expect(try shards[shard].connect().code(.route("jobs")) == .topicNotExist) }
+        try shards[1].declareQueue("replies", isAutoDelete: true)
+        #expect(try shards[1].connect().code(.route("replies")) == .topicNotExist)
     }
 
     @Test(.slow) func aQueueDoesNotTakeTheRouteOfATopicInAnotherShard() throws {

@@ -63,6 +63,8 @@ struct BrokerGroups {
         let holders = shards?.holders(of: topic.storedName) ?? []
         var groups = holders.map { group($0.watch, partitions: $0.topic.partitionCount) }
         if let local, !local.isQueue { groups.append(own(partitions: local.partitionCount)) }
+        // Other shards do not hear of auto-delete queues, and so cannot protect their names.
+        if groups.isEmpty, shards != nil, local?.isAutoDeleteQueue == true { return [] }
         if groups.isEmpty { return withQueue(topic, isLocal: local != nil) }
         if groups.count == 1 {
             groups[0].allowsSecondName = holders.allSatisfy { $0.topic.wantsSecondName && !$0.topic.isFIFO }
@@ -70,21 +72,19 @@ struct BrokerGroups {
         return Self.working(groups.sorted { $0.shard < $1.shard })
     }
 
-    /// The first shard that has an AMQP queue with this name, if there is one. All name servers must give the same
+    /// The only shard that has an AMQP queue with this name, if there is one. All name servers must give the same
     /// route, because a client asks any of them. So a queue counts only if no shard has a topic with its name.
     /// A node knows that only after a status from each shard.
     private func withQueue(_ topic: RocketMQTopic, isLocal: Bool) -> [BrokerGroup] {
         if let shards, shards.others.contains(where: { $0.status == nil }) { return [] }
-        let local = own(partitions: 1)
-        guard let other = holder(ofQueue: topic), !isLocal || other.shard < local.shard else {
-            return isLocal ? [local] : []
-        }
-        return [group(other, partitions: 1)]
+        let groups = holders(ofQueue: topic).map { group($0, partitions: 1) } + (isLocal ? [own(partitions: 1)] : [])
+        // Two users can declare a name in two shards at the same time. Neither may get the other's messages.
+        return groups.count == 1 ? groups : []
     }
 
     /// A queue never counts as the topic of a group.
-    private func holder(ofQueue topic: RocketMQTopic) -> ShardWatch? {
-        topic.belongsToGroup ? nil : shards?.holder(ofQueue: topic.storedName)
+    private func holders(ofQueue topic: RocketMQTopic) -> [ShardWatch] {
+        topic.belongsToGroup ? [] : shards?.holders(ofQueue: topic.storedName) ?? []
     }
 
     /// The groups that are not silent; all of them if none works.
@@ -104,7 +104,7 @@ struct BrokerGroups {
     func allowsAutoCreation(of topic: RocketMQTopic) -> Bool {
         guard let shards else { return true }
         return shards.settings.own == 0 && shards.unheard == nil && !isInOtherShard(topic)
-            && holder(ofQueue: topic) == nil
+            && holders(ofQueue: topic).isEmpty
     }
 
     /// Error for a topic that this shard lacks.

@@ -89,9 +89,9 @@ final class RocketMQCluster {
     }
 
     /// Declares an AMQP queue, so that no topic can get its name.
-    func declareQueue(_ name: ByteString) throws {
+    func declareQueue(_ name: ByteString, isAutoDelete: Bool = false) throws {
         let declaration = QueueDeclaration(
-            name: QueueName(host: "/", name: ByteString(Array(name))), isDurable: true, isAutoDelete: false,
+            name: QueueName(host: "/", name: ByteString(Array(name))), isDurable: true, isAutoDelete: isAutoDelete,
             arguments: [:])
         try apply(.queues(.declare(declaration, id: try hub.topics.makeID())))
     }
