@@ -32,6 +32,15 @@ import Testing
         #expect(now.membership.configurations.lastIndex == last)
     }
 
+    /// A voter may be removed between the admission of a record and its commit.
+    @Test(arguments: [(3, 2, 0), (4, 3, 3), (5, 3, 0)])
+    func copiesAreCountedIfASmallerMajorityMayCommit(voters: Int, minimum: Int, counted: Int) throws {
+        var settings = NodeSettings()
+        settings.log.segmentBytes = 16 << 10
+        let cluster = try SimulatedCluster(count: voters, seed: 1, settings: settings)
+        #expect(cluster.member(1).node?.replica.membership.copiesBeyondMajority(minimum) == counted)
+    }
+
     @Test func aClusterGrowsAndThenLivesWithoutTwo() throws {
         let story = try Story(seed: 2)
         let cluster = story.cluster

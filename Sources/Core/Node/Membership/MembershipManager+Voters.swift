@@ -51,9 +51,9 @@ extension MembershipManager {
     package var activeVoterCount: Int { consensus.raft.membership.voters.count { consensus.raft.answers($0) } }
 
     /// Number of nodes that must have a record before it is acknowledged, if the topic's `min.insync.replicas`
-    /// (`minimum`) exceeds a majority. Otherwise 0: the commit is enough.
+    /// (`minimum`) exceeds a majority, also after the removal of a voter. Otherwise 0: the commit is enough.
     package func copiesBeyondMajority(_ minimum: Int) -> Int {
-        minimum > 1 && minimum > Quorum.size(voters: consensus.raft.membership.voters.count) ? minimum : 0
+        minimum > 1 && minimum > Quorum.size(voters: consensus.raft.membership.voters.count - 1) ? minimum : 0
     }
 
     /// Element N is the highest log index that at least N voters have flushed, as far as this leader knows.

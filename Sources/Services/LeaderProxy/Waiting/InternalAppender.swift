@@ -117,7 +117,9 @@ package final class InternalAppender {
         if let error = permit.charge(bytes: record.chargedSize) { return completion(.failure(error)) }
         let completion = confirming(target, permit, deadline: deadline, completion)
         let minimum = replica.broker.settings(ofTopic: target.topic).minimumInsyncReplicas
-        let copies = deadline == .distantFuture ? 0 : replica.membership.copiesBeyondMajority(minimum)
+        // This node may have missed the removal of voters, so it cannot rely on a majority of more than two.
+        let needed = minimum > 2 ? minimum : replica.membership.copiesBeyondMajority(minimum)
+        let copies = deadline == .distantFuture ? 0 : needed
         if copies == 0 {
             return store(record, to: target, event, permit, deadline: deadline, completion: completion)
         }
