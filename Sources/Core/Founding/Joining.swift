@@ -36,6 +36,7 @@ package final class Joining {
 
     /// Returns the answer for an empty node; nil if the inquiry is malformed.
     package func onInquiry(_ frame: ByteSlice, from peer: NodeID) -> ByteSlice? {
+        node.replica.witnesses.onEmptyPeer(peer)
         // A leader that has just lost its majority admits nobody: `holdfast recover` will change the cluster id.
         let voters = node.replica.raft.membership.voters
         let hasMajority = node.replica.membership.activeVoterCount > voters.count / 2

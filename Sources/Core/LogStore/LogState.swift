@@ -21,8 +21,9 @@ struct LogState: Equatable, Sendable {
     /// first.
     static let padding = ByteSlice([UInt8](repeating: 0, count: 4096 - slotSize))
     static let magic: UInt32 = 0x4846_7631
-    static let version: UInt32 = 2
+    static let version: UInt32 = 3
     static let maximumTruncations = 32
+    static let maximumLaterMembers = 16
 
     var group: UInt32 = 0
     var sequence: UInt64 = 0
@@ -60,13 +61,26 @@ struct LogState: Equatable, Sendable {
     var creationTime: UInt64 = 0
     /// True if the directory may be an older copy, and the node has not learned the cluster's term yet.
     var isOldCopy = false
+    /// Highest term that a lost entry can have while the node rejoins; `UInt64.max` after a rollback.
+    var lossTerm: UInt64 = 0
+    /// See `LogStore.committed`.
+    var committed: LogPoint = .zero
+    /// See `LogStore.resumedAt`.
+    var resumedAt: LogPoint = .zero
+    /// See `LogStore.isKnownCopy`.
+    var isKnownCopy = false
+    /// See `LogStore.laterMembers`.
+    var laterMembers: [UInt32] = []
 
     mutating func recordOldCopy() {
         isOldCopy = true
+        lossTerm = .max
         recordLoss()
     }
 
+    /// Records a possible loss. No acknowledged entry has a higher term than the saved one.
     mutating func recordLoss() {
+        lossTerm = max(lossTerm, term)
         isRejoining = true
         lossCount += 1
     }
@@ -115,6 +129,12 @@ struct LogState: Equatable, Sendable {
         writer.uint32(isOldCopy ? 1 : 0)
         writer.uint32(isBootEpochUnseen ? 1 : 0)
         bootEpochs.encode(into: &writer)
+        writer.uint64(lossTerm)
+        writer.logPoint(committed)
+        writer.logPoint(resumedAt)
+        writer.uint8(isKnownCopy ? 1 : 0)
+        writer.uint8(UInt8(laterMembers.count))
+        for member in laterMembers { writer.uint32(member) }
         writer.bytes([UInt8](repeating: 0, count: LogState.slotSize - writer.count))
         writer.patch(writer.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)
         return writer.finish()
@@ -165,6 +185,13 @@ struct LogState: Equatable, Sendable {
         state.isOldCopy = try reader.uint32() == 1
         state.isBootEpochUnseen = try reader.uint32() == 1
         state.bootEpochs = try BootEpochs(reading: &reader)
+        state.lossTerm = try reader.uint64()
+        state.committed = try reader.logPoint()
+        state.resumedAt = try reader.logPoint()
+        state.isKnownCopy = try reader.uint8() == 1
+        let memberCount = try reader.uint8()
+        guard memberCount <= maximumLaterMembers else { throw .badValue("later members", Int64(memberCount)) }
+        for _ in 0..<memberCount { state.laterMembers.append(try reader.uint32()) }
         guard state.baseEpoch <= state.epoch, state.logStart > 0 else {
             throw .badValue("base epoch", Int64(state.baseEpoch))
         }
@@ -173,7 +200,7 @@ struct LogState: Equatable, Sendable {
 }
 
 extension ByteWriter {
-    fileprivate mutating func logPoint(_ point: LogPoint) {
+    package mutating func logPoint(_ point: LogPoint) {
         uint64(point.index)
         uint64(point.term)
         uint64(point.chain)
@@ -181,7 +208,7 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    fileprivate mutating func logPoint() throws(DecodeError) -> LogPoint {
+    package mutating func logPoint() throws(DecodeError) -> LogPoint {
         LogPoint(index: try uint64(), term: try uint64(), chain: try uint64())
     }
 }

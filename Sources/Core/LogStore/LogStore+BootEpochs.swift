@@ -5,15 +5,23 @@ extension LogStore {
     package var bootEpochs: BootEpochs { state.bootEpochs }
     /// Whether the data may be an older copy, so that the node may have been in a higher term than the saved one.
     package var isOldCopy: Bool { state.isOldCopy }
+    /// Whether the directory is certainly a copy, so that the addresses in its log may belong to the original cluster.
+    package var isKnownCopy: Bool { state.isKnownCopy }
+    /// Members that peers with newer logs have reported to this old copy. Empty once it has rejoined.
+    package var laterMembers: [UInt32] { state.laterMembers }
 
     /// Begins a boot epoch for this start of the process, and makes it durable. Blocking. Detects an old copy if:
     /// - The state file was recreated since the last start. The log itself never replaces this file.
     /// - The state file was overwritten by an older one, so that a marker file names a later boot epoch.
-    package func recordBootEpoch() throws(LogStoreError) {
+    ///
+    /// With `assumesOldCopy`, the directory counts as an old copy without such evidence.
+    package func recordBootEpoch(assumesOldCopy: Bool = false) throws(LogStoreError) {
         let creationTime = disk.creationTime(stateFile)
         let isReplaced = creationTime != state.creationTime && creationTime != 0 && state.creationTime != 0
         let markers = try wrapDiskError { () throws(DiskError) in try disk.bootMarkers(in: directory) }
-        if isReplaced || markers.contains(where: { $0 > state.bootEpochs.newestNumber }) { state.recordOldCopy() }
+        let isCopy = isReplaced || markers.contains { $0 > state.bootEpochs.newestNumber }
+        if isCopy { state.isKnownCopy = true }
+        if isCopy || assumesOldCopy { state.recordOldCopy() }
         state.creationTime = creationTime
         if !state.isBootEpochUnseen { state.bootEpochs.add(tag: entropy()) }
         state.isBootEpochUnseen = true
@@ -48,8 +56,21 @@ extension LogStore {
     /// peer remembers them.
     package func recordOldCopy(start: BootEpochs.Start?, lossCount: UInt64) -> [DiskOperation] {
         state.lossCount = max(state.lossCount, lossCount)
+        state.isKnownCopy = true
         state.recordOldCopy()
         state.bootEpochs.add(tag: entropy(), after: start)
+        return saveState()
+    }
+
+    /// Adds to `laterMembers`. Returns no operations if nothing has changed.
+    package func remember(laterMembers members: [UInt32]) -> [DiskOperation] {
+        let all = Array(Set(laterMembers + members).sorted().prefix(LogState.maximumLaterMembers))
+        return exchange(&state.laterMembers, with: all) == all ? [] : saveState()
+    }
+
+    /// Clears `isKnownCopy`, because no address from before the copy is in use any more.
+    package func endKnownCopy() -> [DiskOperation] {
+        state.isKnownCopy = false
         return saveState()
     }
 

@@ -32,6 +32,8 @@ package final class LogStore {
     package internal(set) var flushedIndex: UInt64 = 0
     /// Whether the last segment has writes without a sync after them.
     var hasUnsyncedWrites = false
+    /// Whether `committed` has changed since the last `TailHint`.
+    var isHintOutdated = false
     /// Index of the first entry that the latest truncation removed, while writes from before the truncation may still
     /// be pending. Nil once a new entry with this index is durable.
     var firstTruncatedIndex: UInt64?
@@ -61,6 +63,8 @@ package final class LogStore {
     package var vote: UInt32? { state.vote }
     package var isRejoining: Bool { state.isRejoining }
     package var lossCount: UInt64 { state.lossCount }
+    /// Highest term that a lost entry can have while the node rejoins; `UInt64.max` after a rollback.
+    package var lossTerm: UInt64 { state.lossTerm }
     /// Snapshot in use; nil if there is none.
     package var newestSnapshot: SnapshotMetadata? { snapshots.current }
     /// Damaged entries that are neither repaired nor removed, ascending.
@@ -102,6 +106,16 @@ package final class LogStore {
 
     package func endRejoining() -> [DiskOperation] {
         state.isRejoining = false
+        state.lossTerm = 0
+        state.laterMembers = []
+        return saveState()
+    }
+
+    /// First entry that was committed after an operator last accepted a loss; `.zero` if that never happened.
+    package var resumedAt: LogPoint { state.resumedAt }
+
+    package func saveResumption(index: UInt64, term: UInt64) -> [DiskOperation] {
+        state.resumedAt = LogPoint(index: index, term: term, chain: chain(at: index) ?? 0)
         return saveState()
     }
 

@@ -67,23 +67,37 @@ extension Node {
     package static func open(
         _ environment: NodeEnvironment, identity: NodeIdentity
     ) throws(NodeError) -> (node: Node, findings: [RecoveryFinding]) {
+        let peers = environment.settings.peers
+        // No other node can have a copy of the log.
+        let isAlone = { (log: RecoveredLog) in
+            newestConfiguration(of: log, identity).membership == Membership(voters: [identity.node.rawValue])
+                && peers.allSatisfy { $0 == identity.node.rawValue }
+        }
         let opened: (store: LogStore, recovered: RecoveredLog)
         do {
             opened = try LogStore.open(
                 environment.disk, directory: groupDirectory, settings: environment.settings.log,
-                entropy: environment.entropy.next, formats: .broker, mayLoseEnd: { !isSoleVoter($0, identity) })
+                entropy: environment.entropy.next, formats: .broker, mayLoseEnd: { !isAlone($0) })
         } catch {
             throw .log(error)
         }
-        if let damaged = opened.recovered.damaged.first, isSoleVoter(opened.recovered, identity) {
+        if let damaged = opened.recovered.damaged.first, isAlone(opened.recovered) {
             throw .unreadableEntry(index: damaged.first, damaged.description)
         }
-        if let missing = opened.recovered.missingState, isSoleVoter(opened.recovered, identity) { throw .log(missing) }
+        if let missing = opened.recovered.missingState, isAlone(opened.recovered) { throw .log(missing) }
         guard !RaftMessage.isTooFar(opened.store.term, aheadOf: opened.store.lastTerm) else {
             throw .impossibleTerm(opened.store.term, ofLastEntry: opened.store.lastTerm)
         }
+        // A single node cannot wait for a copy, so it cuts a torn tail even if that was committed.
+        if isAlone(opened.recovered), opened.store.committed.index > opened.store.lastIndex {
+            opened.store.recordCommit(index: opened.store.lastIndex, term: opened.store.lastTerm)
+        }
+        // A sole voter could lead without meeting the peers that would recognise it as an old copy.
+        let newest = newestConfiguration(of: opened.recovered, identity)
+        let isFirstStart = newest.records.isEmpty && opened.store.vote == nil
+        let mayHaveGrown = newest.membership.voters == [identity.node.rawValue] && !isAlone(opened.recovered)
         do {
-            try opened.store.recordBootEpoch()
+            try opened.store.recordBootEpoch(assumesOldCopy: mayHaveGrown && !isFirstStart)
         } catch {
             throw .log(error)
         }
@@ -95,8 +109,8 @@ extension Node {
         return (node, opened.recovered.findings)
     }
 
-    /// Whether this node is the only voter, so that no other node has copies of its log.
-    private static func isSoleVoter(_ recovered: RecoveredLog, _ identity: NodeIdentity) -> Bool {
+    private static func newestConfiguration(of recovered: RecoveredLog, _ identity: NodeIdentity) -> GroupConfiguration
+    {
         var history = ConfigurationLog(base: identity.membership)
         do throws(DecodeError) {
             if let snapshot = recovered.snapshot {
@@ -107,9 +121,9 @@ extension Node {
             }
         } catch {
             // A configuration cannot be decoded. `restore` will report the error.
-            return true
+            return history.newest
         }
-        return history.newest.membership.voters == [identity.node.rawValue]
+        return history.newest
     }
 
     static func restore(
@@ -133,13 +147,15 @@ extension Node {
         let base = log.base
         // Without a snapshot, nothing is applied yet: the log begins with entry 1, or a peer must send a snapshot.
         let applied = recovered.snapshot?.index ?? base.index
-        let state = RestoredState(
+        var state = RestoredState(
             term: recovered.term, vote: recovered.vote, snapshot: Position(index: base.index, term: base.term),
             runs: recovered.runs.map { TermRun(term: $0.term, first: $0.first) }, lastIndex: recovered.lastIndex,
             baseMembership: history.entry(at: base.index).configuration.membership,
             // Leave out the snapshot's configurations from after the log's end: their entries will arrive again.
             memberships: history.memberships(after: base.index, through: recovered.lastIndex),
             commit: min(applied, recovered.lastIndex), isRejoining: log.isRejoining, lossCount: log.lossCount)
+        state.lossTerm = log.lossTerm
+        state.knownCommit = log.committed.position
         return RestoredReplica(
             raft: state, log: log, broker: broker, lastTimestamp: broker.clock, appliedIndex: applied,
             configurations: history, snapshot: recovered.snapshot, lacksState: recovered.missingState != nil)

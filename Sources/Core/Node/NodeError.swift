@@ -11,6 +11,8 @@ package enum NodeError: Error, Sendable {
     case log(LogStoreError)
     /// This log and another node's differ in committed entries: their chain checksums are different.
     case divergence(index: UInt64, chainBefore: UInt64, chainSent: UInt64)
+    /// The log of `peer`, which the cluster follows, differs at `index` from an entry that is committed here.
+    case committedConflict(index: UInt64, peer: NodeID)
     /// An entry whose checksums are right, but whose contents cannot be decoded.
     case undecodableEntry(index: UInt64, DecodeError)
     /// An entry cannot be applied. `kind` is the kind of its command.
@@ -23,6 +25,8 @@ package enum NodeError: Error, Sendable {
     case restartAfterRepair(first: UInt64, last: UInt64)
     /// The log now begins after entry `through`, to leave out damaged entries that the other nodes have deleted.
     case damageSkipped(through: UInt64)
+    /// The log now ends before the damaged entry `first`, which could not be repaired.
+    case damageCut(first: UInt64)
     /// The segment that begins with entry `first` has damaged entry headers, and no intact index file. Only the
     /// recovery at the next start can tell which entries need copies.
     case damageWithoutIndex(first: UInt64)
@@ -44,7 +48,7 @@ extension NodeError {
     /// Whether the process should start again at once: the next start continues or completes a repair.
     package var requiresRestart: Bool {
         switch self {
-        case .restartAfterRepair, .damageSkipped, .damageWithoutIndex, .stateFetched: true
+        case .restartAfterRepair, .damageSkipped, .damageCut, .damageWithoutIndex, .stateFetched: true
         default: false
         }
     }
@@ -64,6 +68,14 @@ extension NodeError: CustomStringConvertible {
         case .divergence(let index, let before, let sent):
             "log diverged: the entry sent for index \(index) with chain checksum \(String(sent, radix: 16)) does not "
                 + "continue ours, \(String(before, radix: 16))"
+        case .committedConflict(let index, let peer):
+            """
+            entry \(index) is committed here, but node \(peer) has another one. This directory may have the only copy \
+            of acknowledged records, so its log is not changed. To read them, run 'holdfast recover --salvage \
+            --data DIR --to NEW'. Then replace the node with an empty directory
+            """
+        case .damageCut(let first):
+            "the damaged entry \(first) cannot be repaired; the log ends before it now, and the node starts again"
         case .undecodableEntry(let index, let error): "entry \(index) cannot be decoded: \(error)"
         case .machine(let fault, let entry, let kind):
             "log entry \(entry.index) (term \(entry.term), kind \(Command.name(ofKind: kind))) cannot be applied: "
@@ -71,7 +83,8 @@ extension NodeError: CustomStringConvertible {
                 + "skip-entry', and use --entry \(entry.text)"
         case .unreadableEntry(let index, let reason): "entry \(index) cannot be read: \(reason)"
         case .noCopyLeft(let group, let first, let last):
-            "group \(group.rawValue): entries \(first) to \(last) are damaged here, and no member has a copy of them"
+            "group \(group.rawValue): entries \(first) to \(last) are damaged here, and no member has a copy of them. "
+                + "To go on without them, see 'holdfast help recover'"
         case .restartAfterRepair(let first, let last):
             "entries \(first) to \(last) are repaired; the node starts again, to take over what they say"
         case .damageSkipped(let end):

@@ -6,6 +6,8 @@ import HoldfastRaft
 /// Settings of one node. Sizes are in bytes.
 package struct NodeSettings: Sendable {
     package var advertisement = Advertisement()
+    /// Nodes that the setting `peers` names. They may have become members after a copy of this node's data was made.
+    package var peers: [MemberID] = []
     /// Cluster levels that this node supports. Only tests of upgrades set another range.
     package var levels = ClusterLevel.supported
     package var raft = RaftSettings()

@@ -48,7 +48,7 @@ package struct NodeStatus: Sendable {
     /// Whether clients can use this node: it leads or is in sync, and the other nodes know its address.
     package let isReady: Bool
     /// Whether the node still lacks entries that it had acknowledged and then lost. Until it has them again, its vote
-    /// counts only if all voters vote for the same candidate.
+    /// is marked; see `VoteTally`.
     package let isRejoining: Bool
     /// Free space on this node's disk; nil before the first reading.
     package let diskSpace: SpaceReport?

@@ -43,6 +43,7 @@ extension PeerFrame {
                 request: try reader.bytes(reader.remaining))
         case .hello: .hello(try Hello(reading: &reader))
         case .bootEpochs: .bootEpochs(try BootEpochReport(reading: &reader))
+        case .lossAccepted: .lossAccepted(try PossibleLoss(reading: &reader))
         case .voters: .voters(try VoterStatus(reading: &reader))
         case .level: .level(ClusterLevel(rawValue: try reader.uint16()))
         case .relay:
@@ -105,7 +106,9 @@ extension PeerFrame {
     }
 
     private static func voteRequest(_ reader: inout ByteReader) throws(DecodeError) -> VoteRequest {
-        VoteRequest(term: try reader.uint64(), last: try position(&reader), isTransfer: try reader.read())
+        VoteRequest(
+            term: try reader.uint64(), last: try position(&reader), isTransfer: try reader.read(),
+            ledLastTerm: try reader.read())
     }
 
     private static func voteReply(_ reader: inout ByteReader) throws(DecodeError) -> VoteReply {

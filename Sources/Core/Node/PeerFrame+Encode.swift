@@ -26,6 +26,7 @@ extension PeerFrame {
             writer.payload(reply)
         case .hello(let hello): hello.encode(into: &writer.bytes)
         case .bootEpochs(let report): report.encode(into: &writer)
+        case .lossAccepted(let loss): loss.encode(into: &writer.bytes)
         case .voters(let status): status.encode(into: &writer.bytes)
         case .level(let level): writer.bytes.uint16(level.rawValue)
         case .relay(let position, let message):
@@ -77,6 +78,7 @@ extension PeerFrame {
         case .forwardReply: .forwardReply
         case .hello: .hello
         case .bootEpochs: .bootEpochs
+        case .lossAccepted: .lossAccepted
         case .level: .level
         case .relay: .relay
         case .notMember: .notMember
@@ -118,6 +120,7 @@ extension PeerFrame {
             writer.bytes.uint64(request.term)
             writer.position(request.last)
             writer.bytes.uint8(request.isTransfer ? 1 : 0)
+            writer.bytes.uint8(request.ledLastTerm ? 1 : 0)
         case .preVoteReply(let reply), .voteReply(let reply):
             writer.bytes.uint64(reply.term)
             writer.bytes.uint8((reply.isGranted ? 1 : 0) | (reply.isRejoining ? 2 : 0))

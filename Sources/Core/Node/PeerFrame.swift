@@ -42,6 +42,8 @@ enum PeerFrame {
     /// The configuration at this log index records another data directory for the receiver's id.
     case incarnationMismatch(configuration: UInt64)
     case bootEpochs(BootEpochReport)
+    /// An operator has accepted this loss at the sender.
+    case lossAccepted(PossibleLoss)
     /// The cluster's level, for a receiver that does not support it.
     case level(ClusterLevel)
     /// Message of the relay, which carries the streams of a node's proxy to the leader.
@@ -55,6 +57,14 @@ enum PeerFrame {
         case .snapshotPart(let term, _, _, _, _): term
         case .bootEpochs(let report): report.term
         default: 0
+        }
+    }
+
+    /// Whether the frame could do harm if its sender runs from an old copy.
+    var reliesOnSendersLog: Bool {
+        switch self {
+        case .raft, .snapshotOffer, .notMember, .incarnationMismatch: true
+        default: false
         }
     }
 
@@ -78,7 +88,7 @@ enum PeerFrameKind: UInt8 {
     case forward = 32
     case forwardReply, snapshotRead, snapshotPart
     case hello = 37
-    case notMember, incarnationMismatch, bootEpochs, level, relay
+    case notMember, incarnationMismatch, bootEpochs, level, relay, lossAccepted
     case repairRead = 48
     case repairEntries, repairAbsent, repairDamaged, chain, clock, space, voters, stateSamples
     case clockRequest = 60

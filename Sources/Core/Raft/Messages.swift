@@ -21,18 +21,21 @@ package struct VoteRequest: Hashable, Sendable {
     /// True if the leader told the sender to campaign (thesis §3.10). If false, members that still hear from a leader
     /// ignore the request.
     package var isTransfer: Bool
+    /// True if the sender was the leader of `last.term`, and certainly still has every entry of that term.
+    package var ledLastTerm: Bool
 
-    package init(term: Term, last: Position, isTransfer: Bool) {
+    package init(term: Term, last: Position, isTransfer: Bool, ledLastTerm: Bool = false) {
         self.term = term
         self.last = last
         self.isTransfer = isTransfer
+        self.ledLastTerm = ledLastTerm
     }
 }
 
 package struct VoteReply: Hashable, Sendable {
     package var term: Term
     package var isGranted: Bool
-    /// True if the sender may lack entries that it once acknowledged; see `VoteTally`.
+    /// True if the sender may have lost acknowledged entries that the candidate lacks; see `VoteTally`.
     package var isRejoining: Bool
 
     package init(term: Term, isGranted: Bool, isRejoining: Bool = false) {

@@ -22,6 +22,8 @@ package enum RaftOutput: Hashable, Sendable {
     case readFailed(id: UInt64)
     /// This member has recovered its lost entries. Persist this, or the member must catch up again after a restart.
     case rejoined
+    /// The leader's entry at `index` differs from a committed entry of this log. The caller must stop the member.
+    case conflict(index: LogIndex, leader: MemberID)
     case role(RoleChange)
 }
 

@@ -4,7 +4,7 @@ package typealias Term = UInt64
 package typealias MemberID = UInt32
 
 /// Index and term of a log entry, which identify it. The first entry has index 1; `zero` is the position before it.
-package struct Position: Hashable, Sendable {
+package struct Position: Hashable, Comparable, Sendable {
     package var index: LogIndex
     package var term: Term
 
@@ -14,6 +14,11 @@ package struct Position: Hashable, Sendable {
     }
 
     package static let zero = Position(index: 0, term: 0)
+
+    /// Whether a log that ends at `left` is less up to date than one that ends at `right` (paper §5.4.1).
+    package static func < (left: Position, right: Position) -> Bool {
+        left.term == right.term ? left.index < right.index : left.term < right.term
+    }
 }
 
 /// Run of consecutive log entries with the same term. It begins at index `first`, and ends where the next run begins.

@@ -44,6 +44,7 @@ extension Raft {
         guard index <= log.last else { fatalError("commit \(index) above the log: \(description)") }
         machine.commit(through: index)
         outbox.put(.commit(index))
+        raiseKnownCommit()
         finishRejoining()
     }
 }

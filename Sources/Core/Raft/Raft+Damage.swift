@@ -20,7 +20,7 @@ extension Raft {
     /// - stays a follower or leader, and accepts new entries;
     /// - acknowledges only the entries before the damage. A leader does not count its own copies of later entries;
     /// - votes only for a candidate whose log is as new as its own, damaged entries included: it has acknowledged them.
-    ///   If the term of its last entry is a guess, it grants no vote;
+    ///   If the term of its last entry is a guess, it votes only while it rejoins;
     /// - removes entries from its log only if a leader replaces them, because a leader has every committed entry.
     ///
     /// `guessed` has the indexes whose terms were lost on disk, so that this member has guessed them. After a wrong
@@ -44,6 +44,7 @@ extension Raft {
         case .leader: advanceCommit()
         case .follower: if intactIndex > before, verified > before { acknowledge() }
         }
+        raiseKnownCommit()
         finishRejoining()
     }
 

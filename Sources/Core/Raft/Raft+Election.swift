@@ -18,12 +18,13 @@ extension Raft {
             membership.voters.contains(id)
             || memberships.membership(at: machine.committed).voters.contains(id)
             || (mayCampaignAsLearner && membership.learners.contains(id))
+        guard log.lastPosition >= knownCommit else { return false }
         return isEligible && receiving == nil && damagedFrom == nil && !lacksState && !mustNotCampaign
     }
 
-    /// Whether the term of the last entry is known, and not guessed after damage. Without that term, this member cannot
-    /// compare logs, and grants no vote.
-    private var knowsLastTerm: Bool { !isGuess(log.last) }
+    /// False if the term of the last entry is only guessed after damage, because the log may then be newer than it
+    /// seems. The same holds for any rejoining member, whose marked vote is safe nevertheless.
+    private var mayGrantVotes: Bool { !isGuess(log.last) || isRejoining }
 
     private var localPosition: Position {
         return log.lastPosition
@@ -101,12 +102,11 @@ extension Raft {
         role = .preCandidate
         leader = nil
         tally = VoteTally()
-        tally.record(id, isGranted: true, isRejoining: mayLackEntries)
+        recordOwnVote()
         resetElectionTimer()
         announce()
-        guard tally.outcome(voters: membership.voters) != .won else { return becomeCandidate(isTransfer: false) }
-        let request = VoteRequest(term: term + 1, last: log.lastPosition, isTransfer: false)
-        for voter in otherVoters { send(.preVoteRequest(request), to: voter) }
+        guard electionOutcome != .won else { return becomeCandidate(isTransfer: false) }
+        requestVotes(of: otherVoters)
     }
 
     /// Starts an election in a new term. This member's own vote counts once it is on disk. The timeout doubles from the
@@ -120,8 +120,7 @@ extension Raft {
         campaignCount += 1
         electionTimeout <<= min(max(campaignCount - 2, 0), Self.maximumTimeoutDoublings)
         announce()
-        let request = VoteRequest(term: term, last: log.lastPosition, isTransfer: isTransfer)
-        for voter in otherVoters { send(.voteRequest(request), to: voter) }
+        requestVotes(of: otherVoters, isTransfer: isTransfer)
     }
 
     /// Makes this member the leader, and appends a no-op entry. Committing the no-op also commits all earlier entries
@@ -137,6 +136,7 @@ extension Raft {
         commitTimes = CommitTimes()
         peers = membership.others(than: id).map { Peer(id: $0, progress: Progress(next: noop)) }
         reads = ReadQueue()
+        ledLastTerm = true
         endRejoining()
         announce()
         log.append(count: 1, term: term)
@@ -156,20 +156,32 @@ extension Raft {
 
     // MARK: Votes
 
+    private func voteRequest(isTransfer: Bool = false) -> VoteRequest {
+        VoteRequest(
+            term: role == .preCandidate ? term + 1 : term, last: log.lastPosition, isTransfer: isTransfer,
+            ledLastTerm: ledLastTerm)
+    }
+
+    private mutating func requestVotes(of nodes: [MemberID], isTransfer: Bool = false) {
+        let request = voteRequest(isTransfer: isTransfer)
+        for node in nodes { send(role == .preCandidate ? .preVoteRequest(request) : .voteRequest(request), to: node) }
+    }
+
     /// Tells the sender whether this member would vote for it. The reply is not binding: term and vote do not change.
     mutating func stepPreVoteRequest(_ request: VoteRequest, from sender: MemberID) {
         let isFree = request.term > term || canVote(for: sender)
-        let isGranted = isFree && isUpToDate(request.last) && knowsLastTerm
+        let isGranted = isFree && isUpToDate(request.last) && mayGrantVotes
         if !isUpToDate(request.last) { mayCampaignAsLearner = true }
-        let reply = VoteReply(
-            term: isGranted ? request.term : term, isGranted: isGranted, isRejoining: isGranted && mayLackEntries)
+        let isMarked = isGranted && mayHaveLostEntries(missingFrom: request)
+        let reply = VoteReply(term: isGranted ? request.term : term, isGranted: isGranted, isRejoining: isMarked)
         send(.preVoteReply(reply), to: sender)
     }
 
     mutating func stepVoteRequest(_ request: VoteRequest, from sender: MemberID) {
-        let isGranted = canVote(for: sender) && isUpToDate(request.last) && knowsLastTerm
+        let isGranted = canVote(for: sender) && isUpToDate(request.last) && mayGrantVotes
         if isGranted { castVote(for: sender) }
-        let reply = VoteReply(term: term, isGranted: isGranted, isRejoining: isGranted && mayLackEntries)
+        let isMarked = isGranted && mayHaveLostEntries(missingFrom: request)
+        let reply = VoteReply(term: term, isGranted: isGranted, isRejoining: isMarked)
         send(.voteReply(reply), to: sender)
     }
 
@@ -177,10 +189,10 @@ extension Raft {
         return vote == candidate || (vote == nil && leader == nil)
     }
 
-    /// True if a candidate's log is at least as up to date as this log, including unflushed entries (paper §5.4.1).
+    /// True if a candidate's log is at least as up to date as this log, including unflushed entries (paper §5.4.1),
+    /// and lost entries that are known to be committed.
     private func isUpToDate(_ last: Position) -> Bool {
-        let mine = localPosition
-        return last.term > mine.term || (last.term == mine.term && last.index >= mine.index)
+        return last >= max(localPosition, knownCommit)
     }
 
     private mutating func castVote(for candidate: MemberID) {
@@ -196,18 +208,32 @@ extension Raft {
 
     mutating func stepPreVoteReply(_ reply: VoteReply, from sender: MemberID) {
         guard role == .preCandidate, !reply.isGranted || reply.term == term + 1 else { return }
-        tally.record(sender, isGranted: reply.isGranted, isRejoining: reply.isRejoining)
+        recordVote(of: sender, isGranted: reply.isGranted, isMarked: reply.isRejoining)
         evaluateVotes()
     }
 
     mutating func stepVoteReply(_ reply: VoteReply, from sender: MemberID) {
         guard role == .candidate else { return }
-        tally.record(sender, isGranted: reply.isGranted, isRejoining: reply.isRejoining)
+        recordVote(of: sender, isGranted: reply.isGranted, isMarked: reply.isRejoining)
         evaluateVotes()
     }
 
+    mutating func recordOwnVote() {
+        recordVote(of: id, isGranted: true, isMarked: mayHaveLostEntries(missingFrom: voteRequest()))
+    }
+
+    /// Counts a vote. The witnesses that are not voters are asked only after the first marked vote.
+    private mutating func recordVote(of node: MemberID, isGranted: Bool, isMarked: Bool) {
+        if isMarked, tally.rejoining.isEmpty {
+            requestVotes(of: witnesses.filter { $0 != id && !membership.voters.contains($0) })
+        }
+        tally.record(node, isGranted: isGranted, isRejoining: isMarked)
+    }
+
+    private var electionOutcome: VoteTally.Outcome { tally.outcome(voters: membership.voters, witnesses: witnesses) }
+
     mutating func evaluateVotes() {
-        switch tally.outcome(voters: membership.voters) {
+        switch electionOutcome {
         case .pending: break
         case .won: if role == .preCandidate { becomeCandidate(isTransfer: false) } else { becomeLeader() }
         case .lost: becomeFollower(term: term, leader: nil)

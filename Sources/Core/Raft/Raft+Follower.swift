@@ -4,6 +4,9 @@ extension Raft {
     mutating func stepAppend(_ request: AppendRequest, from sender: MemberID) {
         // The snapshot being fetched will replace the log. Entries accepted now would be lost.
         guard receiving == nil else { return }
+        if let theirs = request.lastPosition(atOrBelow: protectedIndex), reportsConflict(with: theirs, of: sender) {
+            return
+        }
         let committed = machine.committed
         let isPreviousKnown = log.contains(request.previous) && !isGuess(request.previous.index)
         // Both logs are equal up to the commit index, even if the terms seem to differ: if the disk has lost an entry's
@@ -23,7 +26,6 @@ extension Raft {
             verified = max(verified, committed)
             return acknowledge()
         }
-        checkCommitted(against: request)
         let start = max(request.previous.index, committed) + 1
         if let first = firstPossibleDifference(from: start, request) {
             guard first > verified else { return }
@@ -39,23 +41,29 @@ extension Raft {
         if request.last <= log.written { acknowledge() }
     }
 
-    /// Ends the process if the leader's log contradicts a committed entry. This is a bug, and continuing could lose
-    /// data.
-    private func checkCommitted(against request: AppendRequest) {
-        let committed = machine.committed
-        // Damaged entries may have guessed terms, so a difference proves nothing.
-        if let damagedFrom, damagedFrom <= committed { return }
-        guard request.previous.index < committed else { return }
-        let theirs = request.runs.last { $0.first <= committed }?.term
-        guard theirs == log.term(at: committed) else {
-            fatalError("truncation below commit refused: \(request) would replace \(description)")
-        }
+    /// Whether `theirs`, an entry of the leader, contradicts an intact entry that is known here to be committed. That
+    /// happens only beyond the fault model, or after an operator has accepted a loss. This log may then have the last
+    /// copy of acknowledged records, so it must not change.
+    mutating func reportsConflict(with theirs: Position, of leader: MemberID) -> Bool {
+        guard theirs.index <= protectedIndex else { return false }
+        // A deleted entry cannot have had a higher term than the later ones.
+        let differs = log.term(at: theirs.index).map { $0 != theirs.term }
+        guard differs ?? (theirs.index <= knownCommit.index && theirs.term > knownCommit.term) else { return false }
+        outbox.put(.conflict(index: theirs.index, leader: leader))
+        return true
+    }
+
+    /// Index of the last intact entry that is known to be committed.
+    private var protectedIndex: LogIndex {
+        let known = log.lastPosition(atOrBelow: knownCommit.index, termAtMost: knownCommit.term)?.index ?? 0
+        return readable(max(machine.committed, known))
     }
 
     private mutating func accept(_ request: AppendRequest, from first: LogIndex) {
         guard first > machine.committed else {
             fatalError("truncation below commit refused: \(request) on \(description)")
         }
+        ledLastTerm = false
         if first <= log.last {
             log.truncate(after: first - 1)
             memberships.truncate(after: first - 1)
@@ -126,11 +134,20 @@ extension Raft {
     mutating func raiseFlushed(to index: LogIndex) {
         let before = log.flushed
         guard log.flush(through: index) else { return }
+        raiseKnownCommit()
         finishRejoining()
         if role == .leader {
             advanceCommit()
         } else if verified > before {
             acknowledge()
         }
+    }
+}
+
+extension AppendRequest {
+    /// The last position up to `index` that this request shows of the leader's log; nil if it begins later.
+    fileprivate func lastPosition(atOrBelow index: LogIndex) -> Position? {
+        guard previous.index <= index else { return nil }
+        return Position(index: min(index, last), term: runs.last { $0.first <= index }?.term ?? previous.term)
     }
 }

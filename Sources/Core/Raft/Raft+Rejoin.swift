@@ -1,19 +1,58 @@
-// Rejoining: a member may lack entries that it has acknowledged, because of damage or a crash of the machine. Until it
-// has them again, its vote counts only in a unanimous election. See `RelaxedCommit.md`.
+// Rejoining: a member may lack entries that it has acknowledged, after damage, a rollback or a crash of the machine.
+// Until it has them again, it never helps elect a leader that may lack them. `LostEntries.md` explains the rule, and
+// `cluster/tools/model/voting.m` checks it.
+
+extension Membership {
+    /// Nodes that may have the entries which a voter has lost, ascending. A lost entry may have promoted a learner.
+    /// With fewer than three voters, one of them can even commit changes that no other member sees, so
+    /// `possibleMembers` are witnesses, too.
+    package func witnesses(possibleMembers: [MemberID]) -> [MemberID] {
+        let outsiders = voters.count < 3 ? possibleMembers : []
+        return Set(voters + learners + outsiders).sorted()
+    }
+}
 
 extension Raft {
-    var mayLackEntries: Bool {
-        return isRejoining
+    /// Nodes whose votes a candidate needs if it has no majority of unmarked votes. See `VoteTally`.
+    package var witnesses: [MemberID] {
+        membership.witnesses(possibleMembers: possibleMembers).filter { !waivedWitnesses.contains($0) }
     }
 
-    /// Reports that damaged entries were removed from the log, to be replaced by a leader's entries or by a snapshot.
-    /// This member may have acknowledged the removed entries, so it must rejoin. `count` is its total number of such
-    /// losses.
-    package mutating func onLoss(lossCount count: UInt64) {
+    /// Whether this member must mark its vote for `candidate`. No mark is needed if the candidate's log is certainly as
+    /// up to date as this log was before the loss.
+    func mayHaveLostEntries(missingFrom candidate: VoteRequest) -> Bool {
+        guard isRejoining else { return false }
+        return candidate.last.term < lossTerm || candidate.last.term == lossTerm && !candidate.ledLastTerm
+    }
+
+    /// Reports that this member may have lost acknowledged entries, of terms up to `term`. `count` is its total number
+    /// of such losses.
+    package mutating func onLoss(lossCount count: UInt64, upTo term: Term) {
         isRejoining = true
         lossCount = count
+        lossTerm = term
+        ledLastTerm = false
         rejoinGoal = nil
     }
+
+    mutating func raiseKnownCommit() {
+        let index = min(machine.committed, intactIndex)
+        if let term = log.term(at: index) { knownCommit = max(knownCommit, Position(index: index, term: term)) }
+    }
+
+    /// Last entry of the log before any damage, flushed or not.
+    package var lastIntactPosition: Position {
+        log.lastPosition(atOrBelow: readable(log.last), termAtMost: .max) ?? log.base
+    }
+
+    /// First entry of the current term that the log has, once it is committed; otherwise nil.
+    package var committedTermStart: Position? {
+        guard let run = log.runs.last, run.term == term, run.first <= machine.committed else { return nil }
+        return Position(index: run.first, term: term)
+    }
+
+    /// Forgets that the lost entries were committed, so that a log without them can win. Only an operator decides this.
+    package mutating func acceptLossOfCommittedEntries() { knownCommit = min(knownCommit, lastIntactPosition) }
 
     /// Makes this member a follower without a leader, at least in term `newTerm`. For a member that runs from an older
     /// copy of its data, and so may have forgotten terms.

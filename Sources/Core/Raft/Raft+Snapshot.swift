@@ -39,7 +39,7 @@ extension Raft {
     package var isReceivingSnapshot: Bool { receiving != nil }
 
     mutating func stepSnapshot(_ offer: SnapshotOffer, from sender: MemberID) {
-        guard receiving == nil else { return }
+        guard receiving == nil, !reportsConflict(with: offer.position, of: sender) else { return }
         if log.contains(offer.position) {
             verified = max(verified, offer.position.index)
             commit(through: offer.position.index)
@@ -64,6 +64,7 @@ extension Raft {
             fatalError("installed \(position), asked for another: \(description)")
         }
         receiving = nil
+        ledLastTerm = false
         log.reset(to: position)
         memberships = MembershipHistory(base: installed, entries: [], after: position.index)
         machine = ApplyCursors(snapshot: position.index)

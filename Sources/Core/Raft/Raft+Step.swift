@@ -15,7 +15,8 @@ extension Raft {
     /// True for messages that must have no effect:
     ///
     /// - messages from id 0, or from this member itself;
-    /// - replies from nodes that are not members. Their requests are accepted: the membership may be old (paper §6);
+    /// - replies from nodes that are not members, except for the votes of witnesses. Their requests are accepted: the
+    ///   membership may be old (paper §6);
     /// - vote requests of a higher term while this member hears a leader, unless that leader has told the sender to
     ///   campaign (paper §6, thesis §4.2.3).
     private func shouldIgnore(_ message: RaftMessage, from sender: MemberID) -> Bool {
@@ -23,6 +24,7 @@ extension Raft {
         switch message {
         case .voteRequest(let request): return !request.isTransfer && hasActiveLeader && message.term > term
         case .preVoteRequest: return hasActiveLeader && message.term > term
+        case .preVoteReply, .voteReply: return !membership.contains(sender) && !witnesses.contains(sender)
         default: return message.isReply && !membership.contains(sender)
         }
     }

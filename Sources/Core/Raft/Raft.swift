@@ -33,8 +33,8 @@ package struct Raft: ~Copyable, Sendable {
     /// Number of elections that this member has started since it last had a leader.
     var campaignCount = 0
     var tally = VoteTally()
-    /// Set when a candidate with an older log asks for a pre-vote. Cleared when a leader is known. See `isPromotable`.
-    var mayCampaignAsLearner = false
+    /// Set when a voter turns out to have an older log. Cleared when a leader is known. See `isPromotable`.
+    package var mayCampaignAsLearner = false
 
     /// Index of the first log entry that cannot be read from disk; nil if all are readable. See `Raft+Damage.swift`.
     var damagedFrom: LogIndex?
@@ -56,6 +56,16 @@ package struct Raft: ~Copyable, Sendable {
     /// True if the log may lack entries that this member has reported as written. See `Raft+Rejoin.swift`.
     package internal(set) var isRejoining: Bool
     package internal(set) var lossCount: UInt64
+    /// Highest term that a lost entry can have; `Term.max` after a rollback, which also loses terms.
+    var lossTerm: Term
+    /// True if this process has led the term of the last entry, and the log has not changed since.
+    var ledLastTerm = false
+    /// Last entry that this member has known to be committed while it was on disk here. The log may have lost it.
+    package internal(set) var knownCommit: Position
+    /// Set by the caller: nodes that may be members although the log does not say so. See `Membership.witnesses`.
+    package var possibleMembers: [MemberID] = []
+    /// Set by the caller: witnesses whose votes are not awaited, because they are empty or an operator has said so.
+    package var waivedWitnesses: [MemberID] = []
     /// Catch-up target: rejoining ends when all entries up to this index are committed and on disk here. Nil until the
     /// leader sends it.
     package internal(set) var rejoinGoal: LogIndex?
@@ -101,6 +111,8 @@ package struct Raft: ~Copyable, Sendable {
         vote = restored.vote
         isRejoining = restored.isRejoining
         lossCount = restored.lossCount
+        lossTerm = restored.lossTerm
+        knownCommit = restored.knownCommit
         announced = RoleChange(role: .follower, term: restored.term, leader: nil)
         random = SplitMix64(seed: seed)
         resetElectionTimer()
@@ -196,7 +208,7 @@ extension Raft {
         defer { finishInput() }
         outbox.onSaved(term: term, vote: vote)
         guard role == .candidate, outbox.isSaved else { return }
-        tally.record(id, isGranted: true, isRejoining: mayLackEntries)
+        recordOwnVote()
         evaluateVotes()
     }
 

@@ -59,6 +59,10 @@ package struct RestoredState: Hashable, Sendable {
     package var isRejoining: Bool
     /// Number of times that this member has lost entries that it had reported as written.
     package var lossCount: UInt64
+    /// See `Raft.lossTerm`.
+    package var lossTerm = Term.max
+    /// See `Raft.knownCommit`.
+    package var knownCommit = Position.zero
 
     package init(
         term: Term, vote: MemberID?, snapshot: Position, runs: [TermRun], lastIndex: LogIndex,

@@ -160,6 +160,7 @@ struct AdminRoute: Sendable {
         "/cluster/promote": .post(.leader, needs: .administrator) { $0.cluster.change },
         "/cluster/remove": .post(.leader, needs: .administrator) { $0.cluster.change },
         "/cluster/transfer": .post(.leader, needs: .administrator) { $0.cluster.change },
+        "/cluster/accept-loss": .post(.local, needs: .administrator) { $0.cluster.acceptLoss },
         "/cluster/upgrade": .post(.leader, needs: .administrator) { $0.cluster.change },
 
         "/backup/index": .post(.leader, needs: .administrator) { $0.backups.committedIndex },

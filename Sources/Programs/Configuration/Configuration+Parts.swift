@@ -10,6 +10,7 @@ import HoldfastSystemIO
 extension Configuration {
     package var nodeSettings: NodeSettings {
         var settings = NodeSettings()
+        settings.peers = peers.keys.map(\.rawValue).sorted()
         settings.raft.electionTicks = max(electionMilliseconds / settings.tickMilliseconds, 2)
         settings.raft.heartbeatTicks = max(heartbeatMilliseconds / settings.tickMilliseconds, 1)
         settings.raft.checksInvariants = false

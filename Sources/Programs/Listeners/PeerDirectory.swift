@@ -1,5 +1,6 @@
 import HoldfastAccess
 import HoldfastConfiguration
+import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
@@ -27,8 +28,11 @@ package final class PeerDirectory {
         return members.isEmpty ? configuration.peers.keys.sorted() : members.sorted()
     }
 
+    /// Address that this node dials. The log of a copied directory has the addresses of the original cluster, so the
+    /// setting `peers` comes first.
     package func endpoint(of id: NodeID) -> Endpoint? {
-        replica.membership.configuration.record(of: id.rawValue).peer ?? configuration.peers[id]?.endpoint
+        if let named = configuration.peers[id] { return named.endpoint }
+        return replica.log.isKnownCopy ? nil : replica.membership.configuration.record(of: id.rawValue).peer
     }
 
     /// The other members, and whether this node hears each.
@@ -71,8 +75,9 @@ package final class PeerDirectory {
     }
 
     private func updateLinks() {
+        let witnesses = replica.raft.isRejoining ? replica.raft.witnesses.map { NodeID($0) } : []
         links.setPeers(
-            members.compactMap { id in
+            Set(members + witnesses).sorted().compactMap { id in
                 endpoint(of: id).map { PeerAddress(id: id, host: $0.host, port: $0.port) }
             })
     }

@@ -34,7 +34,9 @@ package struct EventLogger {
                 "first": replica.log.firstIndex, "last": replica.log.lastIndex, "term": replica.term,
                 "applied": replica.appliedIndex, "topics": replica.broker.topicCount,
             ])
-        if replica.isOldCopy {
+        if replica.isOldCopy, !replica.log.isKnownCopy {
+            logger.info("this node is the only voter in its log; it leads once its peers have answered")
+        } else if replica.isOldCopy {
             logger.warning("the data directory is a copy and may be out of date; \(Self.oldCopyAdvice)")
         } else if replica.raft.isRejoining {
             logger.warning(
@@ -111,19 +113,8 @@ package struct EventLogger {
         case .rewritten(let bytes): logger.info("records moved out of old segments", ["bytes": bytes])
         case .replacementRefused(let keys):
             logger.info("records were changed while they were being moved", ["partitions": keys.count])
-        case .rejoined:
-            logger.info("node has rejoined: it has all committed entries again", ["applied": replica.appliedIndex])
-        case .oldCopy(let peer, isLate: true):
-            logger.error(
-                "the data directory is an older copy, and was in use before that was known; acknowledged records may "
-                    + "be lost", ["known-by": peer])
-        case .oldCopy(let peer, _):
-            logger.warning("the data directory is an older copy; \(Self.oldCopyAdvice)", ["known-by": peer])
-        case .termLearned(let term): logger.info("the other nodes have answered: rejoining", ["term": term])
-        case .followerLostEntries(let peer, let acknowledged, let last):
-            logger.warning(
-                "a follower has lost entries that it had acknowledged; it must rejoin",
-                ["peer": peer, "acknowledged": acknowledged, "last": last])
+        case .rejoined, .oldCopy, .awaitingWitnesses, .lossAccepted, .termLearned, .followerLostEntries:
+            logRejoinEvent(event)
         case .unknownPeerRefused(let peer):
             let text = "peer uses another data directory than before; its messages are ignored"
             logger.log(configuration.formatsItself ? .warning : .error, text, ["peer": peer])
@@ -135,6 +126,27 @@ package struct EventLogger {
         case .nodeIDInUse:
             logger.error("\(Self.idInUseText): 'holdfast cluster remove --node \(configuration.node)'")
         case .backup(let event): log(event)
+        }
+    }
+
+    private func logRejoinEvent(_ event: ReplicaEvent) {
+        switch event {
+        case .rejoined:
+            logger.info("node has rejoined: it has all committed entries again", ["applied": replica.appliedIndex])
+        case .oldCopy(let peer, isLate: true):
+            logger.error(
+                "the data directory is an older copy, and was in use before that was known; acknowledged records may "
+                    + "be lost", ["known-by": peer])
+        case .oldCopy(let peer, _):
+            logger.warning("the data directory is an older copy; \(Self.oldCopyAdvice)", ["known-by": peer])
+        case .awaitingWitnesses(let loss): logger.warning("this node waits: \(loss)", ["advice": loss.advice])
+        case .lossAccepted(let loss): logger.warning("an operator has accepted a possible loss: \(loss)")
+        case .termLearned(let term): logger.info("the other nodes have answered: rejoining", ["term": term])
+        case .followerLostEntries(let peer, let acknowledged, let last):
+            logger.warning(
+                "a follower has lost entries that it had acknowledged; it must rejoin",
+                ["peer": peer, "acknowledged": acknowledged, "last": last])
+        default: break
         }
     }
 

@@ -145,8 +145,9 @@ package final class SpoolRun: BlockingClient {
         simulation.after(Self.tickMicroseconds) { [weak self] in self?.tick() }
         machine?.tick()
         guard let process else { return }
-        if producers == nil, !process.forwarders.isEmpty { producers = SpoolProducers(process, in: self) }
         if isProducing { producers?.send(perMille: sendPerMille) }
+        // New producers create their topics in this turn, and send from the next one on.
+        if producers == nil, !process.forwarders.isEmpty { producers = SpoolProducers(process, in: self) }
         checking { try producers?.receive() }
         process.turn()
         // Also crash at random times, so that a crash can fall between any two disk operations.

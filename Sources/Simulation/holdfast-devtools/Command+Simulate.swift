@@ -15,6 +15,8 @@ extension Command {
             Flag(switch: "print-plan", "with --seed: print all its choices as a file for --plan, and run nothing"),
             Flag(switch: "first-start", "run empty nodes with auto-format instead, on one thread"),
             Flag(switch: "bucket", "run the failure schedules of the continuous backup instead, on one thread"),
+            Flag(switch: "lost-entries", "run three bare nodes that lose entries and change members, on one thread"),
+            Flag(switch: "power-failures", "stop all nodes in the middle of writes, and count how often two recover"),
             Flag("jobs", "N", "number of threads for --seeds", default: "2"),
             Flag("stop-after", "N", "stop after N failed seeds", default: "10"),
             Flag("link-graph", "N", "run test N of --link-graphs and print every event"),
@@ -87,10 +89,11 @@ extension Command {
         let limit = try arguments.integer("stop-after", in: 1...1_000_000)
         var runs = 0
         var failures = 0
+        var recoveredPairs = 0
         for seed in seeds {
             Progress.show("\(special.title) with seed \(seed)")
             runs += 1
-            guard let violation = special.run(seed: seed, trace: transcript?.add) else { continue }
+            guard let violation = special.run(seed: seed, trace: transcript?.add, &recoveredPairs) else { continue }
             failures += 1
             try Output.printAll("seed \(seed): FAILED: \(violation)\n")
             try Output.printAll("replay: cluster/dev/simulate --\(special.rawValue) --seed \(seed)\n")
@@ -98,6 +101,7 @@ extension Command {
         }
         if let failure = transcript?.failure { throw failure }
         try Output.printAll("\(runs) \(special.title)s, \(failures) failed\n")
+        if special == .powerFailures { try Output.printAll("two nodes were enough after \(recoveredPairs)\n") }
         return failures == 0 ? 0 : 1
     }
 
@@ -144,16 +148,33 @@ extension Command {
 private enum SpecialRun: String, CaseIterable {
     case firstStart = "first-start"
     case bucket
+    case lostEntries = "lost-entries"
+    case powerFailures = "power-failures"
 
-    var title: String { self == .firstStart ? "first start" : "bucket run" }
-
-    /// Returns the first violation; nil if there is none.
-    func run(seed: UInt64, trace: ((UInt64, String, String, String) -> Void)?) -> String? {
-        guard self == .bucket else { return FirstStartRun(seed: seed, trace: trace).run() }
-        for schedule in BucketRun.Schedule.allCases {
-            if let violation = BucketRun(schedule, seed: seed, trace: trace).run() { return violation }
+    var title: String {
+        switch self {
+        case .firstStart: "first start"
+        case .bucket: "bucket run"
+        case .lostEntries: "lost-entries run"
+        case .powerFailures: "power failure"
         }
-        return nil
+    }
+
+    /// Returns the first violation; nil if there is none. Counts the power failures after which two nodes were enough.
+    func run(seed: UInt64, trace: ((UInt64, String, String, String) -> Void)?, _ recoveredPairs: inout Int) -> String? {
+        switch self {
+        case .firstStart: return FirstStartRun(seed: seed, trace: trace).run()
+        case .lostEntries: return LostEntriesRun.run(seed: seed, trace: trace)
+        case .powerFailures:
+            let run = PowerFailureRun(seed: seed, trace: trace)
+            if run.areTwoEnough { recoveredPairs += 1 }
+            return run.violation
+        case .bucket:
+            for schedule in BucketRun.Schedule.allCases {
+                if let violation = BucketRun(schedule, seed: seed, trace: trace).run() { return violation }
+            }
+            return nil
+        }
     }
 }
 

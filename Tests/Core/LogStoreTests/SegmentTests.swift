@@ -198,8 +198,10 @@ import Testing
             added.append(entry)
         }
         let operations = store.append(added)
-        #expect(operations.count == 2)
-        guard case .write(_, let offset, let pieces) = operations[0], case .sync = operations[1] else {
+        #expect(operations.count == 3)
+        guard case .write(_, let offset, let pieces) = operations[0], case .sync = operations[1],
+            case .hint = operations[2]
+        else {
             Issue.record("\(operations)")
             return
         }
@@ -228,7 +230,7 @@ import Testing
             let (operations, isDurable) = store.write([second])
             #expect(store.segments.count == 2 && isDurable)
             let syncs = operations.compactMap { if case .sync(let file) = $0 { file } else { nil } }
-            #expect(syncs == (isSynced ? [] : [left]) + [store.segments[1].file])
+            #expect(syncs == (isSynced ? [] : [left]) + [store.segments[1].file, store.stateFile])
         }
     }
 

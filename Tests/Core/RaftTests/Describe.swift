@@ -42,6 +42,7 @@ enum Describe {
         case .readReady(let id, let index): "read \(id) ready at \(index)"
         case .readFailed(let id): "read \(id) failed"
         case .rejoined: "has again what it had"
+        case .conflict(let index, let leader): "stops: \(leader) contradicts the committed entry \(index)"
         case .role(let change):
             "is \(change.role) in term \(change.term), leader \(change.leader.map(String.init) ?? "none")"
         }
@@ -60,10 +61,10 @@ enum Describe {
     static func message(_ message: RaftMessage) -> String {
         switch message {
         case .preVoteRequest(let request): "t\(request.term) pre-vote? last \(position(request.last))"
-        case .preVoteReply(let reply): "t\(reply.term) pre-vote \(reply.isGranted ? "yes" : "no")"
+        case .preVoteReply(let reply): "t\(reply.term) pre-vote \(vote(reply))"
         case .voteRequest(let request):
             "t\(request.term) vote? last \(position(request.last))\(request.isTransfer ? " by transfer" : "")"
-        case .voteReply(let reply): "t\(reply.term) vote \(reply.isGranted ? "yes" : "no")"
+        case .voteReply(let reply): "t\(reply.term) vote \(vote(reply))"
         case .append(let request): append(request)
         case .appendReply(let reply): "t\(reply.term) \(outcome(reply.outcome))"
         case .heartbeat(let beat): "t\(beat.term) heartbeat commit \(beat.commit) round \(beat.round)"
@@ -73,6 +74,10 @@ enum Describe {
         case .snapshotReply(let reply): "t\(reply.term) installed \(reply.installed)"
         case .timeoutNow(let message): "t\(message.term) timeout now"
         }
+    }
+
+    private static func vote(_ reply: VoteReply) -> String {
+        reply.isRejoining ? "yes, marked" : reply.isGranted ? "yes" : "no"
     }
 
     private static func append(_ request: AppendRequest) -> String {

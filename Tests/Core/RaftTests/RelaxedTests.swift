@@ -128,7 +128,7 @@ import Testing
         for voter in votes.sure { tally.record(voter, isGranted: true) }
         for voter in votes.rejoining { tally.record(voter, isGranted: true, isRejoining: true) }
         for voter in votes.refused { tally.record(voter, isGranted: false, isRejoining: true) }
-        #expect(tally.outcome(voters: [1, 2, 3]) == votes.outcome)
+        #expect(tally.outcome(voters: [1, 2, 3], witnesses: [1, 2, 3]) == votes.outcome)
     }
 
     @Test func aRejoiningMemberMarksItsVote() {

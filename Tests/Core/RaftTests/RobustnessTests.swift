@@ -187,17 +187,16 @@ import Testing
         #expect(outputs(&raft) == [] && raft.lastPosition == Position(index: 4, term: 4))
     }
 
-    @Test func truncationBelowCommitAborts() async {
-        await #expect(processExitsWith: .failure) {
-            let restored = RestoredState(
-                term: 5, vote: nil, snapshot: .zero, runs: [TermRun(term: 3, first: 1)], lastIndex: 4,
-                baseMembership: Membership(voters: [1, 2, 3]), memberships: [])
-            var raft = Raft(id: 1, settings: RaftSettings(), restored: restored, seed: 1)
-            let position = Position(index: 4, term: 3)
-            raft.step(.append(AppendRequest(term: 5, previous: position, last: 4, runs: [], commit: 4)), from: 2)
-            let runs = [TermRun(term: 4, first: 1)]
-            raft.step(.append(AppendRequest(term: 6, previous: .zero, last: 5, runs: runs, commit: 0)), from: 3)
-        }
+    /// Entries up to the commit index are not acknowledged either, if they differ.
+    @Test(arguments: [3, 5] as [LogIndex]) func aLeaderThatContradictsTheCommitIsReported(last: LogIndex) {
+        let restored = RestoredState(
+            term: 6, vote: nil, snapshot: .zero, runs: [TermRun(term: 3, first: 1)], lastIndex: 4,
+            baseMembership: Membership(voters: [1, 2, 3]), memberships: [], commit: 4)
+        var raft = Raft(id: 1, settings: RaftSettings(), restored: restored, seed: 1)
+        let runs = [TermRun(term: 4, first: 1)]
+        raft.step(.append(AppendRequest(term: 6, previous: .zero, last: last, runs: runs, commit: 0)), from: 3)
+        #expect(outputs(&raft).last == .conflict(index: min(last, 4), leader: 3))
+        #expect(raft.lastPosition == Position(index: 4, term: 3))
     }
 
     /// A new member without any membership follows leaders and never campaigns.

@@ -11,6 +11,7 @@ extension Stage {
         case "deliver", "drop", "repeat", "reverse", "cut", "heal", "isolate", "disconnect", "connect", "inject":
             executeNetwork(words[0], rest)
         case "disk", "flush", "loads", "load": executeShell(words[0], rest)
+        case "lose", "roll-back", "store-commit", "peers", "accept-loss": executeLoss(words[0], rest)
         case "state": for member in rest.isEmpty ? members : rest.map(member) { say(Describe.state(member)) }
         case "progress": for line in Describe.progress(member(rest[0])) { say(line) }
         case "count": say("\(network.count) messages under way")
@@ -35,6 +36,22 @@ extension Stage {
             let member = member(words[0])
             member.raft.onSnapshotFailed(from: member.offers.removeFirst().sender)
             drain(member)
+        }
+    }
+
+    private func executeLoss(_ command: String, _ words: [String]) {
+        let member = member(words[0])
+        let numbers = words.dropFirst().compactMap { MemberID($0) }
+        switch command {
+        case "store-commit": member.disk.knownCommit = member.raft.knownCommit
+        case "peers": member.raft.possibleMembers = numbers
+        case "accept-loss":
+            member.raft.waivedWitnesses = numbers
+            member.raft.acceptLossOfCommittedEntries()
+        default:
+            member.crash()
+            member.disk.lose(after: LogIndex(numbers[0]), isRollback: command == "roll-back")
+            executeSetup("restart", words)
         }
     }
 

@@ -83,6 +83,10 @@ struct TestDisk {
     private(set) var snapshot: Snapshot
     private(set) var log: EntryLog
     private(set) var queue: [Operation] = []
+    private var lossCount: UInt64 = 0
+    /// Highest term of a lost entry; nil if the member does not rejoin.
+    var lossTerm: Term?
+    var knownCommit = Position.zero
 
     init(snapshot: Snapshot) {
         self.snapshot = snapshot
@@ -122,10 +126,22 @@ struct TestDisk {
         log.entries = entries
     }
 
+    /// Loses the entries after `index`. A rollback also loses the vote.
+    mutating func lose(after index: LogIndex, isRollback: Bool) {
+        log.truncate(after: index)
+        lossCount += 1
+        lossTerm = isRollback ? .max : term
+        if isRollback { vote = nil }
+    }
+
     var restored: RestoredState {
-        RestoredState(
+        var state = RestoredState(
             term: term, vote: vote, snapshot: snapshot.position, runs: log.runs(after: snapshot.position.index),
             lastIndex: log.last, baseMembership: snapshot.membership,
-            memberships: log.memberships(after: snapshot.position.index))
+            memberships: log.memberships(after: snapshot.position.index), isRejoining: lossTerm != nil,
+            lossCount: lossCount)
+        state.lossTerm = lossTerm ?? 0
+        state.knownCommit = knownCommit
+        return state
     }
 }

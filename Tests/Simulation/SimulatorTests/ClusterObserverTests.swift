@@ -215,32 +215,6 @@ struct ClusterObserverTests {
         #expect(observer.checkDurability(replicas[2]) == nil)
     }
 
-    /// Above the last mark that is surely on the disk, damage looks like a torn write. Below it, a loss has no excuse.
-    @Test mutating func damageExplainsOnlyALossAboveTheMarks() {
-        replicas[1].append(through: 20)
-        #expect(observer.check(at: replicas[1]) == nil)
-        #expect(observer.lostEntries(replicas[1]) == nil)
-        replicas[1].cut(after: 10)
-        expect(observer.lostEntries(replicas[1]), "the log ends at 10, and was durable to 20")
-        replicas[1].cut(after: 2)
-        #expect(observer.lostEntries(replicas[1]) == nil)
-        expect(observer.checkDurability(replicas[1]), "I7")
-    }
-
-    /// Marks in truncated headers do not count for the entries in their place, even if the log is longer now. (Seed
-    /// 208967.)
-    @Test mutating func marksInTruncatedHeadersDoNotCount() {
-        replicas[1].append(through: 40)
-        #expect(observer.check(at: replicas[1]) == nil)
-        replicas[1].cut(after: 5)
-        replicas[1].append(through: 60, isFlushed: false)
-        #expect(observer.check(at: replicas[1]) == nil)
-        replicas[1].flushed = 60
-        #expect(observer.check(at: replicas[1]) == nil)
-        replicas[1].cut(after: 10)
-        expect(observer.lostEntries(replicas[1]), "the log ends at 10, and was durable to 60")
-    }
-
     // MARK: The end of a run
 
     @Test mutating func reportsReplicasThatAreNotEqual() {

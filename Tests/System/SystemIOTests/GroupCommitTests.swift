@@ -18,6 +18,7 @@ import Testing
             switch step {
             case .write(let file, _, _): "w\(file.id)"
             case .sync(let file): "s\(file.id)"
+            case .hint(let file, _, _): "h\(file.id)"
             case .rename: "rename"
             case .remove: "remove"
             case .syncDirectory: "dir"
@@ -34,6 +35,13 @@ import Testing
         let (steps, complete) = plan([[write(a), .sync(a)], [write(a), .sync(a)], [write(a), .sync(a)]])
         #expect(steps == "w1 - w1 - w1 s1")
         #expect(complete == [5, 5, 5])
+    }
+
+    @Test func appendsShareOneHintAndWaitForIt() {
+        let append = [write(a), .sync(a), .hint(b, offset: 0, ByteSlice([1]))]
+        let (steps, complete) = plan([append, append])
+        #expect(steps == "w1 - - w1 s1 h2")
+        #expect(complete == [5, 5])
     }
 
     @Test func eachTouchedFileIsSyncedOnce() {

@@ -1,14 +1,15 @@
-"""A node whose data is replaced by an older copy must not make the cluster forget acknowledged records."""
+"""A node that runs from an older copy, or has lost its tail, must not make the cluster forget acknowledged records."""
 
 import shutil
 
 import pytest
 
 from clients import Confluent, records
-from clusters import kafka_ports
+from clusters import kafka_ports, leader_and_followers
+from commands import run
 from copies import copy_data, restart_and_meet, restore_data
 from history import read_all
-from nodes import wait_until
+from nodes import ClusterError, wait_until
 from wire import create_topic
 
 SMALL = ("--segment-bytes", str(4 << 20))
@@ -46,3 +47,30 @@ def test_an_old_copy_waits_for_the_node_with_the_records(new_cluster, how):
     keeper.kill()
     cluster.wait_ready(60, [behind, restored])
     assert len(read_all(restored.bootstrap, "t", 1)[0]) == 500
+
+
+@pytest.mark.slow
+def test_a_node_with_a_damaged_tail_waits_until_the_loss_is_accepted(new_cluster, tmp_path):
+    cluster = new_cluster(format_options=SMALL, serve_options=(*SMALL, "--max-request-bytes", str(4 << 20)))
+    create_topic(kafka_ports(cluster), "t", 1)
+    with pytest.raises(ClusterError, match="does not wait"):
+        cluster.change("accept-loss")
+    keeper, hurt, behind = leader_and_followers(cluster)
+    behind.stop()
+    Confluent().write(cluster.bootstrap, "t", [(b"key", b"paid")])
+    wait_until(lambda: hurt.status()["commit"] == keeper.status()["last"], 10, "the commit to spread")
+    cluster.kill_all()
+    segment = max(hurt.data.rglob("*.log"))
+    segment.write_bytes(segment.read_bytes().replace(b"paid", b"qaid"))
+    hurt.start()
+    behind.start()
+    wait_until(lambda: (behind.status() or {}).get("possibleLoss"), 20, "the wait to be reported")
+    shown = run("status", "--admin", behind.admin)[1]
+    assert f"node {keeper.number} does not answer" in shown and "holdfast cluster accept-loss" in shown
+    cluster.change("accept-loss")
+    cluster.wait_ready(60, [hurt, behind])
+    keeper.start()
+    wait_until(lambda: "is committed here" in keeper.log_tail(), 20, "the node with the record to stop")
+    keeper.wait_gone(20)
+    assert run("recover", "--salvage", "--data", keeper.data, "--to", tmp_path / "saved", *SMALL)[0] == 0
+    assert any(b"paid" in file.read_bytes() for file in tmp_path.rglob("*.log"))

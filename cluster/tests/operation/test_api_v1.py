@@ -132,6 +132,7 @@ def test_a_follower_forwards_changes_of_the_cluster(api, cluster):
     assert api("/cluster/add", 409, node=leader, peer="elsewhere:1")["code"] == "already-member"
     assert api("/cluster/promote", 404, node=9)["code"] == api("/cluster/remove", 404, node=9)["code"] == "not-a-member"
     assert api("/cluster/upgrade")["leader"] == leader
+    api("/cluster/accept-loss", 409, dryRun=True)
 
 
 def test_limits_show_their_use(api):

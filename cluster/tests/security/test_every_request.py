@@ -95,7 +95,7 @@ def admin_table(ids):
          "/exchange /exchange/route /exchange/declare /exchange/delete /policy/set /policy/delete /vhost/set "
          "/vhost/delete /definitions/import /definitions/export /definitions/progress /users /user/keys /user/set-tags "
          "/user/set-key /user/delete-key /permission/set /permission/delete /cluster/add /cluster/promote "
-         "/cluster/remove /cluster/transfer /cluster/upgrade /backup/index /backup/done "
+         "/cluster/remove /cluster/transfer /cluster/upgrade /cluster/accept-loss /backup/index /backup/done "
          "/restore/begin /restore/records /restore/attach /restore/end", REFUSED, REFUSED, NO_ID),
         ("/messages", REFUSED, REFUSED,
          [({"id": ids.message}, 400), ({"id": ids.message, **own}, 200), ({"id": ids.message, "topic": "shop"}, 403),

@@ -96,6 +96,19 @@ def test_empty_nodes_never_make_a_second_cluster():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("flag", ["--lost-entries", "--power-failures"])
+def test_a_node_that_has_lost_entries_elects_no_leader_without_them(flag):
+    code, words = simulate(flag, "--seeds", "1..200")
+    assert code == 0 and ", 0 failed" in words, words[-4000:]
+
+
+@pytest.mark.long
+def test_the_model_needs_each_voting_rule_and_no_other():
+    done = subprocess.run([REPOSITORY / "cluster" / "dev" / "model"], capture_output=True, text=True, timeout=1800)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.slow
 def test_the_continuous_backup_survives_its_schedules():
     code, words = simulate("--bucket", "--seeds", "1..6")
     assert code == 0 and "6 bucket runs, 0 failed" in words, words[-4000:]

@@ -33,7 +33,7 @@ FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 # These defects keep a cluster without a leader while some links are down for good, as in the link graphs.
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
 # The defects in these folders have a simulation of their own, with this flag, unless they have a plan.
-OWN_SIMULATIONS = {"founding": "--first-start", "backup": "--bucket"}
+OWN_SIMULATIONS = {"founding": "--first-start", "backup": "--bucket", "lost-entries": "--lost-entries"}
 # The defects in these folders are for tests with real nodes. No search has to find them.
 TEST_FOLDERS = ("crashes", "bucket-client")
 # The defects that cluster/faults must find, each with the error that it must report

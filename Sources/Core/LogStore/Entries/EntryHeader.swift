@@ -73,6 +73,11 @@ struct EntryHeader: Equatable {
             epoch: slice.uint32(at: 80), group: slice.uint32(at: 84))
     }
 
+    /// Whether `slice`, which has a wrong checksum, still has fields of the header with `salt` and `index`.
+    static func resembles(_ slice: ByteSlice, salt: UInt64, index: UInt64) -> Bool {
+        slice.uint64(at: 8) == salt || slice.uint32(at: 0) == magic && slice.uint64(at: 16) == index
+    }
+
     /// Whether this entry directly follows the entry whose chain checksum is `previousChainChecksum`.
     func continues(_ previousChainChecksum: UInt64) -> Bool {
         chain

@@ -28,7 +28,8 @@ struct LogDirectory {
             state.flushed = base
             let slot = state.encode()
             let block = [slot, LogState.padding]
-            try disk.replace(directory + "/" + FileNames.state, with: block + block, directory: directory)
+            let hint = TailHint(epoch: 0, sequence: state.sequence, last: base.index, committed: .zero).encode()
+            try disk.replace(directory + "/" + FileNames.state, with: block + block + [hint], directory: directory)
             let parent = directory.lastIndex(of: "/").map { String(directory[..<$0]) } ?? ""
             try disk.syncDirectory(parent)
         }

@@ -280,6 +280,23 @@ extension LogExamination {
 
     var tailReadFailure: DiskError? { segments.last?.scan.tailReadFailure }
 
+    /// Last entry that was written according to the hint, if the log ends before it.
+    private var vanishedEnd: UInt64? {
+        hint.flatMap { $0.epoch == state.epoch && $0.last > last.index ? $0.last : nil }
+    }
+
+    /// Whether acknowledged entries may have followed the last entry. Even a torn tail may be damage to such entries.
+    var mayHaveLostTail: Bool {
+        guard let active = segments.last else { return false }
+        guard hint != nil else { return true }
+        // A file is preallocated, and grows by whole pages.
+        let hasGrown = active.size > settings.segmentBytes && active.size % WriteBatch.page == 0
+        let hasRegularSize = active.size == settings.segmentBytes || hasGrown
+        let isShortened = !hasRegularSize && active.size < active.scan.end + UInt64(EntryHeader.size)
+        let endsInDamage = active.scan.damage.last?.last == last.index
+        return active.scan.hasTornTail || tailReadFailure != nil || vanishedEnd != nil || isShortened || endsInDamage
+    }
+
     /// Determines the last entry of the log.
     mutating func findLastEntry() throws(LogStoreError) {
         guard let active = segments.last else {
@@ -296,6 +313,8 @@ extension LogExamination {
         }
         if active.scan.hasTornTail {
             report(path(FileNames.segment(active.header.first)), "torn tail cut after entry \(index)")
+        } else if let vanishedEnd {
+            report(path(FileNames.segment(active.header.first)), "entries \(index + 1) to \(vanishedEnd) are gone")
         }
         if tailReadFailure != nil {
             let file = path(FileNames.segment(active.header.first))

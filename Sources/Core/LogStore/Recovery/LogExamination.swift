@@ -29,6 +29,7 @@ struct LogExamination {
     var formats = OwnerFormats()
 
     var state = LogState()
+    var hint: TailHint?
     var snapshots: [ExaminedSnapshot] = []
     var damagedSnapshots: [String] = []
     var segments: [ExaminedSegment] = []
@@ -73,6 +74,7 @@ struct LogExamination {
         let found = try wrapDiskError { () throws(DiskError) in
             let file = try disk.open(path, .readOnly)
             defer { disk.close(file) }
+            hint = TailHint.decode(try disk.salvage(file, offset: TailHint.offset, count: TailHint.size).bytes)
             var found: [Salvage] = []
             for offset in LogState.slotOffsets {
                 found.append(try disk.salvage(file, offset: offset, count: LogState.slotSize))

@@ -28,8 +28,9 @@ struct LogRecovery {
         try selectSnapshot()
         store.flushedIndex = store.last.index
         let recovered = try recoveredLog()
-        if let failure = examination.tailReadFailure {
-            guard mayLoseEnd(recovered) else { throw .disk(failure) }
+        if let failure = examination.tailReadFailure, !mayLoseEnd(recovered) { throw .disk(failure) }
+        if let hint = examination.hint, hint.sequence == state.sequence { store.state.committed = hint.committed }
+        if examination.mayHaveLostTail {
             store.state.recordLoss()
             store.state.sequence += 1
             try store.execute(store.writeState())
@@ -139,13 +140,15 @@ struct LogRecovery {
         let tail = examination.segments.last?.scan
         let active = store.segments[store.segments.count - 1]
         // Bytes that cannot be read now may be readable later. The truncation ensures that they never count as entries.
-        let isTruncated = tail?.hasTornTail == true || examination.tailReadFailure != nil
+        let isTruncated = examination.mayHaveLostTail
         if let tail { try rewriteTail(of: active, tail) }
         if isTruncated { store.state.recordTruncation(after: store.last.index) }
         try store.execute([.sync(active.file), .syncDirectory(directory)])
         store.state.unsyncedCacheIdentity = 0
         if state.flushed != store.last || state != examination.state { try store.execute(store.saveState()) }
+        if examination.hint == nil { try store.execute(store.writeHint(isSynced: true)) }
         if isTruncated { try updateEpoch(ifEmpty: active) }
+        if isTruncated, tail?.missingThrough == nil { try eraseTornHeader(of: active) }
         // If the end of the last segment is missing, the right offset for the next entry is unknown.
         if tail?.missingThrough != nil { try addSegment() }
     }
@@ -162,6 +165,13 @@ struct LogRecovery {
             }
             try disk.copy(segment.file, start..<max(start, end), to: segment.file, at: start)
         }
+    }
+
+    /// Fills the place of the next header with zeros, so that the next recovery does not count the same loss again.
+    private func eraseTornHeader(of segment: Segment) throws(LogStoreError) {
+        let pages = (segment.end + UInt64(EntryHeader.size) - 1) / WriteBatch.page + 1
+        let zeros = ByteSlice([UInt8](repeating: 0, count: Int(pages * WriteBatch.page - segment.end)))
+        try store.execute([.write(segment.file, offset: segment.end, [zeros]), .sync(segment.file)])
     }
 
     /// Gives an empty segment the current epoch. With its old epoch, the next recovery would treat the segment as

@@ -2,10 +2,10 @@
 enum HeaderEvidence: CaseIterable {
     /// Header of the expected entry: checksum, salt, epoch, index, term and chain checksum are right.
     case intact
-    /// No valid header, or a stale one: from an earlier use of the file, or of a truncated entry.
+    /// No header, or a stale one: from an earlier use of the file, or of a truncated entry.
     case absent
-    /// Valid header of this segment that belongs to another entry.
-    case misplaced
+    /// Remains of a header, or a valid header of this segment that belongs to another entry.
+    case wrong
 }
 
 /// State of the payload of the expected entry.
@@ -33,8 +33,8 @@ enum RecoveryDecision: Equatable {
     case accept
     /// The log ends before this entry, of which there is no trace.
     case end
-    /// The entry is an interrupted write that was never acknowledged. The log ends before it, and its bytes are marked
-    /// as stale.
+    /// The entry looks like an interrupted write. The log ends before it, and its bytes are marked as stale. The entry
+    /// may also be damaged and acknowledged, so the node rejoins.
     case cut
     /// Keep the entry as damaged. Its header tells where the next entry is.
     case damagedPayload
@@ -64,13 +64,13 @@ enum RecoveryTable {
         case (.intact, .intact, _, _): .accept  // 1
         case (.intact, .damaged, _, .flushed): .damagedPayload  // 2
         case (.intact, .damaged, _, .none): .cut  // 3
-        case (.absent, .unknown, .found, .flushed), (.misplaced, .unknown, .found, .flushed): .damagedHeader  // 4
-        case (.absent, .unknown, .none, .flushed), (.misplaced, .unknown, .none, .flushed): .missing  // 5
-        case (.absent, .unknown, .found, .none), (.misplaced, .unknown, .found, .none): .cut  // 6
-        case (.misplaced, .unknown, .none, .none): .cut  // 7
+        case (.absent, .unknown, .found, .flushed), (.wrong, .unknown, .found, .flushed): .damagedHeader  // 4
+        case (.absent, .unknown, .none, .flushed), (.wrong, .unknown, .none, .flushed): .missing  // 5
+        case (.absent, .unknown, .found, .none), (.wrong, .unknown, .found, .none): .cut  // 6
+        case (.wrong, .unknown, .none, .none): .cut  // 7
         case (.absent, .unknown, .none, .none): .end  // 8
         case (.intact, .unknown, _, _), (.absent, .intact, _, _), (.absent, .damaged, _, _),
-            (.misplaced, .intact, _, _), (.misplaced, .damaged, _, _):
+            (.wrong, .intact, _, _), (.wrong, .damaged, _, _):
             nil
         }
     }

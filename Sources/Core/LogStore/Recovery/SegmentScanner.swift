@@ -98,12 +98,25 @@ struct SegmentScanner {
     }
 
     private mutating func examineHeader() throws(DiskError) -> (HeaderEvidence, EntryHeader?) {
-        guard let bytes = try window.bytes(at: offset, count: EntryHeader.size),
-            let found = decodeCurrentHeader(bytes)
-        else { return (.absent, nil) }
+        let bytes = try window.bytes(at: offset, count: EntryHeader.size)
+        guard let bytes, let found = decodeCurrentHeader(bytes) else {
+            return (try isBrokenHeader(bytes) ? .wrong : .absent, nil)
+        }
         let continues = scan.lastChainChecksum.map { found.continues($0) } ?? true
         if found.index == expected && continues && found.term >= scan.lastTerm { return (.intact, found) }
-        return (.misplaced, nil)
+        return (.wrong, nil)
+    }
+
+    /// Whether an entry was written at `offset`. `bytes` is nil if the file ends before a whole header. Each append
+    /// fills its last page with zeros, but the next page may hold anything from an earlier use of the file.
+    private mutating func isBrokenHeader(_ bytes: ByteSlice?) throws(DiskError) -> Bool {
+        guard offset < window.size, bytes.flatMap({ EntryHeader.decode($0, fallback: .noop) }) == nil else {
+            return false
+        }
+        if let bytes, EntryHeader.resembles(bytes, salt: header.salt, index: expected) { return true }
+        let padding = (WriteBatch.page - offset % WriteBatch.page) % WriteBatch.page
+        let rest = try window.bytes(at: offset, count: Int(min(padding, window.size - offset)))
+        return rest?.withUnsafeBytes { $0.contains { $0 != 0 } } ?? false
     }
 
     private mutating func decodeCurrentHeader(_ bytes: ByteSlice) -> EntryHeader? {

@@ -127,7 +127,9 @@ extension LogStore {
     ) -> Bool {
         if let known = range.chainAfter { return known == last.chain }
         if range.last < segment.last { return successor?.continues(last.chain) ?? false }
-        guard let next = self.segment(of: range.last + 1), next.header.previousChainChecksum != 0 else { return false }
+        // The next segment may still be empty.
+        guard let next = segments.last(where: { $0.first == range.last + 1 }), next.header.previousChainChecksum != 0
+        else { return false }
         return next.header.previousChainChecksum == last.chain
     }
 

@@ -28,6 +28,7 @@ extension LogStore {
     private func add(_ entries: [LogEntry], isSynced: Bool) -> (operations: [DiskOperation], isSynced: Bool) {
         var isSynced = isSynced
         var operations: [DiskOperation] = []
+        let segmentCount = segments.count
         var batch = beginBatch(capacity: copiedBytes(of: entries[...]))
         for (number, entry) in entries.enumerated() {
             guard entry.index == last.index + 1 && entry.term >= last.term else {
@@ -47,7 +48,9 @@ extension LogStore {
             }
             add(entry, to: &batch)
         }
-        return (operations + batch.finish(isSynced: isSynced), isSynced)
+        operations += batch.finish(isSynced: isSynced)
+        // The loss of a whole file must show after a power failure, too. So the first hint for a segment is synced.
+        return (operations + writeHint(isSynced: segments.count > segmentCount), isSynced)
     }
 
     private func beginBatch(capacity: Int) -> WriteBatch {

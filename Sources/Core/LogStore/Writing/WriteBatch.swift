@@ -14,7 +14,7 @@ struct WriteBatch {
 
     /// Page size, in bytes. Writes at the log's end are padded to whole pages, so that the kernel need not read the
     /// last page first.
-    private static let page: UInt64 = 4096
+    static let page: UInt64 = 4096
     private static let zeroPage = ByteSlice([UInt8](repeating: 0, count: Int(page)))
 
     init(file: DiskFile, start: UInt64, capacity: Int, copyThreshold: Int, renameOperations: [DiskOperation] = []) {

@@ -55,12 +55,15 @@ package final class MembershipManager {
     /// Voters of `announcedConfiguration`, in order of their ids.
     package var announcedVoters: [NodeID] { announcedConfiguration.membership.voters.map { NodeID($0) }.sorted() }
 
-    /// Addresses and rack of `member`: from the log or, if the log has none yet, from the member's `Hello`.
+    /// Addresses and rack of `member`: from the log, or from its `Hello` if the log has none yet or this node has
+    /// moved.
     package func advertisement(of member: NodeID) -> Advertisement {
         if member == context.node { return consensus.members.peerIdentities.own.advertisement }
         let logged = announcedConfiguration.record(of: member.rawValue).advertisement
-        if logged != Advertisement() { return logged }
-        return consensus.members.peerIdentities.hello(of: member.rawValue)?.advertisement ?? logged
+        let isMoved = consensus.members.peerIdentities.hasMoved(
+            since: announcedConfiguration, self: context.node.rawValue)
+        if logged != Advertisement(), !isMoved { return logged }
+        return consensus.members.peerIdentities.hello(of: member.rawValue)?.advertisement ?? Advertisement()
     }
 
     /// Whether the log has this node's current addresses, so that the other nodes can tell them to clients.

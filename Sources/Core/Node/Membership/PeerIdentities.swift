@@ -62,11 +62,23 @@ struct PeerIdentities {
     /// Ids of the peers that have sent a `Hello`, ascending.
     var peers: [MemberID] { hellos.keys.sorted() }
 
-    /// The member records of `configuration`, updated with each node's `Hello`. Nil if nothing changes.
+    /// Whether `configuration` has another client address for this node. It may then be a drill on copied volumes,
+    /// and the logged addresses of the other members would lead its clients to the original cluster.
+    func hasMoved(since configuration: GroupConfiguration, self node: MemberID) -> Bool {
+        let record = configuration.record(of: node)
+        return record.incarnation == own.incarnation
+            && record.advertisement.listeners.contains {
+                own.advertisement.endpoint(of: $0.listener) ?? $0.endpoint != $0.endpoint
+            }
+    }
+
+    /// The member records of `configuration`, updated with each node's `Hello`. Nil if nothing changes. A leader that
+    /// has moved drops the addresses of the members that it has not met.
     func completing(_ configuration: GroupConfiguration, self node: MemberID) -> [MemberRecord]? {
         let members = configuration.membership.voters + configuration.membership.learners
         let records = members.map { member in
             var record = configuration.record(of: member)
+            if hasMoved(since: configuration, self: node) { record.advertisement = Advertisement() }
             guard let known = member == node ? own : hello(of: member) else { return record }
             if record.incarnation == 0 { record.incarnation = known.incarnation }
             if record.incarnation == known.incarnation { record.advertisement = known.advertisement }

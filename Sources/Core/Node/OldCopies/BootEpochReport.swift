@@ -4,7 +4,7 @@ import HoldfastLogStore
 import HoldfastRaft
 
 /// Message from which the receiver detects whether its data is an older copy, and learns the cluster's term. A node
-/// sends it on each new link before any Raft message, and again with each new boot epoch.
+/// sends it on each new link before any Raft message, and again each second and with each new boot epoch.
 struct BootEpochReport: Equatable, Sendable {
     /// Entries that the receiver has acknowledged, as remembered by the sender if it leads.
     struct AcknowledgedState: Equatable, Sendable {
@@ -27,6 +27,17 @@ struct BootEpochReport: Equatable, Sendable {
     /// Members according to the sender's log.
     var membership: Membership
     var acknowledged = AcknowledgedState()
+    var isRejoining = false
+    /// Position of the sender's last entry before any damage.
+    var lastIntact = Position.zero
+    /// See `LogStore.committed`.
+    var committed = LogPoint.zero
+    /// Log index of the configuration that is in force at `committed`.
+    var committedConfiguration: UInt64 = 0
+    /// See `LogStore.resumedAt`.
+    var resumedAt = Position.zero
+    /// True if the sender has damage that is not just a tail: intact entries follow it, or a snapshot covers it.
+    var hasInnerDamage = false
 }
 
 /// Byte layout: the fields in declaration order.
@@ -38,7 +49,10 @@ extension BootEpochReport {
             membership: try Membership(reading: &reader),
             acknowledged: AcknowledgedState(
                 directory: try reader.uint64(), matched: try PeerFrame.position(&reader),
-                lossCount: try reader.uint64()))
+                lossCount: try reader.uint64()),
+            isRejoining: try reader.read(), lastIntact: try PeerFrame.position(&reader),
+            committed: try reader.logPoint(), committedConfiguration: try reader.uint64(),
+            resumedAt: try PeerFrame.position(&reader), hasInnerDamage: try reader.read())
         guard acknowledged.lossCount < RaftMessage.limit else {
             throw .badValue("number of losses", Int64(truncatingIfNeeded: acknowledged.lossCount))
         }
@@ -54,5 +68,15 @@ extension BootEpochReport {
         writer.bytes.uint64(acknowledged.directory)
         writer.position(acknowledged.matched)
         writer.bytes.uint64(acknowledged.lossCount)
+        writer.bytes.uint8(isRejoining ? 1 : 0)
+        writer.position(lastIntact)
+        writer.bytes.logPoint(committed)
+        writer.bytes.uint64(committedConfiguration)
+        writer.position(resumedAt)
+        writer.bytes.uint8(hasInnerDamage ? 1 : 0)
     }
+}
+
+extension LogPoint {
+    var position: Position { Position(index: index, term: term) }
 }

@@ -22,11 +22,12 @@ final class LogRepair {
     private let consensus: Consensus
     private let reader: LogReader
     private let snapshots: Snapshotter
+    private let witnesses: WitnessMonitor
     let recovery: StateRecovery
 
     init(
         context: ReplicaContext, storage: Storage, consensus: Consensus, reader: LogReader,
-        snapshots: Snapshotter, recovery: StateRecovery
+        snapshots: Snapshotter, recovery: StateRecovery, witnesses: WitnessMonitor
     ) {
         self.context = context
         self.storage = storage
@@ -34,6 +35,7 @@ final class LogRepair {
         self.reader = reader
         self.snapshots = snapshots
         self.recovery = recovery
+        self.witnesses = witnesses
     }
 
     var isRechecking: Bool { pendingRechecks > 0 }
@@ -120,6 +122,7 @@ final class LogRepair {
         case .sendRequests: sendRequests(range)
         case .evaluate:
             recovery.skipDeletedDamage(range, repair)
+            if cutUnrepairableTail(from: range) { return }
             checkLoss(of: range)
             repair.beginAttempt(hasAllReplies: consensus.otherMembers.allSatisfy { repair.reply(of: $0) != nil })
             sendRequests(range)
@@ -138,9 +141,38 @@ final class LogRepair {
         if let place = storage.log.location(of: range) { recheck(place) }
     }
 
+    /// Cuts damaged entries that keep the cluster without a leader: this node can neither campaign nor vote for a
+    /// shorter log. A witness must have all that is known to be committed. Intact entries after the damaged `range` are
+    /// cut only if no witness can repair it.
+    private func cutUnrepairableTail(from range: DamagedRange) -> Bool {
+        let asked = consensus.otherMembers.filter { consensus.raft.witnesses.contains($0.rawValue) }
+        let isLost = asked.allSatisfy { repair.reply(of: $0)?.neverSupplies(range.first) == true }
+        guard let cut = isLost && mayCut(range) ? range : damagedTail, storage.isIdle, witnesses.isNothingAtRisk else {
+            return false
+        }
+        // The snapshot may cover the first damaged entries.
+        let kept = max(cut.first - 1, consensus.raft.commitIndex)
+        storage.restartProcess(.damageCut(first: kept + 1), after: storage.log.truncate(after: kept), replacesLog: true)
+        return true
+    }
+
+    /// The damaged range in which the log ends, if it may be cut.
+    private var damagedTail: DamagedRange? {
+        storage.log.damagedRanges.last.flatMap { $0.last == storage.log.lastIndex && mayCut($0) ? $0 : nil }
+    }
+
+    private func mayCut(_ range: DamagedRange) -> Bool {
+        let isAlone = consensus.otherMembers.isEmpty && context.settings.peers.count <= 1
+        return consensus.leaderID == nil && !isAlone && !consensus.raft.lacksState
+            && !consensus.raft.isReceivingSnapshot && range.last > consensus.raft.commitIndex
+    }
+
     /// Stops the node if the damaged entries may be committed and no member can have a copy. If the voters are not
     /// known, because their list was in a damaged snapshot, the node waits instead.
     private func checkLoss(of range: DamagedRange) {
+        // An old copy may not know all members. The loss of a tail is for the operator to accept.
+        if storage.log.isOldCopy || !storage.log.laterMembers.isEmpty || damagedTail != nil { return }
+        guard consensus.raft.membership.voters.contains(context.node.rawValue) else { return }
         let replies = consensus.otherMembers.map { repair.reply(of: $0) }
         let status = RepairTable.evaluate(
             range.first...range.last, replies, voters: consensus.raft.membership.voters.count)

@@ -21,6 +21,15 @@ struct Repair {
         /// Whether the member's log lacks the entries that are damaged here. If that member is the leader, its own
         /// entries may overwrite the damaged entries.
         var lacksEntries: Bool { if case .damaged = self { false } else { true } }
+
+        /// Whether the member has no intact copy of entry `index`, and has not just deleted it as obsolete.
+        func neverSupplies(_ index: UInt64) -> Bool {
+            switch self {
+            case .mismatch: true
+            case .absent(let base): base.index < index
+            case .damaged(let first, _): first <= index
+            }
+        }
     }
 
     struct Request {

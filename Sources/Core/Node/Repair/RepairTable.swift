@@ -73,7 +73,7 @@ enum FetchedSnapshotDecision: Equatable {
     /// Wait for the leader's next snapshot. It will cover the damage and show that no partition needs these entries.
     case awaitNext
     /// Delete this log, and begin a new one where the leader's log begins. This node then lacks entries that it has
-    /// acknowledged. Until the leader has sent them again, this node's vote counts only in a unanimous election.
+    /// acknowledged. Until the leader has sent them again, this node's vote is marked.
     case resetLog
 }
 

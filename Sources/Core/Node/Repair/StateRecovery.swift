@@ -62,7 +62,7 @@ final class StateRecovery {
             obsoleteSegmentEnd: segmentEnd.flatMap { isAppliedAndObsolete(through: $0) ? $0 : nil },
             sharedBase: consensus.isLeader ? nil : sharedBase(after: range, repair),
             obsoletePoint: point.flatMap { isAppliedAndObsolete(through: $0.index) ? $0 : nil },
-            end: point?.index ?? segmentEnd)
+            end: [point?.index, segmentEnd].compactMap { $0 }.min())
         switch RepairTable.decide(facts) {
         case .retry: break
         case .resignLeadership: resignLeadership(because: range)
@@ -246,7 +246,7 @@ final class StateRecovery {
     // MARK: Replacing the log
 
     /// Deletes the log, and begins a new one where the leader's log begins. This node then lacks entries that it has
-    /// acknowledged. Until the leader has sent them again, this node's vote counts only in a unanimous election
+    /// acknowledged. Until the leader has sent them again, this node's vote is marked
     /// (`Raft+Rejoin.swift`).
     private func replaceLog(after base: LogPoint, with snapshot: SnapshotMetadata) {
         guard !transfers.isReplacingLog, case .notNeeded = storage.restart, base.index <= snapshot.index,

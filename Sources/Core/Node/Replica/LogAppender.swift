@@ -87,7 +87,19 @@ final class LogAppender {
     /// Tells Raft if acknowledged entries may be lost, because a truncation or a reset has removed damaged entries.
     func reportLoss() {
         let count = storage.log.lossCount
-        if count > consensus.raft.lossCount { consensus.raft.onLoss(lossCount: count) }
+        if count > consensus.raft.lossCount { consensus.raft.onLoss(lossCount: count, upTo: storage.log.lossTerm) }
+    }
+
+    /// Stores the newest commit if no append is about to do so. Called in each tick.
+    func saveCommit() {
+        recordCommit()
+        guard storage.isIdle, case let operations = storage.log.saveCommit(), !operations.isEmpty else { return }
+        storage.submit(operations)
+    }
+
+    func recordCommit() {
+        let known = consensus.raft.knownCommit
+        storage.log.recordCommit(index: known.index, term: known.term)
     }
 
     /// Syncs entries that were written without a sync.
@@ -102,6 +114,7 @@ final class LogAppender {
         let bytes = entries.reduce(0) { $0 + $1.payloadLength + Self.entryOverhead }
         unflushedBytes += bytes
         writtenBytes += bytes
+        recordCommit()
         guard entries.allSatisfy({ $0.kind == .relaxedCommand }) else {
             needsSync = false
             return submitFlush(storage.log.append(entries), through: position, bytes: bytes)

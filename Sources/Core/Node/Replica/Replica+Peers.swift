@@ -8,10 +8,15 @@ extension Replica {
     /// Handles a decoded frame of this group. The transport has identified `peer`.
     func onFrame(_ frame: PeerFrame, from peer: NodeID) {
         guard context.fault == nil, !storage.restart.ignoresMessages else { return }
+        if frame.reliesOnSendersLog, rollback.isOldCopy(peer) { return }
         switch frame {
         case .raft where isOldCopy, .snapshotOffer where isOldCopy: return
         case .raft(let message, let entries): step(message, entries, from: peer)
-        case .snapshotOffer(let offer, let chain): snapshotTransfers.onOffer(offer, chain: chain, from: peer)
+        case .snapshotOffer(let offer, let chain):
+            if let index = witnesses.replacedIndex(by: peer) {
+                return context.stop(.committedConflict(index: index, peer: peer))
+            }
+            snapshotTransfers.onOffer(offer, chain: chain, from: peer)
         case .snapshotRead(let snapshot, let offset, let length):
             snapshotTransfers.serve(snapshot, offset: offset, length: length, to: peer)
         case .snapshotPart(let term, let source, let offset, let total, let bytes):
@@ -30,6 +35,7 @@ extension Replica {
         case .voters(let status): membership.onVoterReport(status, from: peer)
         case .hello(let hello): membership.onHello(hello, from: peer)
         case .bootEpochs(let report): rollback.onReport(report, from: peer)
+        case .lossAccepted(let loss): witnesses.onAccepted(loss)
         case .level(let level): consensus.requireSupport(of: level)
         case .notMember(let index): consensus.perform(consensus.members.onNotMember(by: peer, configuration: index))
         case .incarnationMismatch(let index):
@@ -53,7 +59,7 @@ extension Replica {
     }
 
     private func step(_ message: RaftMessage, _ entries: [LogEntry], from peer: NodeID) {
-        if consensus.members.isUnknownPeer(peer), !Self.isAcceptedFromUnknownPeers(message) { return }
+        if consensus.members.isUnknownPeer(peer), !isAccepted(message, fromUnknown: peer) { return }
         if case .preVoteRequest = message {
             consensus.perform(consensus.members.notices(to: [peer.rawValue], applied: machine.appliedIndex))
         }
@@ -65,10 +71,11 @@ extension Replica {
 
     /// Whether `message` is accepted from a peer whose data directory differs from the one in the log. Requests are
     /// accepted: the peer may have been replaced while this node was down, and may be the only possible leader. Replies
-    /// are not accepted, because they could count as votes or acknowledgements.
-    private static func isAcceptedFromUnknownPeers(_ message: RaftMessage) -> Bool {
+    /// are not accepted, because they could count as votes or acknowledgements. A learner only votes as a witness.
+    private func isAccepted(_ message: RaftMessage, fromUnknown peer: NodeID) -> Bool {
         switch message {
         case .append, .heartbeat, .timeoutNow, .preVoteRequest, .voteRequest: true
+        case .preVoteReply, .voteReply: !consensus.raft.membership.voters.contains(peer.rawValue)
         default: false
         }
     }

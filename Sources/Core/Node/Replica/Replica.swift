@@ -25,6 +25,7 @@ package final class Replica {
     package let continuousBackup: ContinuousBackup?
     package let comparison: StateComparison
     package let ledger: Ledger
+    package let witnesses: WitnessMonitor
     package let queueFactory: any QueueServiceFactory
 
     let context: ReplicaContext
@@ -80,7 +81,8 @@ package final class Replica {
         followers = FollowerEntryLoader(context: context, storage: storage, consensus: consensus, reader: entries)
         transfer = LeadershipTransfer(context, consensus)
         membership = MembershipManager(context: context, consensus: consensus, machine: machine, transfer: transfer)
-        rollback = RollbackDetector(context: context, storage: storage, consensus: consensus, appender: appender)
+        witnesses = WitnessMonitor(context, storage, consensus, appender)
+        rollback = RollbackDetector(context, storage, consensus, appender, witnesses)
         diskSpace = DiskSpaceMonitor(context: context, storage: storage, consensus: consensus, transfer: transfer)
         diskShares = DiskShares(context: context, machine: machine, ledger: ledger, diskSpace: diskSpace)
         backups = BackupServer(
@@ -101,7 +103,7 @@ package final class Replica {
             snapshots: snapshots, transfers: snapshotTransfers)
         repair = LogRepair(
             context: context, storage: storage, consensus: consensus, reader: entries, snapshots: snapshots,
-            recovery: recovery)
+            recovery: recovery, witnesses: witnesses)
         maintenance = LogMaintenance(
             context: context, storage: storage, consensus: consensus, machine: machine, reader: entries,
             snapshots: snapshots)
@@ -170,8 +172,10 @@ package final class Replica {
         snapshotTransfers.tick()
         consensus.drain()
         appender.sync()
+        appender.saveCommit()
         transfer.tick()
         if let leader { membership.recordPeerIdentities(leader) }
+        witnesses.tick()
         rollback.tick()
         snapshotTransfers.restartLogIfPossible()
         tickMaintenance()
@@ -205,9 +209,10 @@ package final class Replica {
     }
 
     /// Whether this node must not campaign: its id belongs to another data directory, it is an old copy, or its log
-    /// lacks applied entries. The node may then have an outdated list of voters, and could win without a true majority.
+    /// lacks committed entries. The node may then have an outdated list of voters, and win without a true majority.
     private var mustNotCampaign: Bool {
         consensus.members.hasIncarnationMismatch || isOldCopy || machine.appliedIndex > storage.log.lastIndex
+            || rollback.lacksCommittedEntries
     }
 
     func endTurn() {
@@ -276,6 +281,8 @@ package final class Replica {
             if consensus.raft.isRejoining { return }
             context.report(.rejoined)
             storage.submit(storage.log.endRejoining())
+            context.callbacks.onConfiguration?()
+        case .conflict(let index, let leader): context.stop(.committedConflict(index: index, peer: NodeID(leader)))
         case .role(let change): onRoleChange(change)
         }
     }

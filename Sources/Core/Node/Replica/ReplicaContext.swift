@@ -70,7 +70,7 @@ package final class ReplicaCallbacks {
     package var onFault: ((NodeError) -> Void)? {
         didSet { if let fault { onFault?(fault) } }
     }
-    /// Called when the newest configuration in the log has changed.
+    /// Called when the newest configuration in the log has changed, or the nodes that this one should dial.
     package var onConfiguration: (() -> Void)?
     /// Called when this node was removed from the cluster, with the log index of the configuration that removed it.
     package var onRemoved: ((UInt64) -> Void)?

@@ -63,6 +63,10 @@ package enum ReplicaEvent {
     case oldCopy(knownBy: NodeID, isLate: Bool)
     /// This node, which runs from an old copy of its data, has learned the current term and rejoins the cluster.
     case termLearned(UInt64)
+    /// No leader can be elected, or this old copy cannot rejoin, without the risk of this loss.
+    case awaitingWitnesses(PossibleLoss)
+    /// An operator has accepted this loss.
+    case lossAccepted(PossibleLoss)
     /// A follower's log ends before the last entry that it has acknowledged.
     case followerLostEntries(NodeID, acknowledged: UInt64, last: UInt64)
     /// The other nodes do not know this node as a member yet.

@@ -84,7 +84,7 @@ final class Storage {
         disk.submit(operations, token: work.addBatch(completed))
     }
 
-    /// Runs `operations`, then stops the node with `fault`, which must be an error that makes the process restart.
+    /// Runs `operations`, then stops the node with `fault`. The node ignores all messages meanwhile.
     func restartProcess(_ fault: NodeError, after operations: [DiskOperation], replacesLog: Bool = false) {
         restart = .writing(replacesLog: replacesLog || restart.hasReplacedLog)
         submit(operations + [.rewriteMissingFiles]) { [context] in context.stop(fault) }

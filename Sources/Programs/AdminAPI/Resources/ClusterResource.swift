@@ -30,6 +30,25 @@ package final class ClusterResource: AdminHandler {
         }
     }
 
+    /// Ends this node's wait for entries that may be lost. With `dryRun`, only describes the loss.
+    package func acceptLoss(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        let isDryRun = try parameters.flag("dryRun")
+        try parameters.finish()
+        guard let loss = replica.witnesses.possibleLoss else {
+            throw AdminError(
+                409, "not-waiting", "node \(localID) does not wait for lost entries; see 'holdfast status'")
+        }
+        guard replica.witnesses.hasMajority else {
+            let message = "no majority answers node \(localID). Start more nodes, or see 'holdfast help recover'"
+            throw AdminError(409, "no-majority", message)
+        }
+        if loss.needsRecovery {
+            throw AdminError(409, "needs-recovery", "this would delete intact entries, too. \(loss.advice)")
+        }
+        if !isDryRun { replica.witnesses.acceptLoss() }
+        respond((["loss": "\(loss)", "absent": loss.absent] as Document).response)
+    }
+
     /// Whether `member` has one of these addresses.
     private func uses(_ member: NodeID, _ peer: Endpoint, _ listeners: [ListenerAddress]) -> Bool {
         let advertisement = replica.membership.advertisement(of: member)

@@ -17,6 +17,8 @@ extension Command {
             Flag("data", "DIR", "data directory of the surviving node, which must be stopped", need: .required),
             Flag(switch: "accept-loss", "recover; without this flag, only print what may be lost"),
             Flag("to", "DIR", "write the new cluster into this empty directory, and keep --data as it is"),
+            Flag(
+                switch: "salvage", "with --to: make a separate cluster to read from, although the old one still works"),
             Flag("packs-in", "BUCKET", "object-store of the node, to search it for the packs of damaged entries"),
             NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.segmentFlag,
         ] + Flag.cluster + Flag.bucket,
@@ -35,14 +37,19 @@ extension Command {
             If the command is interrupted, run it again. The exit code is 0 only if the node was recovered.
             """
     ) { arguments throws(CommandError) in
-        try makeCluster(arguments) { disk, directory in (try checkSurvivor(disk, directory, arguments), nil) }
+        if arguments.has("salvage"), !arguments.has("to") { throw .usage("--salvage needs --to") }
+        return try makeCluster(arguments, isSalvage: arguments.has("salvage")) { disk, directory in
+            (try checkSurvivor(disk, directory, arguments), nil)
+        }
     }
 
     /// Reads and checks a stopped node. Returns it, and the id for its new cluster; nil for a random id.
     typealias SurvivorCheck = (SystemDisk, NewDirectory) throws -> (survivor: SurvivingNode, cluster: ClusterID?)
 
     /// Makes the node in `--data` the founder of a new cluster, or finishes an interrupted run. Returns the exit code.
-    static func makeCluster(_ arguments: Arguments, check: SurvivorCheck) throws(CommandError) -> Int32 {
+    static func makeCluster(_ arguments: Arguments, isSalvage: Bool = false, check: SurvivorCheck) throws(CommandError)
+        -> Int32
+    {
         let path = try arguments.text("data")
         let directory = try NewDirectory(arguments)
         let identity = try namingErrors(with: path) {
@@ -59,10 +66,14 @@ extension Command {
             try ClusterImage.finishInterrupted(on: disk)
             return pending
         }
+        let advice =
+            isSalvage
+            ? "Start it at other addresses, with only itself in --peers, and read the records from it."
+            : "Stop all other old nodes, then start this one. New nodes join with this cluster id and the same key."
         try Output.printAll(
             """
             recovered \(arguments.given("to") ?? path) for node \(identity.node) of cluster \(identity.cluster)
-            Stop all other old nodes, then start this one. New nodes join with this cluster id and the same key.
+            \(advice)
 
             """)
         return 0
@@ -83,12 +94,12 @@ extension Command {
         let survivor = try SurvivingNode(
             disk, settings: directory.settings, entropy: SystemEntropy(), observer: try CrashReporter.watchEntries(),
             bucket: try NewDirectory.packBucket(arguments))
-        try checkOtherNodes(survivor, key: key, arguments)
+        if !arguments.has("salvage") { try checkOtherNodes(survivor, key: key, arguments) }
         try Output.printAll(losses(survivor.image.state))
         warnAboutPacks(of: survivor.image.state)
         try NewDirectory.check(
             survivor.image.damage, arguments, advice: "If another node is left, run both: they repair each other")
-        guard arguments.has("accept-loss") else {
+        guard arguments.has("accept-loss") || arguments.has("salvage") else {
             throw CommandError.failed("nothing was changed; add --accept-loss to recover from this node")
         }
         return survivor

@@ -17,7 +17,10 @@ extension AdminNodes {
     /// Sends a request to one node after another, until a node responds or the time limit is reached. With a `body`,
     /// the request is a POST that changes state, and is never retried if it may have taken effect. A node that has
     /// lost its leader answers reads from its own state. That answer counts only if no other node has a better one.
-    mutating func request(_ path: String, posting body: JSONValue? = nil) throws(CommandError) -> JSONValue {
+    /// The same holds for a refusal with the error code `skippedCode`.
+    mutating func request(_ path: String, posting body: JSONValue? = nil, skipping skippedCode: String? = nil)
+        throws(CommandError) -> JSONValue
+    {
         restart()
         var last = "no node answers"
         Progress.show("waiting for the cluster")
@@ -25,6 +28,7 @@ extension AdminNodes {
         while true {
             var isReached = false
             var outdated: JSONValue?
+            var skipped: AdminErrorResponse?
             for admin in addresses {
                 var refused: AdminErrorResponse?
                 do throws(BlockingError) {
@@ -37,6 +41,10 @@ extension AdminNodes {
                         continue
                     }
                     let failure = AdminErrorResponse(response)
+                    if failure.code == skippedCode {
+                        skipped = failure
+                        continue
+                    }
                     last = failure.message
                     let mayBeDone = body != nil && failure.isOutcomeUnknown
                     if response.status < 500 || mayBeDone { refused = failure }
@@ -50,6 +58,7 @@ extension AdminNodes {
                 if let refused, outdated == nil { throw refusal(refused) }
             }
             if let outdated { return outdated }
+            if let skipped { throw refusal(skipped) }
             try pause(last, isReached: isReached)
         }
     }

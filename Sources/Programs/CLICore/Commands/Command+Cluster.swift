@@ -1,3 +1,4 @@
+import HoldfastBytes
 import HoldfastSystemIO
 
 extension Command {
@@ -90,6 +91,28 @@ extension Command {
         var run = try ClusterChange(arguments)
         let level = try run.upgrade().map { "level \($0), the highest" } ?? "the highest level"
         Console.error("the cluster is at \(level) that all nodes support")
+        return 0
+    }
+
+    static let clusterAcceptLoss = Command(
+        "cluster accept-loss", "elect a leader although acknowledged records may be lost",
+        flags: [.yes] + Flag.cluster,
+        details: """
+            A node that may have lost the end of its log waits for the nodes that may still have it. 'holdfast status'
+            names them. Start them if you can: nothing is lost then.
+
+            This command lets a majority go on without them, and without committed entries that no node has intact.
+            Give it the admin address of a node that waits. If an absent node returns with committed entries that the
+            cluster lacks, it stops and keeps them.
+            """
+    ) { arguments throws(CommandError) in
+        var nodes = try AdminNodes(arguments)
+        let path = "/cluster/accept-loss"
+        let preview = try nodes.request(path, posting: .object([("dryRun", .bool(true))]), skipping: "not-waiting")
+        Console.error(preview["loss"]?.text?.printable ?? "")
+        try arguments.confirm("Go on without these records?")
+        _ = try nodes.request(path, posting: .object([("dryRun", .bool(false))]), skipping: "not-waiting")
+        Console.error("the loss is accepted; 'holdfast status' shows the leader in a few seconds")
         return 0
     }
 

@@ -2,7 +2,8 @@ extension Command {
     /// Commands that only talk to a running cluster, in the order in which `holdfast help` lists them.
     package static let clientCommands: [Command] = [
         health, status, alarmList, alarmMute, alarmUnmute, clusterAdd, clusterPromote, clusterRemove, clusterTransfer,
-        clusterUpgrade, topicCreate, topicList, topicDescribe, topicConfigure, topicAddPartitions, topicDelete,
+        clusterUpgrade, clusterAcceptLoss, topicCreate, topicList, topicDescribe, topicConfigure, topicAddPartitions,
+        topicDelete,
         groupList, groupDescribe, groupStatus, groupConfigure, groupResetOffsets, groupRedrive, groupDelete, halfList,
         halfCommit, halfRollback, transactionList, transactionAbort, queueList, queueDescribe, queueDeclare,
         queueConsumers, queuePeek, queueTake,

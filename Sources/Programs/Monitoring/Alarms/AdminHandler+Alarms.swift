@@ -15,6 +15,7 @@ extension AdminHandler {
             shardAlarms,
             context.alarms.volatileDataAlarms,
             readinessAlarms,
+            duplicateAlarms,
             context.alarms.loopLoad.alarms(of: localID),
             Alarm.ofClock(of: localID, error: .milliseconds(replica.clusterClock.ownErrorMilliseconds)),
         ]

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastConfiguration
+import HoldfastListeners
 import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
@@ -28,7 +29,20 @@ extension AdminHandler {
         return alarms
     }
 
+    var duplicateAlarms: [Alarm] {
+        context.peers.links.secondProcesses.map { id, host in
+            Alarm(
+                code: .duplicateNode, node: localID,
+                text: "Node \(localID) refuses a second process that runs as node \(id), at \(host).",
+                advice: "Stop the copy, or correct its node-id and peers.")
+        }
+    }
+
     var readinessAlarms: [Alarm] {
+        if let loss = replica.witnesses.possibleLoss {
+            let text = "Node \(localID) waits: \(loss)."
+            return [Alarm(code: .possibleLoss, node: localID, text: text, advice: loss.advice)]
+        }
         if node.status.isRejoining || replica.isOldCopy {
             let text = "Node \(localID) may have lost entries, and fetches them again."
             let advice = "Keep all other nodes running until it has caught up."
@@ -144,6 +158,17 @@ extension AdminHandler {
             return nil
         }
         return "Queues with min-insync-replicas \(minimum) from the policy '\(policy.name.escaped)'"
+    }
+}
+
+extension PossibleLoss {
+    package var advice: String {
+        let remedy =
+            needsRecovery
+            ? "stop all nodes, and run 'holdfast recover --give-up-damaged' on the one with the longest log."
+            : "run 'holdfast cluster accept-loss'."
+        let condition = "Start the missing nodes with their data. Only if that is gone for good, "
+        return (absent.isEmpty ? "To go on without the lost records, " : condition) + remedy
     }
 }
 

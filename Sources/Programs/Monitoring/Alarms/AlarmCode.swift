@@ -7,6 +7,8 @@ package enum AlarmCode: String, CaseIterable {
     case otherCluster = "other-cluster"
     case notReady = "not-ready"
     case rejoining
+    case possibleLoss = "possible-loss"
+    case duplicateNode = "duplicate-node"
     case behind
     case tooFewCopies = "too-few-copies"
     case clock

@@ -31,13 +31,10 @@ final class ClusterObserver {
         /// the loss can still make a leader count these entries as replicated.
         var lostDiskIndexes: (flushed: UInt64, written: UInt64) = (0, 0)
         /// Highest flushed and written log indexes before the machine lost its newest entries. Reset to 0 once a leader
-        /// knows of the loss. Until then a leader may count the lost entries, which is safe: see `RelaxedCommit.md`.
+        /// knows of the loss. Until then a leader may count the lost entries, which is safe: see `LostEntries.md`.
         var lostIndexes: (flushed: UInt64, written: UInt64) = (0, 0)
         /// Log index of the last committed entry on this machine's disk. A loss of this entry must be reported (I15).
         var durableCommit: UInt64 = 0
-        /// Last log index and flushed index at the time of each recent append. Entry headers store the same flushed
-        /// index, so after disk damage an intact header proves which entries were durable.
-        var flushMarks: [(last: UInt64, flushed: UInt64)] = []
 
         /// Highest log index that a leader may count as flushed on this machine.
         var onDisk: UInt64 { max(flushed, lostIndexes.flushed, lostDiskIndexes.flushed) }
@@ -51,7 +48,6 @@ final class ClusterObserver {
                 lostIndexes = (max(lostIndexes.flushed, flushed), max(lostIndexes.written, written))
             }
             if isRestarted || view.flushedIndex < flushed { snapshotIndex = nil }
-            recordFlushMark(view)
             written = view.writtenIndex
             flushed = view.flushedIndex
             highestFlushed = max(highestFlushed, flushed)
@@ -74,21 +70,7 @@ final class ClusterObserver {
             for index in lastIndex + 1...view.lastIndex where !replica.isRelaxed(index) { strict.append(index) }
             strict.removeFirst(strict.lastIndex { $0 <= view.commitIndex } ?? 0)
         }
-
-        private mutating func recordFlushMark(_ view: ReplicaView) {
-            let isCut = view.flushedIndex < flushed
-            guard isCut || lastIndex != view.lastIndex else { return }
-            // Drop the marks of truncated entries. New entries may follow at once, so `lastIndex` can hide a
-            // truncation.
-            if isCut { flushMarks.removeAll { $0.last > view.flushedIndex } }
-            while let newest = flushMarks.last, newest.last >= view.lastIndex { flushMarks.removeLast() }
-            flushMarks.append((view.lastIndex, view.flushedIndex))
-            if flushMarks.count > 64 { flushMarks.removeFirst() }
-        }
     }
-
-    /// Upper limit for the number of log entries in one sector of a disk.
-    private static let entriesInSector: UInt64 = 16
 
     private var observed: [ObservedState]
     /// Index of the leader's machine, by term.
@@ -141,23 +123,7 @@ final class ClusterObserver {
         let last = replica.view.lastIndex
         let before = observed[number(replica)]
         guard max(last, replica.appliedIndex) < min(before.flushed, before.snapshotIndex ?? .max) else { return nil }
-        return "I7: the log of node \(replica.node) \(describeLoss(last, before))"
-    }
-
-    private func describeLoss(_ last: UInt64, _ before: ObservedState) -> String {
-        "ends at \(last), and was durable to \(before.flushed)"
-    }
-
-    /// Describes durable entries that disk damage has removed without a trace. Call it when the node starts. Returns
-    /// nil if no durable entry is missing, or if an intact entry header proves the loss, so that the node must detect
-    /// it.
-    func lostEntries(_ replica: some ObservedReplica) -> String? {
-        let last = replica.view.lastIndex
-        let before = observed[number(replica)]
-        guard last < before.flushed else { return nil }
-        // A damaged sector may hold the headers of the last durable entries, so use the mark of an earlier entry.
-        let mark = before.flushMarks.last { $0.last + Self.entriesInSector <= before.flushed }?.flushed ?? 0
-        return last < mark ? nil : "the log \(describeLoss(last, before))"
+        return "I7: the log of node \(replica.node) ends at \(last), and was durable to \(before.flushed)"
     }
 
     func check(at replica: some ObservedReplica) -> String? {
@@ -330,7 +296,6 @@ final class ClusterObserver {
 extension ClusterObserver {
     func check(at machine: Machine) -> String? { machine.node.flatMap { check(at: $0.replica) } }
     func checkDurability(_ machine: Machine) -> String? { machine.node.flatMap { checkDurability($0.replica) } }
-    func lostEntries(_ machine: Machine) -> String? { machine.node.flatMap { lostEntries($0.replica) } }
 
     func received(snapshot index: UInt64, _ machine: Machine) {
         if let node = machine.node { received(snapshot: index, node.replica) }

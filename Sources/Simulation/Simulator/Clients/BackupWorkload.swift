@@ -30,7 +30,7 @@ final class BackupWorkload {
         check.onViolation = { [unowned simulation] in simulation.fail($0) }
         check.onCovered = { [unowned simulation] in simulation.coverage[$0] += 1 }
         // With changes of the members, the size of a majority at the time of a flush is unknown.
-        let majority = simulation.plan.spares > 0 ? 1 : simulation.plan.machines / 2 + 1
+        let majority = simulation.plan.spares > 0 ? 1 : simulation.plan.founders / 2 + 1
         check.isFlushed = { [observer = simulation.observer] in observer.machineCount(thatHaveFlushed: $1) >= majority }
         let checking = bucket.onRequest
         bucket.onRequest = { [unowned self] request, mishap in

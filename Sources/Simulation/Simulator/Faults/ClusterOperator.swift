@@ -99,12 +99,32 @@ final class ClusterOperator {
         begin(fault, machine, [.loseDisk, .awaitRefusal] + random.pick(orders))
     }
 
-    private func begin(_ fault: FaultClass, _ machine: Machine, _ steps: [Step]) {
+    func begin(_ fault: FaultClass, _ machine: Machine, _ steps: [Step]) {
         self.fault = fault
         target = machine
         self.steps = steps
         simulation.logEvent("operator", "begins", "\(fault.rawValue) of node \(machine.id)")
         proceed()
+    }
+
+    /// From now on, accepts a possible loss if the awaited nodes are gone for good, and all other members answer.
+    /// Within the fault budget, that loses nothing.
+    func abandonLostNodes() {
+        let remaining = simulation.machines.filter { !isGone($0) }
+        for machine in remaining {
+            guard let node = machine.node, let loss = node.replica.witnesses.possibleLoss, loss.entries == nil,
+                remaining.allSatisfy({ $0 === machine || node.connectedPeers.contains($0.id) }),
+                !remaining.contains(where: { loss.absent.contains($0.id) })
+            else { continue }
+            node.replica.witnesses.acceptLoss()
+            simulation.finishTurn(machine)
+        }
+        simulation.after(1_000_000) { [unowned self] in abandonLostNodes() }
+    }
+
+    private func isGone(_ machine: Machine) -> Bool {
+        machine.health.isKeptDown || machine.data != .own || !membership.contains(machine.id.rawValue)
+            || isChanging(machine) && steps.contains(.remove) && (isDiskLost || !machine.isUp)
     }
 
     // MARK: The fault budget

@@ -7,13 +7,14 @@ extension FaultClass: CustomStringConvertible {
             .isolateLeader, .isolateFollower, .isolateLeaderAndClients, .clientsCutOff, .cutLink, .cutOneWay, .flapping,
             .loss, .duplication, .reordering, .delay, .clog, .leaderRelay, .killOne, .killSeveral, .killAll, .pause,
             .pauseAndKill, .noSpace, .lowSpace, .stall, .slowDisk, .helix, .clockJump, .clockDrift, .transfer,
-            .transferToMember, .clientKilled, .clientStalled, .overload, .leaderFrozen, .cutAtRequest,
+            .transferToMember, .clientKilled, .clientStalled, .overload, .leaderFrozen, .cutAtRequest, .longCut,
         ] + powerFaults + dataLossFaults + membershipFaults.filter { !dataLossFaults.contains($0) }
         + [.largePacketsDropped, .silentMachine, .newAddress, .endlessStall]
 
     /// Chance that a run has this fault among others.
     var perMille: Int {
         switch self {
+        case .longCut: 25
         case .helix, .crashAtAnswer, .leaderFrozen, .cutAtRequest: 120
         case .lostBlock, .truncatedFile: 200
         case .silentMachine, .newAddress, .endlessStall: 150
@@ -30,7 +31,7 @@ extension FaultClass: CustomStringConvertible {
     static let dataLossFaults: [FaultClass] = [
         .syncError, .writeError, .readError, .damagedLog, .damagedSegmentIndex, .damagedSnapshot, .damagedVoteSlot,
         .staleSector, .misdirectedWrite, .lostDisk, .lostDiskAsFounder, .lostBlock, .truncatedFile, .bitRot, .oldCopy,
-        .oldImage,
+        .oldImage, .damagedTail,
     ]
 
     /// Faults that the `BackupWorkload` injects, beside those of the nemesis.

@@ -13,6 +13,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case reordering
     case delay
     case clog
+    case longCut = "long-cut"
     case largePacketsDropped = "large-packets-dropped"
     // Processes.
     case killOne = "kill-one"
@@ -47,6 +48,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case slowDisk = "slow-disk"
     // Damage to the files of stopped nodes, on a minority of the machines.
     case damagedLog = "damaged-log"
+    case damagedTail = "damaged-tail"
     case damagedSegmentIndex = "damaged-segment-index"
     case damagedSnapshot = "damaged-snapshot"
     case damagedVoteSlot = "damaged-vote-slot"
@@ -112,6 +114,9 @@ package enum FaultClass: String, CaseIterable, Sendable {
     // A node's data is replaced by an older copy of its files, or by an older image of its whole disk.
     case oldCopy = "old-copy"
     case oldImage = "old-image"
+    // The cluster has begun with one voter. A restored copy has other voters than the cluster has now.
+    case grownFromOne = "grown-from-one"
+    case oldVoters = "old-voters"
     // Queues: the power fails just as a client gets a confirm or a delivery.
     case crashAtAnswer = "crash-at-answer"
     // Queues: a paused leader resumes after it was deposed, and gets a new client.

@@ -139,6 +139,7 @@ package final class Machine {
 
     /// Ends the process. With `losesPower`, unsynced writes may be lost; otherwise all writes are kept.
     @discardableResult func crash(losesPower: Bool) -> PowerLoss {
+        if let node { health.savedBootEpochs = node.replica.savedBootEpochs }
         queue.dropAll()
         queue.onWork = nil
         store.take()?.dropAll()
@@ -194,7 +195,11 @@ struct MachineHealth {
     var isNewlyDamaged = false
     /// `LogStore.lossCount` at the last start: number of times that the node has noticed a loss of entries.
     var countedLosses: UInt64 = 0
-    /// True if the machine stays down until the end of the run, or until its disk is replaced.
+    /// `Disk.cacheIdentity` at the last start.
+    var lastBoot: UInt64 = 0
+    /// Boot epochs that the last process had saved when it ended.
+    var savedBootEpochs = BootEpochs()
+    /// True if the node refuses to start because of damage. It stays down until its disk is replaced.
     var isKeptDown = false
     /// True if the node has refused to run because its data was lost.
     var hasRefused = false

@@ -23,7 +23,7 @@ package final class SimulatedCluster {
     /// Number that the bucket's requests have as their sender, less the `number` of the member.
     var firstSender = 0
     private let entropy: SeededEntropy
-    private let cluster = ClusterID(high: 1, low: 2)
+    let id = ClusterID(high: 1, low: 2)
 
     /// Formats and starts `count` nodes. With `hasBucket`, they back up to a new `bucket`.
     package init(count: Int, seed: UInt64, settings: NodeSettings, hasBucket: Bool = false) throws(NodeError) {
@@ -34,7 +34,7 @@ package final class SimulatedCluster {
         for number in 1...UInt64(count) { add(SimulatedDisk(seed: seed &+ number)) }
         let founders = Membership(voters: members.map(\.id.rawValue))
         for member in members {
-            try member.format(cluster, founders: founders, settings.log)
+            try member.format(id, founders: founders, settings.log)
             try start(member)
         }
     }
@@ -64,7 +64,7 @@ package final class SimulatedCluster {
     /// Adds and starts a machine that is formatted to join. It is not a member until a membership change adds it.
     package func addMachine() throws(NodeError) -> Member {
         let member = add(SimulatedDisk(seed: entropy.next()))
-        try member.format(cluster, settings.log)
+        try member.format(id, settings.log)
         try start(member)
         return member
     }
@@ -73,7 +73,7 @@ package final class SimulatedCluster {
     /// the disk for joining a cluster, and starts the node.
     package func replaceDisk(of member: Member, founders: Membership? = nil) throws(NodeError) {
         member.replaceDisk()
-        try member.format(cluster, founders: founders ?? Membership(voters: []), settings.log)
+        try member.format(id, founders: founders ?? Membership(voters: []), settings.log)
         if founders == nil { try start(member) }
     }
 

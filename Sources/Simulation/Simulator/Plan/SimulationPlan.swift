@@ -46,6 +46,8 @@ package struct SimulationPlan: Sendable {
     // MARK: The cluster
 
     package var machines: Int
+    /// Whether a cluster with rollbacks begins with one voter.
+    private let grows: Bool
     package var settings = NodeSettings()
     package var kafka = KafkaSettings()
     var gateways = GatewaySettings()
@@ -108,6 +110,7 @@ package struct SimulationPlan: Sendable {
         let choices = PlanChoices(seed: seed, stored: stored)
         self.seed = seed
         machines = choices.pick("machines", [3, 3, 3, 3, 5])
+        grows = choices.flag("grows-from-one", perMille: 400)
         safetyPhase = choices.number("fault-phase", in: 1_000_000...30_000_000, usual: 4_000_000...12_000_000)
         let least: UInt64 = choices.number("link-latency", in: 20...500)
         latency = least...least + choices.number("link-jitter", in: 50...2_000)
@@ -156,6 +159,9 @@ package struct SimulationPlan: Sendable {
     func allowsLeaderAcks(topic number: Int) -> Bool { every.leaderAcks > 0 && number % every.leaderAcks == 0 }
 
     func isRelaxed(topic number: Int) -> Bool { hasRelaxed && number % every.relaxed == 0 }
+
+    /// Number of the first voters. The other `machines` join before the clients start.
+    var founders: Int { grows && faults.contains { $0 == .oldCopy || $0 == .oldImage } ? 1 : machines }
 
     /// Number of extra machines, for members that join later.
     package var spares: Int { faults.contains(where: FaultClass.membershipFaults.contains) ? 2 : 0 }
@@ -238,6 +244,7 @@ package struct SimulationPlan: Sendable {
         }
         faults += frequent.flatMap { repeatElement($0, count: 1 + faults.count / 2) }
         keepFaultsSurvivable()
+        if faults.contains(.longCut) { safetyPhase += Nemesis.longCutTime }
         if faults.contains(.forgetfulMinority) { produceInterval /= 4 }
         if faults.contains(.lowSpace) {
             settings.spaceInterval = .milliseconds(100)

@@ -16,6 +16,18 @@ extension Simulation {
         }
     }
 
+    /// Adds the machines that are not founders, before any client starts. The nemesis copies disks meanwhile.
+    func grow() {
+        for machine in machines[plan.founders..<plan.machines] {
+            guard wait(for: { self.machines.contains(where: \.isLeader) ? nil : "I17: no node leads" }) else { return }
+            nemesis.keepCopies(in: self)
+            clusterOperator.begin(.memberAdded, machine, [.format, .add, .promote])
+            guard wait(for: { self.clusterOperator.isIdle ? nil : "I17: the cluster does not grow" }) else { return }
+        }
+        coverage[.grownFromOne] += 1
+        plan.safetyPhase += now
+    }
+
     func loseDisk(of machine: Machine, _ how: Crash) {
         crash(machine, how)
         logEvent("node \(machine.id)", "disk lost")

@@ -94,6 +94,7 @@ extension Simulation {
     private func converge() -> UInt64 {
         logEvent("phase", "liveness", "faults end")
         nemesis.stop(in: self)
+        clusterOperator.abandonLostNodes()
         backup?.beginRecovery()
         guard outlastStalls(), endChanges(), workload.upgrade?.finish() ?? true else { return 0 }
         let voters = machines.filter { clusterOperator.membership.voters.contains($0.id.rawValue) }
@@ -111,6 +112,10 @@ extension Simulation {
         }
         for machine in machines where !core.contains(where: { $0 === machine }) { crash(machine, .killed) }
         for machine in core where !machine.isUp { start(machine) }
+        // A torn tail may hide acknowledged entries, so its node rightly waits for all others.
+        if core.count(where: { $0.node?.replica.isRejoining == false }) < majority {
+            for machine in machines where !machine.isUp { start(machine) }
+        }
         let start = now
         let names = core.map { "\($0.id)" }.joined(separator: ", ")
         logEvent("phase", "core", "nodes \(names)")

@@ -67,7 +67,7 @@ package final class Simulation {
                 Machine(
                     id: NodeID(UInt32(number + 1)), disk: SimulatedDisk(seed: seed), time: time,
                     entropy: SeededEntropy(seed: seed ^ 0x5851_f42d_4c95_7f2d),
-                    data: number < plan.machines ? .own : .none))
+                    data: number < plan.founders ? .own : .none))
         }
         self.machines = machines
         clientBlocks = Array(repeating: 0, count: count)
@@ -223,6 +223,7 @@ package final class Simulation {
         for pair in pairs.indices where [pairs[pair].low, pairs[pair].high].allSatisfy({ machines[$0].data == .own }) {
             schedule(.connect(pair: pair), after: 1000)
         }
+        if plan.founders < plan.machines { grow() }
         workload.begin()
         backup?.begin()
     }
@@ -240,6 +241,7 @@ package final class Simulation {
         do throws(NodeError) {
             let rack = plan.hasSessionsAndRacks ? Fetcher.rack(ofMachine: machine.number) : ""
             let advertisement = Advertisement.simulated(machine.id, rack: rack, moves: machine.moves)
+            plan.settings.peers = Array(1...MemberID(plan.machines)) + clusterOperator.membership.voters
             let (node, findings) = try machine.start(
                 plan.settings, over: self, advertisement: advertisement,
                 store: backup?.bucket.connect(sender: machine.number)
@@ -247,28 +249,31 @@ package final class Simulation {
             for finding in findings { logEvent("node \(machine.id)", "found", "\(finding)") }
             install(node, on: machine)
             if machine.data == .lost { return fail("node \(machine.id) started although its data is lost") }
-            // After damage, missing durable entries are legal if the node has detected the loss (`lossCount` has
-            // risen). Its vote is then restricted until it has refetched them. See `RelaxedCommit.md`.
-            let log = node.replica.log
-            let hasCountedLoss = log.isRejoining && log.lossCount > machine.health.countedLosses
-            machine.health.countedLosses = log.lossCount
-            let isHurt = machine.health.isDamaged || machine.health.hasBadEntry
-            if !isHurt, let lost = log.damagedRanges.first {
-                return fail("I7: node \(machine.id) has lost entry \(lost.first), and nothing was damaged")
-            }
-            if !hasCountedLoss || !isHurt {
-                if machine.health.isNewlyDamaged, let lost = observer.lostEntries(machine) {
-                    return keepDown(machine, lost)
-                }
-                if let lost = observer.checkDurability(machine) { return fail(lost) }
-            }
-            machine.health.isNewlyDamaged = false
+            if let wrong = checkRecovery(of: machine, node.replica.log) { return fail(wrong) }
         } catch {
             return startFailed(machine, error)
         }
         logEvent("node \(machine.id)", "started", "incarnation \(machine.incarnation)")
         scheduleTick(machine)
         finishTurn(machine)
+    }
+
+    /// Checks I7 after a start. Durable entries may be missing only after damage, and only if the node has noticed
+    /// that (`LostEntries.md`). A node that was only killed must keep its full vote.
+    private func checkRecovery(of machine: Machine, _ log: LogStore) -> String? {
+        let health = machine.health
+        machine.health.countedLosses = log.lossCount
+        machine.health.lastBoot = machine.disk.cacheIdentity
+        machine.health.isNewlyDamaged = false
+        let hasCountedLoss = log.isRejoining && log.lossCount > health.countedLosses
+        if health.isDamaged || health.hasBadEntry { return hasCountedLoss ? nil : observer.checkDurability(machine) }
+        if let lost = log.damagedRanges.first {
+            return "I7: node \(machine.id) has lost entry \(lost.first), and nothing was damaged"
+        }
+        if hasCountedLoss, !log.isOldCopy, !health.mayFail, health.lastBoot == machine.disk.cacheIdentity {
+            return "I17: node \(machine.id) rejoins, although it was only killed"
+        }
+        return observer.checkDurability(machine)
     }
 
     private func install(_ node: Node, on machine: Machine) {
@@ -304,14 +309,6 @@ package final class Simulation {
         observer.started(machine)
         majorityCheck.watch(node)
         backup?.watch(node.replica)
-    }
-
-    /// Stops a node for the rest of the run. It has lost its newest entries without noticing it, because the damage
-    /// looks like an interrupted write. See "What is not covered" in `Check/Simulator.md`.
-    private func keepDown(_ machine: Machine, _ lost: String) {
-        logEvent("node \(machine.id)", "kept down", lost)
-        crash(machine, .killed)
-        machine.health.isKeptDown = true
     }
 
     private func startFailed(_ machine: Machine, _ error: NodeError) {

@@ -8,11 +8,11 @@ struct DiskBatch: Sendable {
 /// The batches that the log writer takes from its queue together, with repeated syncs of a file merged (group commit).
 ///
 /// A sync is skipped in favour of a later sync of the same file if both conditions hold:
-/// - The rest of the earlier sync's batch has only syncs. If a batch syncs A and then writes B, A must be durable
-///   first.
+/// - The rest of the earlier sync's batch has only syncs and hints. If a batch syncs A and then writes B, A must be
+///   durable first.
 /// - Only writes and syncs lie between the two syncs. A rename must not become durable before data written earlier.
 struct GroupCommit {
-    /// Operations in order; nil for a sync that a later one replaces.
+    /// Operations in order; nil for a sync or a hint that a later one replaces.
     private(set) var steps: [DiskOperation?] = []
     /// Token of each batch, and the index of the step that completes it: its last operation, or the later sync that
     /// replaces its last sync.
@@ -30,6 +30,7 @@ struct GroupCommit {
     private mutating func mergeSyncs(_ taken: [DiskBatch]) {
         // For each file, position of the sync that can replace earlier ones.
         var laterSync: [DiskFile: Int] = [:]
+        var laterHint: (file: DiskFile, position: Int)?
         var position = steps.count
         for index in taken.indices.reversed() {
             var onlySyncsFollow = true
@@ -44,6 +45,13 @@ struct GroupCommit {
                         // A sync that is followed by a write in its batch must not replace earlier syncs. For example,
                         // one copy in `term-and-vote` must be durable before a later batch overwrites the other copy.
                         laterSync[file] = onlySyncsFollow ? position : nil
+                    }
+                case .hint(let file, _, _):
+                    if let laterHint, laterHint.file == file {
+                        steps[position] = nil
+                        batches[index].completeAfter = max(batches[index].completeAfter, laterHint.position)
+                    } else {
+                        laterHint = (file, position)
                     }
                 case .write, .reclaim:
                     onlySyncsFollow = false

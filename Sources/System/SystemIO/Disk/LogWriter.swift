@@ -93,6 +93,7 @@ final class LogWriter {
         do throws(DiskError) {
             switch step {
             case .write: break
+            case .hint(let file, let offset, let bytes): try disk.write(file, offset: offset, [bytes])
             case .reclaim(let file, let range):
                 direct.forget(file)
                 try disk.reclaim(file, range)

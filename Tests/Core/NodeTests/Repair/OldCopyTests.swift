@@ -134,6 +134,103 @@ import Testing
         #expect(single.run(until: { single.leader != nil }))
     }
 
+    @Test(.slow) func aSoleVoterLeadsOnlyWhenItsPeersHaveAnswered() throws {
+        var settings = cluster.settings
+        settings.peers = [1, 2, 3]
+        let single = try SimulatedCluster(count: 1, seed: 1, settings: settings)
+        #expect(single.run(until: { single.leader != nil }, limit: 1_000), "the first start needs no answer")
+        try single.restart(single.member(1))
+        _ = try single.addMachine()
+        #expect(!single.run(until: { single.leader != nil }, limit: 8_000))
+        let witnesses = try #require(single.member(1).node?.replica.witnesses)
+        #expect(witnesses.possibleLoss?.absent == [NodeID(3)])
+        witnesses.onEmptyPeer(NodeID(3))
+        #expect(single.run(until: { single.leader != nil }, limit: 2_000))
+    }
+
+    @Test func aDrillNeverNamesTheClientAddressesOfTheOriginal() throws {
+        let drill = SimulatedCluster(copying: cluster, seed: 2)
+        func expectNoAddress() {
+            for node in drill.members.compactMap(\.node) {
+                #expect(node.replica.membership.advertisement(of: NodeID(3)) == Advertisement())
+            }
+        }
+        for member in drill.members.prefix(2) {
+            try drill.start(member, advertisement: .simulated(member.id, moves: 1))
+        }
+        expectNoAddress()
+        try #require(drill.run(until: { drill.members.prefix(2).allSatisfy { $0.node?.status.isReady == true } }))
+        expectNoAddress()
+    }
+
+    /// Commits entries without records, until the leader has deleted the entry after `index`.
+    private func deleteLog(of cluster: SimulatedCluster, at leader: Machine, through index: UInt64) throws {
+        let replica = try #require(leader.node?.replica)
+        try #require(
+            cluster.run(until: {
+                for _ in 0..<20 { replica.leader?.appendNoop() }
+                if replica.snapshots.canTake { replica.snapshots.take() }
+                return replica.log.firstIndex > index + 1
+            }))
+    }
+
+    @Test(.slow) func aSoleVoterThatHasLedAloneStopsWhenItMeetsItsCluster() throws {
+        let grown = try SimulatedCluster(count: 1, seed: 1, settings: cluster.settings)
+        let first = grown.member(1)
+        try #require(grown.run(until: { first.node?.status.isReady == true }))
+        let image = first.disk.duplicate(seed: 1)
+        let second = try grown.addMachine()
+        first.node?.replica.change(.addLearner(2)) { _ in }
+        grown.run(milliseconds: 500)
+        grown.network.setLink(first.id, second.id, up: false)
+        grown.crash(first, losesPower: false)
+        first.disk.restore(image, asImage: true)
+        try grown.start(first)
+        try deleteLog(of: grown, at: first, through: try #require(second.node?.replica.log.lastIndex))
+        grown.network.setLink(first.id, second.id, up: true)
+        grown.settle()
+        #expect(first.fault?.description.contains("is committed here") == true && second.fault == nil)
+    }
+
+    @Test(.slow) func aLossIsNotAcceptedIfIntactEntriesFollowIt() throws {
+        cluster.crash(third, losesPower: false)
+        try writer.produce(["a"])
+        let place = try #require(restored.node.flatMap { $0.replica.log.location(of: $0.replica.log.lastIndex) })
+        let path = try #require(restored.disk.path(of: place.file))
+        try writer.produce(["b"])
+        cluster.run(milliseconds: 100)
+        for member in [leader, restored] { cluster.crash(member, losesPower: false) }
+        restored.disk.flip(path, byte: Int(place.payloadOffset), mask: 1)
+        for member in [restored, third] { try cluster.start(member) }
+        let witnesses = try #require(third.node?.replica.witnesses)
+        #expect(cluster.run(until: { witnesses.possibleLoss?.needsRecovery == true }))
+        witnesses.acceptLoss()
+        cluster.run(milliseconds: 2_000)
+        try cluster.start(leader)
+        try expectEverywhere(["a", "b"])
+    }
+
+    @Test(.slow, arguments: [false, true]) func aNodeKeepsTheEntriesWhoseLossWasAccepted(isLate: Bool) throws {
+        cluster.settings.maximumFollowerLagEntries = 1
+        let copy = restored.disk.duplicate(seed: 1)
+        cluster.crash(third, losesPower: false)
+        try writer.produce(["a", "b"])
+        cluster.run(milliseconds: 20)
+        cluster.crash(leader, losesPower: false)
+        try restore(restored, copy, asImage: false)
+        try cluster.start(third)
+        let witnesses = try #require(third.node?.replica.witnesses)
+        #expect(cluster.run(until: { witnesses.possibleLoss?.absent == [leader.id] }))
+        witnesses.acceptLoss()
+        #expect(cluster.run(until: { cluster.leader != nil }))
+        if isLate { try deleteLog(of: cluster, at: try #require(cluster.leader), through: 100) }
+        try cluster.start(leader)
+        let last = leader.node?.replica.log.last
+        #expect(cluster.run(until: { leader.fault != nil }) && leader.node?.replica.log.last == last)
+        cluster.crash(leader, losesPower: false)
+        #expect(cluster.run(until: { cluster.leader != nil && restored.node?.status.isRejoining == false }))
+    }
+
     @Test func aWholeClusterCanBeMovedToOtherDisks() throws {
         try writer.produce(["a"])
         for member in cluster.members { cluster.crash(member, losesPower: false) }

@@ -264,8 +264,8 @@ import Testing
         for other in others { cluster.network.setLink(member.id, other.id, up: true) }
         try #require(cluster.run(until: { cluster.leader != nil }))
         try cluster.start(member)
-        #expect(member.node?.replica.log.damagedRanges.count == 1 && member.node?.replica.log.lossCount == 0)
-        #expect(cluster.run(until: { member.node?.replica.log.lossCount == 1 }))
+        #expect(member.node?.replica.log.damagedRanges.count == 1 && member.node?.replica.log.lossCount == 1)
+        #expect(cluster.run(until: { member.node?.replica.log.lossCount == 2 }))
         #expect(cluster.run(until: { member.node?.replica.log.isRejoining == false }))
         #expect(member.node?.replica.raft.isRejoining == false)
         try converge(cluster, writer, "replaced")

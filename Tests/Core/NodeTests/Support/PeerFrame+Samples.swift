@@ -51,6 +51,7 @@ extension PeerFrame {
                 BootEpochReport(
                     directory: 7, bootEpochs: bootEpochs, term: 3, isOldCopy: false, last: position, membership: members
                 )),
+            .lossAccepted(PossibleLoss(absent: [NodeID(3)], entries: 4...5)),
             .notMember(configuration: 8), .incarnationMismatch(configuration: 9),
             .forward(.admin, id: 2, request: ByteSlice([4])),
             .forward(.kafka, id: 1, request: ByteSlice([1, 2])), .forwardReply(id: 1, reply: ByteSlice([3])),
@@ -64,7 +65,7 @@ extension PeerFrame {
             .repairReply(first: 6, .damaged(first: 6, last: 6)), .repairReply(first: 6, .absent(base: .zero)),
             .repairReply(first: 6, .absent(base: LogPoint(index: 9, term: 3, chain: change.chain))),
             .raft(.preVoteReply(VoteReply(term: 3, isGranted: true, isRejoining: true)), entries: []),
-            .raft(.voteRequest(VoteRequest(term: 3, last: position, isTransfer: true)), entries: []),
+            .raft(.voteRequest(VoteRequest(term: 3, last: position, isTransfer: true, ledLastTerm: true)), entries: []),
             .chain(index: 5, chain: 6), .level(.test),
             .stateSamples([StateSample(point: StateSample.Point(index: 5, format: 7), digest: 6)]),
             .clockRequest(sentAt: .zero + .seconds(8)), .clock(milliseconds: 9, requestedAt: .zero + .seconds(8)),

@@ -1,0 +1,203 @@
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+/// Tracks the witnesses, the nodes that may have entries which another node has lost. It tells the operator which of
+/// them are awaited, and carries out the decision to go on without them. See `LostEntries.md`.
+package final class WitnessMonitor {
+    /// Time without a report after which a peer counts as absent. A wait is reported only after this time, too.
+    private static let silenceLimit = Duration.seconds(3)
+
+    /// Risk because of which this node waits; nil if it does not wait, or has only just begun to.
+    package private(set) var possibleLoss: PossibleLoss?
+    /// Absent nodes that the operator has given up. The decision ends with the wait, or when the node answers.
+    private(set) var abandoned: [MemberID] = []
+    /// True from the operator's decision until a leader has committed an entry.
+    private var isResuming = false
+    /// Newest report of each connected peer, and the tick at which it no longer counts as an answer.
+    private var received: [MemberID: (report: BootEpochReport, expiry: Int)] = [:]
+    /// Peers with an empty data directory, each with the tick at which that is no longer certain.
+    private var emptyPeers: [MemberID: Int] = [:]
+    /// Last tick in which this node had a leader.
+    private var lastLedTick = 0
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+    private let appender: LogAppender
+
+    init(_ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ appender: LogAppender) {
+        self.context = context
+        self.storage = storage
+        self.consensus = consensus
+        self.appender = appender
+        updateRaft()
+    }
+
+    // MARK: Reports
+
+    var ownReport: BootEpochReport {
+        BootEpochReport(
+            directory: consensus.members.peerIdentities.own.incarnation, bootEpochs: storage.log.bootEpochs,
+            term: consensus.raft.term, isOldCopy: storage.log.isOldCopy, last: consensus.raft.lastPosition,
+            membership: consensus.raft.membership, isRejoining: consensus.raft.isRejoining,
+            lastIntact: consensus.raft.lastIntactPosition, committed: storage.log.committed,
+            committedConfiguration: consensus.members.configurations.entry(at: storage.log.committed.index).index,
+            resumedAt: storage.log.resumedAt.position, hasInnerDamage: hasInnerDamage)
+    }
+
+    private var hasInnerDamage: Bool {
+        let ranges = storage.log.damagedRanges
+        guard let first = ranges.first?.first else { return false }
+        let count = ranges.reduce(0) { $0 + $1.last - $1.first + 1 }
+        return first + count <= storage.log.lastIndex || first <= consensus.raft.commitIndex
+    }
+
+    /// Reports of the connected peers, ascending by id.
+    var reports: [BootEpochReport] { received.sorted { $0.key < $1.key }.map(\.value.report) }
+
+    func hasReport(of peer: NodeID) -> Bool { received[peer.rawValue] != nil }
+
+    func onReport(_ report: BootEpochReport, from peer: NodeID) {
+        // A peer that restarts to cut its log forgets the operator's decision.
+        if !hasReport(of: peer), !abandoned.isEmpty, !abandoned.contains(peer.rawValue) {
+            consensus.send(.lossAccepted(PossibleLoss(absent: abandoned.map { NodeID($0) })), to: peer)
+        }
+        received[peer.rawValue] = (report, context.tick(in: Self.silenceLimit))
+        if report.last == .zero, consensus.members.isUnknownPeer(peer) { return onEmptyPeer(peer) }
+        emptyPeers[peer.rawValue] = nil
+        abandoned.removeAll { $0 == peer.rawValue }
+        // A voter that knows of committed entries which it has lost asks nobody for votes.
+        if report.isRejoining, report.last < consensus.raft.lastPosition { consensus.raft.mayCampaignAsLearner = true }
+        updateRaft()
+    }
+
+    func onDisconnected(_ peer: NodeID) { received[peer.rawValue] = nil }
+
+    /// Notes that `peer` runs with an empty data directory, and so knows no later state. That is no answer for a voter,
+    /// whose former disk may still exist.
+    package func onEmptyPeer(_ peer: NodeID) {
+        guard
+            consensus.raft.possibleMembers.contains(peer.rawValue) || consensus.raft.membership.contains(peer.rawValue)
+        else { return }
+        emptyPeers[peer.rawValue] = context.tick(in: Self.silenceLimit)
+    }
+
+    // MARK: The wait
+
+    /// The nodes that answer, this one included, and the members according to the newest of their logs.
+    private struct Survey {
+        var answers: [(id: MemberID, report: BootEpochReport)]
+
+        var membership: Membership {
+            let known = answers.map(\.report).filter { !$0.membership.voters.isEmpty }
+            return known.max { $0.last < $1.last }?.membership ?? Membership(voters: [])
+        }
+
+        func hasMajority(where counts: (BootEpochReport) -> Bool = { _ in true }) -> Bool {
+            let voters = membership.voters
+            return answers.count { voters.contains($0.id) && counts($0.report) } >= Quorum.size(voters: voters.count)
+        }
+
+        var lostEntries: ClosedRange<UInt64>? {
+            let committed = answers.map(\.report.committed.position).max() ?? .zero
+            let intact = answers.map(\.report.lastIntact).max() ?? .zero
+            return intact >= committed ? nil : min(intact.index &+ 1, committed.index)...committed.index
+        }
+    }
+
+    private var survey: Survey {
+        let peers = received.filter { context.ticks < $0.value.expiry && emptyPeers[$0.key] == nil }
+        let answers = peers.sorted { $0.key < $1.key }.map { ($0.key, $0.value.report) }
+        return Survey(answers: [(context.node.rawValue, ownReport)] + answers)
+    }
+
+    private func waived(in membership: Membership) -> [MemberID] {
+        abandoned + emptyPeers.filter { context.ticks < $0.value && !membership.voters.contains($0.key) }.keys.sorted()
+    }
+
+    private func absentNodes(_ survey: Survey) -> [NodeID] {
+        let settled = survey.answers.map(\.id) + waived(in: survey.membership)
+        let witnesses = survey.membership.witnesses(possibleMembers: consensus.raft.possibleMembers)
+        return witnesses.filter { !settled.contains($0) }.map { NodeID($0) }
+    }
+
+    /// Highest term of all witnesses; nil until all have answered.
+    var highestTerm: Term? {
+        let survey = survey
+        guard survey.hasMajority(), absentNodes(survey).isEmpty else { return nil }
+        return survey.answers.map(\.report.term).max()
+    }
+
+    /// Whether a majority of the voters answers. Without one, accepting a loss does not help.
+    package var hasMajority: Bool { survey.hasMajority() }
+
+    private var isLongWithoutLeader: Bool {
+        context.ticks - lastLedTick >= context.settings.ticks(in: Self.silenceLimit)
+    }
+
+    /// Whether no node leads although all witnesses answer, and one of them has all that is known to be committed.
+    var isNothingAtRisk: Bool { isLongWithoutLeader && highestTerm != nil && survey.lostEntries == nil }
+
+    private func findPossibleLoss() -> PossibleLoss? {
+        guard isLongWithoutLeader else { return nil }
+        let survey = survey
+        let hasIntactMajority = survey.hasMajority { !$0.isRejoining && $0.lastIntact == $0.last }
+        var loss = PossibleLoss(absent: absentNodes(survey), entries: survey.lostEntries)
+        loss.needsRecovery = loss.entries != nil && survey.answers.contains(where: \.report.hasInnerDamage)
+        let isBlocked = survey.hasMajority() && (!hasIntactMajority || loss.entries != nil)
+        guard isBlocked || storage.log.isOldCopy else { return nil }
+        return loss.absent.isEmpty && loss.entries == nil ? nil : loss
+    }
+
+    func tick() {
+        if consensus.leaderID == nil {
+            updateRaft()
+        } else {
+            lastLedTick = context.ticks
+            abandoned = []
+            consensus.raft.waivedWitnesses = []
+            if isResuming, let start = consensus.raft.committedTermStart {
+                isResuming = false
+                storage.submit(storage.log.saveResumption(index: start.index, term: start.term))
+            }
+        }
+        let loss = findPossibleLoss()
+        if let loss, loss != possibleLoss { context.report(.awaitingWitnesses(loss)) }
+        possibleLoss = loss
+    }
+
+    private func updateRaft() {
+        consensus.raft.possibleMembers = context.settings.peers + storage.log.laterMembers
+        consensus.raft.waivedWitnesses = waived(in: consensus.raft.membership)
+    }
+
+    // MARK: The operator's decision
+
+    /// Lets this node and its peers go on despite `possibleLoss`.
+    package func acceptLoss() {
+        guard let loss = possibleLoss, !loss.needsRecovery else { return }
+        for peer in received.keys.sorted() { consensus.send(.lossAccepted(loss), to: NodeID(peer)) }
+        onAccepted(loss)
+    }
+
+    /// Index from which `leader` has replaced entries that are committed and intact here, after an accepted loss; nil
+    /// if there is none. Raft cannot see that once the leader has deleted this part of its log.
+    func replacedIndex(by leader: NodeID) -> UInt64? {
+        guard let start = received[leader.rawValue]?.report.resumedAt else { return nil }
+        let own = min(consensus.raft.knownCommit, consensus.raft.lastIntactPosition)
+        return own.index >= start.index && own.term < start.term ? start.index : nil
+    }
+
+    func onAccepted(_ loss: PossibleLoss) {
+        guard consensus.leaderID == nil else { return }
+        context.report(.lossAccepted(loss))
+        isResuming = true
+        abandoned += absentNodes(survey).filter(loss.absent.contains).map(\.rawValue)
+        guard let index = loss.entries?.upperBound, consensus.raft.knownCommit.index <= index else { return }
+        consensus.raft.acceptLossOfCommittedEntries()
+        appender.recordCommit()
+        storage.submit(storage.log.rewriteState())
+    }
+}

@@ -1,0 +1,89 @@
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastSimulatedIO
+import Testing
+
+@testable import HoldfastLogStore
+
+/// A log that has lost durable entries at its end must notice that.
+@Suite struct LostTailTests {
+    enum Loss: CaseIterable { case headerBit, saltBit, payloadBit, zeroedHeader, shortenedFile, deletedFile }
+
+    private let fixture = Fixture()
+    private let store: LogStore
+    private let path: String
+    private let offset: Int
+
+    /// Writes entries 1 and 2 to one segment, and entries 3 and 4 to the next. Entry 4 begins at a page boundary.
+    init() throws {
+        store = try fixture.created()
+        fixture.complete(store.saveHardState(term: 7, vote: nil), of: store)
+        fixture.fill(store, sizes: [3000, 3000, 4000, 100])
+        path = fixture.path(FileNames.segment(3))
+        offset = Int(try #require(store.location(of: 4)).headerOffset)
+    }
+
+    private func reopen() throws -> LogStore {
+        fixture.disk.killProcess()
+        return try fixture.open().store
+    }
+
+    /// Puts back the hint of an earlier moment, as a power failure may.
+    private func forgetHints(after last: UInt64) {
+        let hint = TailHint(epoch: 0, sequence: 0, last: last, committed: .zero).encode().array
+        fixture.disk.losePower()
+        fixture.disk.damage(fixture.path(FileNames.state)) { $0.replaceSubrange(Int(TailHint.offset)..., with: hint) }
+    }
+
+    @Test(arguments: Loss.allCases) func aLossWithATraceIsCountedOnce(_ loss: Loss) throws {
+        if loss == .zeroedHeader { fixture.fill(store, sizes: [100]) }
+        let last = store.lastIndex
+        let start = Int(try #require(store.location(of: last)).headerOffset)
+        forgetHints(after: 3)
+        switch loss {
+        case .headerBit: fixture.disk.flip(path, byte: start, mask: 1)
+        case .saltBit: fixture.disk.flip(path, byte: start + 8, mask: 1)
+        case .payloadBit: fixture.disk.flip(path, byte: start + EntryHeader.size, mask: 1)
+        case .zeroedHeader: fixture.disk.damage(path) { for byte in 0..<EntryHeader.size { $0[start + byte] = 0 } }
+        case .shortenedFile: fixture.disk.damage(path) { $0.removeSubrange(start...) }
+        case .deletedFile: fixture.disk.lose(path)
+        }
+        let opened = try reopen()
+        #expect(opened.lastIndex < last && opened.isRejoining && opened.lossTerm == 7)
+        #expect(try reopen().lossCount == 1)
+    }
+
+    @Test(arguments: [false, true]) func theHintShowsALossWithoutATrace(isHintDamaged: Bool) throws {
+        fixture.complete([.sync(store.stateFile)], of: store)
+        if isHintDamaged { fixture.disk.flip(fixture.path(FileNames.state), byte: Int(TailHint.offset), mask: 1) }
+        fixture.disk.damage(path) { for byte in offset..<$0.count { $0[byte] = 0 } }
+        let opened = try reopen()
+        #expect(opened.lastIndex == 3 && opened.isRejoining)
+        #expect(try reopen().lossCount == 1)
+    }
+
+    @Test func onlyTheFirstHintOfASegmentIsSynced() {
+        #expect(fixture.disk.unsyncedChanges(of: fixture.path(FileNames.state)) == 1)
+    }
+
+    @Test func aTruncationIsNoLoss() throws {
+        fixture.complete(store.truncate(after: 1), of: store)
+        #expect(try !reopen().isRejoining)
+    }
+
+    @Test func aCommitIsKnownAfterItsEntryIsLost() throws {
+        store.recordCommit(index: 4, term: 1)
+        fixture.complete(store.saveCommit(), of: store)
+        fixture.disk.flip(path, byte: offset, mask: 1)
+        for _ in 0..<2 { #expect(try reopen().committed == store.last) }
+    }
+
+    @Test func aMissingTailCanBeRepairedAfterASecondStart() throws {
+        let copy = try #require(try fixture.open().recovered.contents().last).entry
+        fixture.disk.damage(path) { $0.removeSubrange(offset...) }
+        _ = try reopen()
+        let opened = try reopen()
+        let site = try #require(opened.damagedRanges.first.flatMap(opened.repairSite))
+        #expect(opened.repair(site, found: .empty, with: [copy]) != nil)
+    }
+}

@@ -1,0 +1,11 @@
+import HoldfastSimulator
+import Testing
+
+/// A few seeds for the fast tier. `cluster/tests/tools/test_simulator.py` runs many more.
+@Suite struct LostEntriesTests {
+    @Test(arguments: 1...8 as ClosedRange<UInt64>)
+    func noCommittedEntryIsReplaced(seed: UInt64) { #expect(LostEntriesRun.run(seed: seed) == nil) }
+
+    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    func aClusterRecoversFromAPowerFailure(seed: UInt64) { #expect(PowerFailureRun(seed: seed).violation == nil) }
+}
