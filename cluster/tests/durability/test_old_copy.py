@@ -1,6 +1,7 @@
 """A node that runs from an older copy, or has lost its tail, must not make the cluster forget acknowledged records."""
 
 import shutil
+import socket
 
 import pytest
 
@@ -74,3 +75,26 @@ def test_a_node_with_a_damaged_tail_waits_until_the_loss_is_accepted(new_cluster
     keeper.wait_gone(20)
     assert run("recover", "--salvage", "--data", keeper.data, "--to", tmp_path / "saved", *SMALL)[0] == 0
     assert any(b"paid" in file.read_bytes() for file in tmp_path.rglob("*.log"))
+
+
+@pytest.mark.slow
+def test_a_copy_dials_only_the_addresses_in_peers(new_cluster, monkeypatch):
+    cluster = new_cluster(nodes=1, format_options=SMALL, serve_options=(*SMALL, "--max-request-bytes", str(4 << 20)))
+    first = cluster.nodes[0]
+    cluster.grow()  # The log now has the address of node 2.
+    copy = copy_data(first)
+    cluster.kill_all()
+    command = first.serve_command()
+    peers = command.index("--peers") + 1
+    monkeypatch.setattr(first, "serve_command", lambda: command)
+    own = f"1={first.host}:{first.peer_port}"
+    with socket.create_server((first.host, 0)) as drill:
+        drill.settimeout(20)
+        command[peers] = f"{own},2={first.host}:{drill.getsockname()[1]}"
+        first.start()
+        drill.accept()[0].close()
+    first.kill()
+    restore_data(first, copy, as_image=False)
+    command[peers] = own
+    first.start()
+    wait_until(lambda: "no address of a member is known" in first.log_tail(), 20, "the logged address to be ignored")
