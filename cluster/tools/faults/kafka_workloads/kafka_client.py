@@ -19,6 +19,10 @@ ABORTED_SHARE = 0.2
 KEYS = 12
 # Seconds after which a call of a transactional producer is repeated. librdkafka then sends its request again.
 CALL_SECONDS = 2
+# librdkafka's default for `transaction.timeout.ms`, in seconds
+TRANSACTION_TIMEOUT = 60
+# Fatal errors that Kafka, too, returns after that timeout: it has aborted the transaction, or never saw it begin.
+TIMEOUT_ERRORS = (KafkaError._FENCED, KafkaError.INVALID_TXN_STATE)
 CONSUMING = {"enable.auto.commit": False, "fetch.wait.max.ms": 100, "metadata.recovery.strategy": "none"}
 # Errors that a fault explains. librdkafka passes them on if it cannot fetch a member's offsets, and then reads nothing.
 COORDINATOR_ERRORS = (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_NOT_AVAILABLE, KafkaError._TRANSPORT,
@@ -58,9 +62,13 @@ class Transactor(Client):
 
     def __init__(self, site):
         super().__init__(site, "transactions")
-        self.producer = Producer({**site.settings, "transactional.id": self.name, "linger.ms": 0,
+        self.numbers = itertools.count()
+        self.create_producer()
+
+    def create_producer(self):
+        self.producer = Producer({**self.site.settings, "transactional.id": self.name, "linger.ms": 0,
                                   "request.timeout.ms": 1500})
-        self.numbers, self.is_initialised = itertools.count(), False
+        self.is_initialised = False
 
     def step(self):
         time.sleep(TRANSACTION_PAUSE)
@@ -96,6 +104,10 @@ class Transactor(Client):
             else:
                 outcome = ABORTED
                 self.call(self.producer.abort_transaction)
+        except KafkaException as error:
+            if error.args[0].code() not in TIMEOUT_ERRORS or time.monotonic() - began < TRANSACTION_TIMEOUT:
+                raise
+            self.create_producer()
         finally:
             self.note(Transaction(name, self.site.partitions, outcome, began, ending, time.monotonic()))
 
