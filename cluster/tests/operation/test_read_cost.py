@@ -62,7 +62,7 @@ def test_a_backlog_costs_at_most_three_times_its_size_in_file_reads(new_cluster,
     assert cost <= 3 and metric(node, "holdfast_reread_entries_total") == 0
 
 
-@pytest.mark.parametrize("partitions", [1, 50, pytest.param(1000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("partitions", [1, *(pytest.param(count, marks=pytest.mark.long) for count in (50, 1000))])
 def test_a_backlog_costs_at_most_twice_its_size_in_downloads(new_cluster, bucket, partitions):
     pack_bytes = min(BATCHES // partitions * 12_000, 8 << 20)
     cluster = new_cluster(nodes=1, format_options=SEGMENTS, serve_options=(

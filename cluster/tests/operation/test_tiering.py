@@ -281,7 +281,7 @@ def read_through_faults(reader, cluster, bucket, count):
     await_alarms_end(cluster)
 
 
-@pytest.mark.parametrize("kind", ["topic", "stream"])
+@pytest.mark.parametrize("kind", ["topic", pytest.param("stream", marks=pytest.mark.long)])
 @pytest.mark.parametrize("megabytes", [pytest.param(16, marks=pytest.mark.slow(seconds=40)),
                                        pytest.param(64, marks=[pytest.mark.long, pytest.mark.slow(seconds=120)])])
 def test_a_topic_of_ten_times_the_disks_survives_faults(megabytes, kind, bucket, small_disk, new_cluster):
@@ -400,7 +400,7 @@ def test_consumers_wait_for_a_failing_bucket_and_other_topics_go_on(tiered, buck
 
 
 @pytest.mark.slow(seconds=35)
-@pytest.mark.parametrize("fault", ["missing", "damaged"])
+@pytest.mark.parametrize("fault", [pytest.param("missing", marks=pytest.mark.long), "damaged"])
 def test_no_reader_passes_a_lost_pack(fault, tiered, bucket):
     cluster = tiered(*SWEEPS)
     victim = value(77)

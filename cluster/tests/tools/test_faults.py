@@ -82,6 +82,7 @@ def read_report(folder):
         return tab.inner_text("body")
 
 
+@pytest.mark.long
 @pytest.mark.slow(seconds=50)
 @pytest.mark.timeout(900)
 def test_a_cut_a_damaged_log_and_a_power_loss_pass(known):

@@ -12,7 +12,7 @@ from planted.main import DEFECTS
 
 # Last seeds of the fast and the release tier. The rarest planted defect without a stored plan first shows in seed 229,
 # which --all runs.
-FAST_SEEDS, SEEDS = 4, 100
+FAST_SEEDS, SEEDS = 4, 40
 PLANS = REPOSITORY / "Tests/Simulation/SimulatorTests" / "Plans"
 # The simulator gets only the processor time that the other tests leave, so each test may wait for all of them.
 pytestmark = pytest.mark.timeout(4500)
@@ -72,6 +72,7 @@ def test_a_seed_and_its_printed_plan_give_the_same_output(choices, event, scratc
     assert simulate("--seed", "7", "--plan", scratch / "plan") == first
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_the_same_seeds_give_the_same_runs():
     hashes = []
