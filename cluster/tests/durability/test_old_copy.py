@@ -109,3 +109,29 @@ def test_a_copy_dials_only_the_addresses_in_peers(new_cluster, monkeypatch):
     command[peers] = own
     first.start()
     wait_until(lambda: "no address of a member is known" in first.log_tail(), 20, "the logged address to be ignored")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_a_sole_voter_gets_its_lost_records_from_a_removed_node(new_cluster, role):
+    cluster = new_cluster(nodes=2, format_options=SMALL, serve_options=(*SMALL, "--max-request-bytes", str(4 << 20)))
+    create_topic(kafka_ports(cluster), "t", 1)
+    leader, follower = leader_and_followers(cluster)
+    voter, removed = (follower, leader) if role == "leader" else (leader, follower)
+    assert run("produce", "t", "--bootstrap", voter.bootstrap, stdin="paid\n")[0] == 0
+    cluster.change("remove", "--node", removed.number)
+    removed.wait_gone(20)
+    cluster.wait_ready(60, [voter])
+    voter.stop()
+    segment = max(voter.data.rglob("*.log"))
+    content = segment.read_bytes()
+    segment.write_bytes(content[:content.index(b"paid")].ljust(len(content), b"\0"))
+    voter.start()
+    wait_until(lambda: f"Node {removed.number} does not answer" in run("status", "--admin", voter.admin)[1], 20,
+               "the removed node to be named")
+    removed.start()
+    # Only the voter has had the newest entry.
+    wait_until(lambda: "accept-loss" in (voter.status()["possibleLoss"] or ""), 20, "the remedy to be named")
+    cluster.change("accept-loss")
+    wait_until(lambda: (voter.status() or {}).get("ready"), 30, "the voter to serve")
+    assert len(read_all(voter.bootstrap, "t", 1)[0]) == 1

@@ -3,6 +3,7 @@
 -- Three nodes name each other in `peers`, so a node that does not vote stands for a learner and for a non-member.
 -- Elections and appends are atomic, and any node may be silent in them. A leader counts acknowledgements of entries
 -- that were lost since. The model has no snapshots and no operator, and does not check liveness.
+-- A silent node also stands for one that withholds its vote after its start, or because of `Raft.reportedCommit`.
 type
   Rules: enum {
     None, MarkTornTail, MarkVote, AskNonVoters, LearnTerm, DoubtSoleVoter, FormerLeaderOnly, NoRestart,

@@ -262,6 +262,7 @@ class AMQPClient {
         }
         if tolerates(reply.code) { return }
         if session != nil { simulation.coverage[.sessionLost] += 1 }
+        if let acceptance = simulation.clusterOperator.lossAcceptedAt, connectedAt <= acceptance { return }
         let limit = session.map { min($0.hasClaims ? timeouts.claims : timeouts.publisher, timeouts.close) }
         // The first tick after a pause counts up to 250 ms, also for a connection that has just begun.
         let life = connectedAt - min(connectedAt, 250_000)...simulation.now

@@ -29,6 +29,8 @@ final class ClusterOperator {
     private var known: [Int]
     /// Number of entries that the learner lacked when its promotion was last refused.
     private(set) var missing: UInt64?
+    /// Time at which the operator last accepted a possible loss, in microseconds; nil if that has not happened.
+    private(set) var lossAcceptedAt: UInt64?
     /// Id of the current request. Responses to earlier requests are ignored.
     private var requestNumber = 0
 
@@ -116,6 +118,7 @@ final class ClusterOperator {
                 remaining.allSatisfy({ $0 === machine || node.connectedPeers.contains($0.id) }),
                 !remaining.contains(where: { loss.absent.contains($0.id) })
             else { continue }
+            lossAcceptedAt = simulation.now
             node.replica.witnesses.acceptLoss()
             simulation.finishTurn(machine)
         }

@@ -178,6 +178,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case groupRedriven = "group-redriven"
     case forbiddenRefused = "forbidden-refused"
     case foreignIDRefused = "foreign-id-refused"
+    case transactionEvicted = "transaction-evicted"
     case shareFilled = "share-filled"
     // Events of RocketMQ clients.
     case sendRetried = "send-retried"
