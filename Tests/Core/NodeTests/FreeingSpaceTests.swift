@@ -63,6 +63,22 @@ import Testing
         #expect(leader.metrics.rewrittenBytes == moved)
     }
 
+    /// Each pass over the log adds a run to a partition that grows. This one grows to 60 % of the space.
+    @Test(.slow) func mergesLeaveTheHeadroomToProducers() throws {
+        let scene = try Scene(nodes: 1) {
+            ($0.minimumFreeBytes, $0.rewriteStepBytes) = (3 * Self.segmentBytes, 4 << 10)
+        }
+        scene.cluster.member(1).disk.capacity = 53 * Self.segmentBytes
+        let (leader, values) = (try scene.leader, scene.values(segments: 1))
+        for round in 0...128 {
+            for value in values { try scene.kept.produce(String(value.prefix(3_500))) }
+            try scene.passing.produce(Array(values.prefix(2)))
+            try scene.passing.recreateTopic()
+            let isTight = scene.cluster.run(until: { leader.diskSpace.headroom < 4 * Self.segmentBytes }, limit: 200)
+            try #require(!isTight, "in round \(round)")
+        }
+    }
+
     /// Case 220. With 100 %, every segment looks worth a move.
     @Test(.slow, arguments: [25, 100]) func movesEndWhileAFollowerIsDown(livePercent: Int) throws {
         let scene = try Scene { $0.rewriteLivePercent = livePercent }

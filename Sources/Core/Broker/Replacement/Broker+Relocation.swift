@@ -69,23 +69,26 @@ extension Broker {
     }
 
     /// Returns those of the topic's `partitions` that are fragmented into too many runs (`MovedRun`).
-    package func fragmented(ofTopic number: UInt32, _ partitions: Range<Int>) -> [PartitionKey] {
+    package func fragmented(ofTopic number: UInt32, _ partitions: Range<Int>, segmentBytes: UInt64) -> [PartitionKey] {
         guard let slot = directory.slot(number) else { return [] }
         return directory.topics[slot].partitions.indices.clamped(to: partitions).compactMap { position in
             let key = PartitionKey(topic: number, partition: UInt32(position))
-            return mergeable(key) == nil ? nil : key
+            return mergeable(key, segmentBytes: segmentBytes) == nil ? nil : key
         }
     }
 
     /// Finds records to copy in order to merge two runs of the partition (`MovedRun`); nil if it has only a few runs.
-    /// A merge frees no space, so the smallest run is copied.
-    package func mergeable(_ key: PartitionKey) -> RelocationRange? {
-        guard let state = partition(key), state.moved.count > MovedRun.maximum / 2 else { return nil }
+    ///
+    /// A merge takes disk space and frees none, so the smallest run is copied. If that is larger than a segment, the
+    /// merge waits until there are many runs. It then copies only a small fraction of the partition.
+    package func mergeable(_ key: PartitionKey, segmentBytes: UInt64) -> RelocationRange? {
+        guard let state = partition(key), state.moved.count > MovedRun.usualCount else { return nil }
         let runs = state.moved
-        return runs.indices.dropFirst().min { runs[$0].index.byteCount < runs[$1].index.byteCount }.map {
-            RelocationRange(
-                key: key, from: runs[$0 - 1].endOffset, end: runs[$0].endOffset, generation: state.generation)
-        }
+        guard let smallest = runs.indices.dropFirst().min(by: { runs[$0].index.byteCount < runs[$1].index.byteCount }),
+            runs[smallest].index.byteCount <= segmentBytes || runs.count > MovedRun.maximum - MovedRun.usualCount
+        else { return nil }
+        return RelocationRange(
+            key: key, from: runs[smallest - 1].endOffset, end: runs[smallest].endOffset, generation: state.generation)
     }
 }
 

@@ -4,8 +4,11 @@ import HoldfastBytes
 /// to the last run, `PartitionState.index`. Moved runs have the lower offsets. A `Replacement` has stored their batches
 /// again, so in the log they come after batches with higher offsets.
 struct MovedRun: Sendable {
-    /// Maximum number of moved runs in a partition. Normally there is at most one. Abandoned compactions leave more.
-    static let maximum = 8
+    /// Maximum number of moved runs in a partition. An abandoned compaction adds one. So does each pass of moves over
+    /// a partition that grows.
+    static let maximum = 32
+    /// Number of moved runs above which small ones are merged.
+    static let usualCount = 4
 
     var index = PartitionIndex()
     /// Offset where the next run begins.

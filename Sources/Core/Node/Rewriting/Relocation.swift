@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastLogStore
 import HoldfastRecords
 
 /// Moves batches to the end of the log, without changing them. Batches of a queue whose messages are all settled are
@@ -53,7 +54,8 @@ final class Relocation: RewriteTask {
 
     /// Creates a task that defragments partitions: it moves their scattered runs of batches together.
     static func merging(_ keys: [PartitionKey], rewriter: Rewriter, replica: Replica) -> Relocation {
-        Relocation(rewriter: rewriter, replica: replica, keys: keys) { $0.mergeable($1) }
+        let bytes = replica.settings.log.segmentBytes
+        return Relocation(rewriter: rewriter, replica: replica, keys: keys) { $0.mergeable($1, segmentBytes: bytes) }
     }
 
     private init(

@@ -11,6 +11,7 @@ struct RewriteScanner {
     /// Last entry and size of each sealed segment, oldest first.
     private let segments: [(last: UInt64, bytes: UInt64)]
     private(set) var liveBytes: LiveBytes
+    private let segmentBytes: UInt64
     private let topics: [UInt32]
     private var topic = 0
     private var partition = 0
@@ -24,6 +25,7 @@ struct RewriteScanner {
     init(_ replica: Replica) {
         segments = replica.log.sealedSegments(through: replica.appliedIndex)
         liveBytes = LiveBytes(lastIndexes: segments.map(\.last))
+        segmentBytes = replica.settings.log.segmentBytes
         topics = replica.broker.storedTopicNumbers
         time = replica.settings.isSpool ? nil : replica.clusterClock.agreedMilliseconds
     }
@@ -48,7 +50,7 @@ struct RewriteScanner {
         let number = topics[topic]
         let pieces = broker.addLiveBytes(ofTopic: number, partitions, to: &liveBytes)
         if let time { cleanings += broker.cleanings(ofTopic: number, partitions, at: time) }
-        fragmented += broker.fragmented(ofTopic: number, partitions)
+        fragmented += broker.fragmented(ofTopic: number, partitions, segmentBytes: segmentBytes)
         return pieces
     }
 

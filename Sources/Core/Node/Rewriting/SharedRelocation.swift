@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastLogStore
 import HoldfastRecords
 
 /// Moves the batches of queues that have shared batches to the end of the log.
@@ -78,8 +79,9 @@ final class SharedRelocation: RewriteTask {
 
     /// Creates a task that defragments queues: it merges two runs of each.
     static func merging(_ keys: [PartitionKey], rewriter: Rewriter, replica: Replica) -> SharedRelocation {
-        SharedRelocation(rewriter: rewriter, replica: replica, keys: keys, through: .max) {
-            $0.mergeable($1).map { [$0] } ?? []
+        let bytes = replica.settings.log.segmentBytes
+        return SharedRelocation(rewriter: rewriter, replica: replica, keys: keys, through: .max) {
+            $0.mergeable($1, segmentBytes: bytes).map { [$0] } ?? []
         }
     }
 
