@@ -26,6 +26,9 @@ package struct DiskError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The file does not exist (`ENOENT`).
     package var isMissing: Bool { errno == 2 }
 
+    /// The system or the process has too many open files (`ENFILE`, `EMFILE`).
+    package var lacksDescriptors: Bool { errno == 23 || errno == 24 }
+
     /// The disk is full (`ENOSPC`), or the quota of the file system is used up (`EDQUOT`).
     package var isOutOfSpace: Bool { errno == 28 || errno == 122 }
 

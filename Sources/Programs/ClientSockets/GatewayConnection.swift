@@ -82,12 +82,7 @@ package final class GatewayConnection: ConnectionHandler, ClientConnection, Rece
         for piece in pieces {
             switch piece {
             case .memory(let slice): connection.send(slice)
-            case .file(let file, let offset, let length):
-                do {
-                    try connection.send(file: file, offset: offset, length: length)
-                } catch {
-                    return connection.close(.fileFailed(error))
-                }
+            case .file(let file, let offset, let length): connection.send(file: file, offset: offset, length: length)
             }
         }
     }

@@ -267,7 +267,7 @@ import Testing
             if Bool.random(using: &generator) {
                 let offset = Int.random(in: 0..<content.count, using: &generator)
                 let length = Int.random(in: 0...min(60_000, content.count - offset), using: &generator)
-                try connection.send(file: file, offset: UInt64(offset), length: length)
+                connection.send(file: file, offset: UInt64(offset), length: length)
                 expected += content[offset..<(offset + length)]
             } else {
                 let bytes = randomBytes(Int.random(in: 0...9_000, using: &generator), seed: generator.next())
@@ -276,8 +276,6 @@ import Testing
             }
         }
         #expect(connection.queuedBytes == expected.count)
-        // Closing the file must not affect queued ranges.
-        bench.disk.close(file)
         #expect(
             turn(bench.loop) {
                 client.poll(limit: 50_000)
@@ -298,7 +296,7 @@ import Testing
         let slow = try RawClient(port: server.port, receiveBuffer: 16 * 1024)
         #expect(turn(bench.loop) { server.recorders.count == 1 })
         let connection = try #require(server.recorders[0].connection)
-        try connection.send(file: file, offset: 0, length: content.count)
+        connection.send(file: file, offset: 0, length: content.count)
         #expect(turn(bench.loop) { connection.bytesSent > 0 && connection.isBlocked })
         bench.queue.read(file, offset: 0, count: 10, token: 5)
         #expect(turn(bench.loop) { bench.completions.count == 1 })
@@ -322,7 +320,7 @@ import Testing
             let client = try RawClient(port: server.port)
             #expect(turn(bench.loop) { server.recorders.count == round + 1 })
             let recorder = server.recorders[round]
-            try recorder.connection?.send(file: file, offset: 0, length: 1 << 20)
+            recorder.connection?.send(file: file, offset: 0, length: 1 << 20)
             bench.loop.turn(maximumWait: .zero)
             if round % 2 == 0 { recorder.connection?.close(.closedLocally("test")) } else { client.close() }
             #expect(
@@ -343,16 +341,34 @@ import Testing
         defer { server.close() }
         let client = try RawClient(port: server.port)
         #expect(turn(bench.loop) { server.recorders.count == 1 })
-        try server.recorders[0].connection?.send(file: file, offset: 0, length: 100)
+        server.recorders[0].connection?.send(file: file, offset: 0, length: 100)
         #expect(turn(bench.loop) { server.recorders[0].closed != nil })
         guard case .fileFailed(let failure) = server.recorders[0].closed else {
             Issue.record("\(String(describing: server.recorders[0].closed))")
             return
         }
         #expect(failure.path == "short")
-        #expect(throws: DiskError.self) {
-            try server.recorders[0].connection?.send(file: DiskFile(id: 77), offset: 0, length: 1)
-        }
         _ = client
+    }
+
+    @Test func aClientThatDoesNotReadKeepsNoFileOpen() throws {
+        let bench = try Bench(directory.path + "/d")
+        let file = try bench.disk.open("segment", .createNew)
+        try bench.disk.preallocate(file, size: 1 << 20)
+        let server = try TestServer(loop: bench.loop, settings(), files: bench.queue)
+        defer { server.close() }
+        let slow = try RawClient(port: server.port, receiveBuffer: 16 * 1024)
+        #expect(turn(bench.loop) { server.recorders.count == 1 })
+        let connection = try #require(server.recorders[0].connection)
+        for _ in 0..<32 { connection.send(file: file, offset: 0, length: 1 << 20) }
+        #expect(turn(bench.loop) { connection.isBlocked })
+        weak let open = try bench.disk.openFile(file, "test")
+        bench.disk.close(file)
+        #expect(open == nil)
+        #expect(
+            turn(bench.loop) {
+                slow.poll()
+                return server.recorders[0].closed != nil
+            })
     }
 }

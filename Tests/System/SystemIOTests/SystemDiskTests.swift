@@ -179,7 +179,7 @@ import Testing
         let disk = try disk()
         let sent = try disk.open("00.log", .createNew)
         try disk.preallocate(sent, size: 4_096)
-        _ = FileChunk(file: try disk.openFile(sent, "test"), offset: 0, length: 1)
+        _ = try disk.openForSending(sent)
         let files = try makeSegments(on: disk)
         #expect(disk.renumber(sent) == nil)
         #expect(try disk.size(sent) == 4_096 && disk.renumber(sent) == nil)

@@ -225,8 +225,9 @@ package final class PartitionReader {
         let partition = waiter.partition
         storage.lookUp({ (disk: any Disk) throws(DiskError) in
             try OffsetIndexJobs.lookUp(on: disk, segment: segment, partition: partition)
-        }) {
-            [unowned self] in offsetIndexLookedUp(result: $0.value ?? nil, in: segment, for: waiter)
+        }) { [unowned self] result in
+            if result.failure?.lacksDescriptors == true { return waiter.respond(nil) }
+            offsetIndexLookedUp(result: result.value ?? nil, in: segment, for: waiter)
         }
     }
 

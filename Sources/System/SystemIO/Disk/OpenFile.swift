@@ -3,7 +3,7 @@ import HoldfastCSystem
 import HoldfastPorts
 import Synchronization
 
-/// An open file. Its descriptor closes with the last reference, so queued sends to sockets keep it open.
+/// An open file. Its descriptor closes with the last reference.
 final class OpenFile: Sendable {
     let descriptor: Int32
     /// Path relative to the disk's root, for messages.

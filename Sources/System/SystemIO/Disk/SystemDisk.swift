@@ -111,6 +111,15 @@ package final class SystemDisk: Disk {
         }
     }
 
+    /// Returns the file for `sendfile`. From then on, `renumber` refuses to let it be overwritten.
+    func openForSending(_ file: DiskFile) throws(DiskError) -> OpenFile {
+        let open = try openFile(file, "sendfile")
+        open.hasQueuedRanges.store(true, ordering: .releasing)
+        // This fails if `renumber` has come before the flag.
+        _ = try openFile(file, "sendfile")
+        return open
+    }
+
     package func size(_ file: DiskFile) throws(DiskError) -> UInt64 {
         try reading(file, "size", { open throws(DiskError) in try open.fileSize() }, orMapping: { UInt64($0.size) })
     }

@@ -108,7 +108,7 @@ package final class SystemDiskQueue: DiskQueue {
         let id = nextSend
         nextSend += 1
         senders[id] = done
-        reads.push(.send(FileSend(id: id, socket: socket, tls: tls, chunks: chunks, skipped: skipping)))
+        reads.push(.send(FileSend(id: id, disk: disk, socket: socket, tls: tls, chunks: chunks, skipped: skipping)))
     }
 
     private func received(_ messages: [DiskCompletion]) {

@@ -17,14 +17,12 @@ extension Connection: TurnFlushable {
         queueFlush()
     }
 
-    /// Queues a part of a file. A disk thread sends it, even if `file` is closed before that.
-    package func send(file: DiskFile, offset: UInt64, length: Int) throws(DiskError) {
-        guard let files else { fatalError("connection \(id) was made without a disk queue") }
+    /// Queues a part of a file, which a disk thread sends. The connection closes if `file` is closed before that, so a
+    /// client that does not read holds neither a descriptor nor the space of a deleted file.
+    package func send(file: DiskFile, offset: UInt64, length: Int) {
         guard length >= 0 else { fatalError("file chunk of \(length) bytes") }
-        let open = try files.disk.openFile(file, "sendfile")
-        try open.checkOffset("sendfile", offset, length)
         guard state == .open, length > 0 else { return }
-        output.append(.file(FileChunk(file: open, offset: offset, length: length)))
+        output.append(.file(FileChunk(file: file, offset: offset, length: length)))
         queueFlush()
     }
 

@@ -44,7 +44,7 @@ extension CloseReason: CustomStringConvertible {
         case .closedLocally(let reason): reason
         case .badFrame(let error): "\(error)"
         case .failed(let error): "\(error)"
-        case .fileFailed(let failure): "\(failure)"
+        case .fileFailed(let failure): "a log file of its unread response is deleted or unreadable: \(failure)"
         }
     }
 }

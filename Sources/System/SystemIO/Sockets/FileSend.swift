@@ -1,25 +1,18 @@
 import Glibc
 import HoldfastCSystem
 import HoldfastPorts
-import Synchronization
 
 /// Range of a file that is queued to be sent to a socket.
-final class FileChunk: Sendable {
-    let file: OpenFile
+struct FileChunk: Sendable {
+    let file: DiskFile
     let offset: UInt64
     let length: Int
-
-    init(file: OpenFile, offset: UInt64, length: Int) {
-        self.file = file
-        self.offset = offset
-        self.length = length
-        file.hasQueuedRanges.store(true, ordering: .releasing)
-    }
 }
 
 /// Job for the disk reader thread that sends file ranges to one socket, which no other thread may use meanwhile.
 struct FileSend: Sendable {
     let id: UInt64
+    let disk: SystemDisk
     let socket: Int32
     let tls: TLSStream?
     let chunks: [FileChunk]
@@ -48,15 +41,23 @@ struct FileSend: Sendable {
         var sent = 0
         var skip = skipped
         for chunk in chunks {
+            let open: OpenFile
+            do {
+                open = try disk.openForSending(chunk.file)
+                try open.checkOffset("sendfile", chunk.offset, chunk.length)
+            } catch {
+                return Result(id: id, sent: sent, outcome: .fileFailed(error))
+            }
+            defer { withExtendedLifetime(open) {} }
             while skip < chunk.length {
                 if sent >= Self.limit { return Result(id: id, sent: sent, outcome: .progressed) }
                 let wanted = min(chunk.length - skip, Self.limit - sent)
-                let file = chunk.file.descriptor
+                let file = open.descriptor
                 let offset = chunk.offset + UInt64(skip)
                 let count =
                     tls?.send(file: file, offset: offset, count: wanted)
                     ?? holdfast_sendfile(socket, file, offset, wanted)
-                if count <= 0 { return Result(id: id, sent: sent, outcome: Self.outcome(count, chunk)) }
+                if count <= 0 { return Result(id: id, sent: sent, outcome: Self.outcome(count, chunk, open)) }
                 sent += count
                 skip += count
             }
@@ -65,17 +66,17 @@ struct FileSend: Sendable {
         return Result(id: id, sent: sent, outcome: .progressed)
     }
 
-    private static func outcome(_ count: Int, _ chunk: FileChunk) -> Outcome {
+    private static func outcome(_ count: Int, _ chunk: FileChunk, _ file: OpenFile) -> Outcome {
         if count == 0 {
             let reason = "the file ends before \(chunk.offset)+\(chunk.length)"
-            return .fileFailed(DiskError(operation: "sendfile", path: chunk.file.path, errno: EIO, reason: reason))
+            return .fileFailed(DiskError(operation: "sendfile", path: file.path, errno: EIO, reason: reason))
         }
         let errno = Int32(truncatingIfNeeded: -count)
         switch errno {
         case EAGAIN: return .blocked
         case EPIPE, ECONNRESET, ETIMEDOUT, ENOTCONN, EHOSTUNREACH, ENETUNREACH, ECONNABORTED:
             return .socketFailed(errno: errno)
-        default: return .fileFailed(chunk.file.failure("sendfile", count))
+        default: return .fileFailed(file.failure("sendfile", count))
         }
     }
 }
