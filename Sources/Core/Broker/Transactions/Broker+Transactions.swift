@@ -27,18 +27,20 @@ extension Broker {
         }
     }
 
-    /// The longest-idle transactional ids of the claim's owner that together free its amount. Nil if the first `limit`
-    /// ids are not enough.
-    package func idleTransactions(freeing claim: Claim, limit: Int, except isBusy: (Transaction) -> Bool)
+    /// The longest-idle transactional ids of `owner` that together free `bytes`. Nil if the first `limit` ids
+    /// are not enough.
+    package func idleTransactions(
+        of owner: Principal, freeing bytes: Int, limit: Int, except isBusy: (Transaction) -> Bool
+    )
         -> [ByteString]?
     {
         var names: [ByteString] = []
         var freed = 0
-        for entry in state.transactions.idle[claim.owner].prefix(limit) {
+        for entry in state.transactions.idle[owner].prefix(limit) {
             guard let idle = transaction(ofProducer: entry.producer), !isBusy(idle) else { continue }
             names.append(idle.name)
             freed += idle.memoryBytes
-            if freed >= claim.amount { return names }
+            if freed >= bytes { return names }
         }
         return nil
     }

@@ -8,6 +8,8 @@ import HoldfastBytes
 struct TransactionEviction {
     /// Maximum number of idle ids that are examined for one command.
     private static let searchLimit = 4_096
+    /// Ratio of the limit to the room that stays free for partitions which join by a batch (KIP-890).
+    private static let limitPerMargin = 16
 
     /// Ids in the commands that are not applied yet, in log order.
     private var pending = Deque<(index: UInt64, name: ByteString)>()
@@ -22,13 +24,19 @@ struct TransactionEviction {
         guard let name = command.usedTransactionalID else { return [] }
         // The applied state still has this id, so the command would create it again without a claim.
         if evictedAt[name] != nil { throw .concurrentTransactions }
+        let margin = ledger.limits[.transactions] / Self.limitPerMargin
         guard let claim = broker.claims(of: command, by: author).first(where: { $0.resource == .transactions }),
-            ledger.refusal(claim.amount, of: .transactions, for: claim.owner) != nil
+            ledger.refusal(claim.amount + margin, of: .transactions, for: claim.owner) != nil
         else { return [] }
-        let names = broker.idleTransactions(freeing: claim, limit: Self.searchLimit) {
-            $0.name == name || pendingCounts[$0.name] > 0 || admission.isOpen($0) || admission.isEnding($0.producer.id)
+        func idleIDs(freeing bytes: Int) -> [ByteString]? {
+            broker.idleTransactions(of: claim.owner, freeing: bytes, limit: Self.searchLimit) {
+                $0.name == name || pendingCounts[$0.name] > 0 || admission.isOpen($0)
+                    || admission.isEnding($0.producer.id)
+            }
         }
-        return names ?? []
+        // The owner's quota shrinks as other owners grow. Freeing twice as much then restores the margin.
+        let lacksMargin = ledger.refusal(margin, of: .transactions, for: claim.owner) != nil
+        return (lacksMargin ? idleIDs(freeing: 2 * claim.amount) : nil) ?? idleIDs(freeing: claim.amount) ?? []
     }
 
     mutating func onProposed(_ command: Command, index: UInt64) {
