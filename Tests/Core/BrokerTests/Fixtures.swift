@@ -83,9 +83,11 @@ struct Leader {
         var bytes: [ByteSlice] = []
         var position: UInt32 = 0
         var next: Int64 = 0
+        let start = max(items.first?.baseOffset ?? 0, state.localStartOffset)
+        let limit = cleaning == nil ? state.moveLimit(from: start) : state.lastStableOffset
         for (place, item) in items.prefix(count).enumerated() {
             let end = place + 1 < items.count ? items[place + 1].baseOffset : state.endOffset
-            if end > state.lastStableOffset { break }
+            if end > limit { break }
             rows.append(
                 ProduceItem(
                     key: key, baseOffset: item.baseOffset, recordCount: UInt32(end - item.baseOffset),

@@ -161,7 +161,7 @@ struct ReplacementTests {
         try compareWithSegment(leader, key, from: first)
     }
 
-    @Test func openTransactionsAreNotMoved() throws {
+    @Test func anOpenTransactionMovesInAPartOfItsOwn() throws {
         var (leader, key) = try filled(3)
         let result = try leader.run(.transactions(.initialize(name: "x", timeoutMilliseconds: 1, expected: nil)))
         guard case .producer(let producer) = result else { throw TestError("\(result)") }
@@ -173,6 +173,10 @@ struct ReplacementTests {
         _ = try leader.move(key, items: 9)
         #expect(try leader.apply() == [.replaced(refused: [])])
         #expect(try state(leader, key).moved.first?.endOffset == stable)
+        _ = try #require(try leader.move(key, run: 1, items: 9))
+        #expect(try leader.apply() == [.replaced(refused: [])])
+        let moved = try state(leader, key)
+        #expect(moved.lastStableOffset == stable && moved.index.last?.baseOffset == stable)
     }
 
     /// Moving records does not make them younger.

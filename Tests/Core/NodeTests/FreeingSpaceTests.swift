@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
+import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestTiers
@@ -77,6 +78,52 @@ import Testing
             let isTight = scene.cluster.run(until: { leader.diskSpace.headroom < 4 * Self.segmentBytes }, limit: 200)
             try #require(!isTight, "in round \(round)")
         }
+    }
+
+    /// The compacted topic takes 60 % of the space, so it does not fit twice.
+    @Test(.slow) func aLargeCompactionLetsAnOlderRecordMove() throws {
+        let scene = try Scene(nodes: 1) {
+            ($0.minimumFreeBytes, $0.rewriteStepBytes) = (3 * Self.segmentBytes, 4 << 10)
+        }
+        let (cluster, leader, values) = (scene.cluster, try scene.leader, scene.values(segments: 30))
+        cluster.member(1).disk.capacity = 53 * Self.segmentBytes
+        try scene.kept.produce(["old"])
+        let configs = [ConfigEntry(name: "cleanup.policy", value: "compact"), .init(name: "segment.ms", value: "3000")]
+        let state = try Writer(cluster, topic: "state", configs: configs)
+        for (number, value) in values.enumerated() {
+            var builder = RecordBatchBuilder()
+            builder.append(key: ByteSlice(utf8: "\(max(number, 5))"), value: ByteSlice(utf8: value), timestamp: 1)
+            try state.produce(batch: builder.finish())
+            cluster.settle()
+        }
+        #expect(!cluster.run(until: { leader.diskSpace.areWritesBlocked }, limit: 15_000))
+        #expect(leader.broker.partition(state.key)?.cleaning.through == 120)
+        #expect(leader.metrics.rewrittenBytes < 40 * Self.segmentBytes)
+        let isIntact = try state.readAll(at: cluster.member(1), cluster) == Array(values[5...])
+        #expect(isIntact)
+    }
+
+    @Test(.slow) func anOpenTransactionKeepsNoSegmentsAndStaysHidden() throws {
+        let scene = try Scene(nodes: 1)
+        let (leader, kept) = (try scene.leader, scene.kept)
+        try kept.propose(.transactions(.initialize(name: "x", timeoutMilliseconds: 900_000, expected: nil)))
+        let producer = try #require(leader.broker.transaction(named: "x")).producer
+        try kept.propose(.transactions(.add(name: "x", producer: producer, partitions: [kept.key], group: nil)))
+        var builder = RecordBatchBuilder(
+            producerId: producer.id, producerEpoch: producer.epoch, baseSequence: 0,
+            attributes: RecordBatch.transactionalBit)
+        builder.append(key: nil, value: ByteSlice(utf8: "open"), timestamp: 1)
+        try kept.produce(["before"])
+        try kept.produce(batch: builder.finish())
+        try kept.produce(["after"])
+        let last = leader.log.lastIndex
+        try scene.passing.produce(scene.values(segments: 5))
+        try scene.passing.recreateTopic()
+        #expect(scene.cluster.run(until: { leader.log.firstIndex > last }))
+        var stable: [StoredRange] = []
+        _ = leader.broker.locate(kept.key, from: 0, before: 1, maximumBytes: .max, into: &stable)
+        #expect(stable.map(\.nextOffset) == [1] && leader.broker.partition(kept.key)?.lastStableOffset == 1)
+        #expect(try kept.readAll(at: scene.cluster.member(1), scene.cluster) == ["before", "open", "after"])
     }
 
     /// Case 220. With 100 %, every segment looks worth a move.

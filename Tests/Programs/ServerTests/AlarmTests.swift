@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test func theAlarmsOfLowDisksSayHowManyBytesAreMissing() {
-        #expect(Alarm.intakeStopped(missingBytes: 77).text.contains("needs 77 more free bytes"))
+        #expect(Alarm.intakeStopped(missingBytes: 77).text.contains("at least 77 more free bytes"))
         #expect(Alarm.diskLow(on: NodeID(1), free: 500, minimum: 800).advice == "Free 500 bytes on its data disk.")
     }
 

@@ -19,10 +19,8 @@ extension Broker {
         let settled = directory.topics[slot].queue?.settled
         for position in directory.topics[slot].partitions.indices.clamped(to: partitions) {
             let key = PartitionKey(topic: number, partition: UInt32(position))
-            let stable = directory.topics[slot].partitions[position].lastStableOffset
             directory.topics[slot].partitions[position].forEachBatchGroup { group in
                 groupCount += 1
-                if group.endOffset > stable { bytes.firstPinned = min(bytes.firstPinned, group.firstIndex) }
                 bytes.add(group.bytes(but: settled), of: group, in: key)
                 return true
             }
@@ -49,7 +47,7 @@ extension Broker {
         guard let state = partition(key) else { return [] }
         return (0..<state.runCount).compactMap { number in
             let start = number == 0 ? state.localStartOffset : state.moved[number - 1].endOffset
-            let end = min(state.run(number).end(within: index, end: state.runEnd(number)), state.lastStableOffset)
+            let end = min(state.run(number).end(within: index, end: state.runEnd(number)), state.moveLimit(from: start))
             if end > start, number > 0 || state.canAddMovedRun {
                 return RelocationRange(key: key, from: start, end: end, generation: state.generation)
             }
@@ -87,8 +85,9 @@ extension Broker {
         guard let smallest = runs.indices.dropFirst().min(by: { runs[$0].index.byteCount < runs[$1].index.byteCount }),
             runs[smallest].index.byteCount <= segmentBytes || runs.count > MovedRun.maximum - MovedRun.usualCount
         else { return nil }
-        return RelocationRange(
-            key: key, from: runs[smallest - 1].endOffset, end: runs[smallest].endOffset, generation: state.generation)
+        let start = runs[smallest - 1].endOffset
+        let end = min(runs[smallest].endOffset, state.moveLimit(from: start))
+        return RelocationRange(key: key, from: start, end: end, generation: state.generation)
     }
 }
 
@@ -102,6 +101,15 @@ extension PartitionState.BatchGroup {
 }
 
 extension PartitionState {
+    /// Offset at which a part that moves batches from `start` on must end: the beginning of the next open transaction.
+    /// That may become the last stable offset, and the batches of one index row are always read together.
+    func moveLimit(from start: Int64) -> Int64 {
+        transactions.open.first { $0.firstOffset > start }?.firstOffset ?? endOffset
+    }
+
+    /// First log entry of the run that contains `offset`; nil if the run is empty.
+    package func firstIndex(ofRunHolding offset: Int64) -> UInt64? { run(run(holding: offset)).lowestIndex }
+
     /// Whether the partition's oldest batches may be stored again at the end of the log, by a move or a compaction.
     /// This can add a `MovedRun`, and a partition has at most `MovedRun.maximum` of them.
     var canAddMovedRun: Bool { moved.count < MovedRun.maximum }

@@ -20,8 +20,6 @@ package struct LiveBytes {
     private var segments: [Segment]
     /// Queues that have shared batches, in any segment.
     package private(set) var sharingQueues: [PartitionKey] = []
-    /// First log entry with batches that cannot move, because they are not before their partition's last stable offset.
-    package internal(set) var firstPinned = UInt64.max
 
     /// `lastIndexes` has the last log index of each segment, ascending.
     package init(lastIndexes: [UInt64]) {

@@ -12,8 +12,9 @@ extension PartitionState {
         // `generation` grows even if the batches are refused below. Otherwise the next replacement could have the same
         // generation, and `SegmentOffsetIndex` would ignore it.
         generation += 1
-        if part.nextOffset <= localStartOffset || part.nextOffset > lastStableOffset {
-            return .offsetOutOfRange(logStart: localStartOffset, end: lastStableOffset)
+        let limit = part.purpose == .move ? moveLimit(from: max(part.baseOffset, localStartOffset)) : lastStableOffset
+        if part.nextOffset <= localStartOffset || part.nextOffset > limit {
+            return .offsetOutOfRange(logStart: localStartOffset, end: limit)
         }
         let first = run(holding: max(part.baseOffset, localStartOffset))
         let last = run(holding: part.nextOffset - 1)

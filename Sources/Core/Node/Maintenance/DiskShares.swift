@@ -6,7 +6,7 @@ import HoldfastLogStore
 /// owner is refused first, a single topic gets four fifths of the space, and the others go on in the rest.
 ///
 /// Dead bytes in the log count as free, because moves reclaim them. They count for at most three times the space that
-/// is really free. So the largest owner is still refused first if moves fall behind, or an open transaction stops them.
+/// is really free. So the largest owner is still refused first if moves fall behind.
 ///
 /// An owner above its share loses its largest topics first: a topic is blocked if it is larger than the amount that its
 /// owner lacks to twice the share. At twice the share, all of the owner's topics are blocked.

@@ -153,6 +153,17 @@ final class Cleaning: RewriteTask {
             return rewriter.finish()
         }
         generation += 1
+        if !rewriter.pause(self) { proceed() }
+    }
+
+    /// First log entry that no move may empty during a pause. The next part must still begin where a run begins.
+    var firstPinned: UInt64? { replica.broker.partition(plan.key)?.firstIndex(ofRunHolding: reader.offset) }
+
+    /// Continues after a pause, in which other runs of the partition may have moved.
+    func resume() {
+        guard let partition = replica.broker.partition(plan.key), replica.broker.isCompacted(topic: plan.key.topic)
+        else { return rewriter.finish() }
+        generation = partition.generation
         proceed()
     }
 }

@@ -61,7 +61,7 @@ struct RewriteScanner {
         return SpacePlanner.Survey(
             segments: remaining, liveBytes: Array(liveBytes.bySegment[deleted...]),
             bytesToEmpty: Array(liveBytes.toEmptyBySegment[deleted...]), firstIndex: replica.log.firstIndex,
-            lastIndex: replica.log.lastIndex, firstPinned: liveBytes.firstPinned,
+            lastIndex: replica.log.lastIndex,
             holds: replica.snapshots.holds.ranges(in: remaining, withSilent: false, forMoves: true),
             denseHolds: replica.snapshots.holds.ranges(in: remaining, withSilent: false),
             room: replica.diskSpace.roomForRewrites, headroom: replica.diskSpace.headroom,

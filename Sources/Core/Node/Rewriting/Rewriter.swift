@@ -20,6 +20,10 @@ final class Rewriter: CommitWaiter {
     /// Work that the last search has found, in order.
     private var plans: [Plan] = []
     private var current: (any RewriteTask)?
+    /// Compaction that waits between two steps, until the older live batches have moved.
+    private var paused: Cleaning?
+    /// Whether compactions have yielded to a move. The next scan then follows at once.
+    private var isScanAwaited = false
     /// Id of the current task. A callback that carries another value belongs to an earlier task, and is ignored.
     private(set) var epoch: UInt64 = 0
     /// Whether the current task is throttled: it has exceeded its rate, or producers are under backpressure.
@@ -89,9 +93,10 @@ final class Rewriter: CommitWaiter {
 
     /// Gives up all work, because this node no longer leads, `isDiskLow` has changed, or a move has no room.
     func stop() {
-        if current == nil, scanner == nil, plans.isEmpty { return }
+        if current == nil, paused == nil, scanner == nil, plans.isEmpty { return }
         epoch += 1
         current = nil
+        paused = nil
         scanner = nil
         plans = []
         isThrottled = false
@@ -103,7 +108,7 @@ final class Rewriter: CommitWaiter {
     private func scanForWork() {
         let now = replica.context.clock.now
         if scanner == nil {
-            guard now >= schedule.rewrite || scanRound.start != replica.diskSpace.round else { return }
+            guard isScanAwaited || now >= schedule.rewrite || scanRound.start != replica.diskSpace.round else { return }
             scanRound.start = replica.diskSpace.round
             scanner = RewriteScanner(replica)
         }
@@ -116,18 +121,27 @@ final class Rewriter: CommitWaiter {
     }
 
     private func plan(after scan: RewriteScanner) {
-        let survey = scan.survey(replica)
+        var survey = scan.survey(replica)
+        survey.firstPinned = paused?.firstPinned ?? .max
         let sharing = Set(scan.liveBytes.sharingQueues)
         let end = planner.planMove(survey)
         let cleanings = scan.cleanings.sorted { $0.dirtyBytes > $1.dirtyBytes }
         var wanted = planner.wantedRoom.map { [$0] } ?? []
-        if !isDiskLow {
+        // A compaction frees nothing while older live batches remain. It does not wait for a move that is repeated.
+        let isNewMove = end != nil && end != replica.snapshots.holds.emptiedThrough
+        isScanAwaited = !isDiskLow && isNewMove && (paused != nil || planner.isShort && !cleanings.isEmpty)
+        if !isScanAwaited, let cleaning = paused.take() {
+            current = cleaning
+            currentPlan = nil
+            return cleaning.resume()
+        }
+        if !isDiskLow, !isScanAwaited {
             let shared = scan.fragmented.filter(sharing.contains)
             let unshared = scan.fragmented.filter { !sharing.contains($0) }
             if !unshared.isEmpty { plans.append(.merge(unshared)) }
             if !shared.isEmpty { plans.append(.mergeShared(shared)) }
             plans += cleanings.map { .clean($0) }
-        } else if end == nil, survey.liveBytes.first != 0 {
+        } else if isDiskLow, end == nil, survey.liveBytes.first != 0 {
             // Compaction comes last: no move is useful, and no segment waits for its deletion.
             largestRoom = max(largestRoom, survey.room)
             for key in cleanings.map(\.key) {
@@ -195,6 +209,16 @@ final class Rewriter: CommitWaiter {
         finish()
     }
 
+    /// Sets a compaction aside if a move is overdue. Returns false if it may go on.
+    func pause(_ cleaning: Cleaning) -> Bool {
+        guard isMoveOverdue else { return false }
+        paused = cleaning
+        isScanAwaited = true
+        plans = []
+        finish()
+        return true
+    }
+
     func finish() {
         epoch += 1
         current = nil
@@ -219,7 +243,7 @@ final class Rewriter: CommitWaiter {
         guard case .applied(.replaced(let refused)) = outcome else { return finish() }
         if !refused.isEmpty { replica.context.report(.replacementRefused(refused)) }
         switch currentPlan {
-        // The next merge continues where this one ends. A compaction would have to begin again.
+        // The next merge continues where this one ends.
         case .merge where isMoveOverdue, .mergeShared where isMoveOverdue: finish()
         default: current?.replaced(refused: refused)
         }

@@ -7,7 +7,7 @@ import HoldfastLogStore
 ///   more dead bytes than the disk has headroom.
 /// - Segments before the first live batch count for nothing, because they are deleted without a move.
 /// - Headers and tables that a move must write again are no gain.
-/// - A move never ends in a segment that must stay: for an open transaction, a follower or a backup.
+/// - A move never ends in a segment that must stay: for a paused compaction, a follower or a backup.
 /// - A move that is larger than the free space is made in steps. Each step frees the space for the next one.
 /// - Segments that have only moved batches stay until another entry is written. So an idle cluster stops writing,
 ///   however wrong the estimates are. The continuous backup's entries do not count, because each move causes some.

@@ -180,7 +180,7 @@ extension Alarm {
     }
 
     package static func intakeStopped(missingBytes: Int) -> Alarm {
-        let stall = " The cluster needs \(missingBytes) more free bytes to free space by itself."
+        let stall = " The cluster needs at least \(missingBytes) more free bytes to free space by itself."
         return Alarm(
             code: .intakeStopped, level: .red,
             text: "Messages are refused, because disks are low on space." + (missingBytes > 0 ? stall : ""),

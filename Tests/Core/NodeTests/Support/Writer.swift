@@ -15,11 +15,11 @@ final class Writer: CommitWaiter {
     private var created: UInt32?
     private var name = "t"
 
-    init(_ cluster: SimulatedCluster, topic name: ByteString = "t") throws {
+    init(_ cluster: SimulatedCluster, topic name: ByteString = "t", configs: [ConfigEntry] = []) throws {
         self.cluster = cluster
         self.name = name.description
         try #require(cluster.run(until: { cluster.leader != nil }))
-        try createTopic()
+        try createTopic(configs: configs)
     }
 
     /// Continues the topic of another writer, in a copy of its cluster.
@@ -28,13 +28,15 @@ final class Writer: CommitWaiter {
         topic = other.topic
     }
 
-    func createTopic() throws {
+    var key: PartitionKey { PartitionKey(topic: topic, partition: 0) }
+
+    func createTopic(configs: [ConfigEntry] = []) throws {
         created = nil
         let command = Command.topics(
             .create(
                 name: ByteString(name),
                 id: TopicID(high: name.utf8.reduce(0) { $0 + UInt64($1) }, low: UInt64(topic) + 1),
-                partitionCount: 1, configs: []))
+                partitionCount: 1, configs: configs))
         try propose(command)
         _ = cluster.run(until: { self.created != nil })
         topic = try #require(created)
@@ -55,10 +57,13 @@ final class Writer: CommitWaiter {
     }
 
     func produce(_ value: String, at member: SimulatedCluster.Member? = nil) throws {
+        try produce(batch: .batch([value], timestamp: 1_700_000_000_000), at: member)
+    }
+
+    func produce(batch: ByteSlice, at member: SimulatedCluster.Member? = nil) throws {
         let node = try #require((member ?? cluster.leader)?.node)
-        let batch = ByteSlice.batch([value], timestamp: 1_700_000_000_000)
         let leader = try #require(node.replica.leader)
-        let outcome = leader.admit(batch, to: PartitionKey(topic: topic, partition: 0))
+        let outcome = leader.admit(batch, to: key)
         guard case .accepted = outcome else {
             Issue.record("refused: \(String(describing: outcome))")
             return
@@ -85,7 +90,7 @@ final class Writer: CommitWaiter {
     }
 
     func endOffset(at member: SimulatedCluster.Member) -> Int64? {
-        member.node?.replica.broker.partition(PartitionKey(topic: topic, partition: 0))?.endOffset
+        member.node?.replica.broker.partition(key)?.endOffset
     }
 
     /// Locates stored batches in memory, or by the index of a segment.
@@ -107,7 +112,6 @@ final class Writer: CommitWaiter {
     /// The values of all records, in order.
     func readAll(at member: SimulatedCluster.Member, _ cluster: SimulatedCluster) throws -> [String] {
         let replica = try #require(member.node?.replica)
-        let key = PartitionKey(topic: topic, partition: 0)
         let partition = try #require(replica.broker.partition(key))
         var ranges: [StoredRange] = []
         var next = partition.logStartOffset
