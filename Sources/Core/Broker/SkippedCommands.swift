@@ -87,9 +87,6 @@ package struct SkippedCommands {
                 let producer = ProducerIdentity(id: row.producerId, epoch: row.producerEpoch)
                 broker.state.transactions.join(row.key, of: producer, index: index, now: now)
             }
-            if table.items.contains(where: \.isTransactional) {
-                notes.append("entry \(index) has records of a transaction, which may be committed without them")
-            }
         case .records(.replace(let replacement)):
             for part in replacement.parts { unreplacedPartitions.insert(part.key) }
             notes.append("entry \(index) only moves or compacts records; they stay as they were")
@@ -110,7 +107,7 @@ package struct SkippedCommands {
             notes.append("entry \(index) only chooses the next producer ids; they stay as they were")
         case .transactions, .producers:
             hasSkippedProducerChange = true
-            notes.append("lost: the change of entry \(index); an open transaction may be committed without it")
+            notes.append("lost: the change of entry \(index) to a producer or its transaction")
         default:
             if let name = command.createdName {
                 let creates = wouldCreate(name, by: command, in: broker)

@@ -24,7 +24,7 @@ extension Command {
             Flag("amqp-vhosts", "NAME;...", "virtual hosts that RabbitMQ clients may open", default: "/"),
             Flag("rocketmq-listen", "HOST:PORT", "address for RocketMQ producers, on loopback; needed to accept them"),
             Flag("accept-cluster", "UUID", "deliver to this cluster, although the spool has delivered to another"),
-            NewDirectory.giveUpFlag,
+            NewDirectory.giveUpFlag, NewDirectory.giveUpAtomicityFlag,
             Flag("admin-listen", "HOST:PORT", "address for /metrics and 'holdfast spool status'", default: spoolAdmin),
             Flag("log-level", "debug|info|warn|error", "least severe log line that is printed", default: "info"),
         ] + Flag.spoolCluster,
@@ -47,6 +47,7 @@ extension Command {
         // A spool has no reserve, so a lower watermark is enough.
         node.minimumFreeBytes = 2 * node.segmentBytes
         node.givesUpDamage = arguments.has("give-up-damaged")
+        node.givesUpAtomicity = arguments.has("give-up-atomicity")
         do {
             // Skip the exit handlers, because a thread that forwards records to the cluster may still be running.
             endProcess(code: try Spool(node, settings).run())

@@ -71,6 +71,8 @@ package struct Configuration: Sendable {
     package var spoolBytes: Int?
     /// Whether a spool may discard damaged records that it has not delivered yet (`--give-up-damaged`).
     package var givesUpDamage = false
+    /// Whether a spool may deliver the rest of a transaction that has lost records (`--give-up-atomicity`).
+    package var givesUpAtomicity = false
     /// Whether SIGHUP stops the node, so that it ends with its terminal. Otherwise it reloads the certificates.
     package var stopsAtHangup = false
     /// Whether callers on other machines, like local ones, read messages without a token while no client is checked.

@@ -244,6 +244,24 @@ def test_a_single_node_names_damaged_records_and_can_give_them_up(single):
 
 
 @pytest.mark.slow
+def test_half_a_committed_transaction_is_restored_only_on_demand(single, scratch):
+    producer = confluent_kafka.Producer({"bootstrap.servers": single.bootstrap, "transactional.id": "transfers"})
+    producer.list_topics("t", 30)
+    producer.init_transactions(30)
+    producer.begin_transaction()
+    for value in (b"the debit", b"the credit"):
+        producer.produce("t", value)
+        assert producer.flush(30) == 0
+    producer.commit_transaction(30)
+    holdfast(single, "backup", "--to", scratch / "backup", "--admin", single.admin)
+    for part in (scratch / "backup").glob("*/parts/*"):
+        part.write_bytes(part.read_bytes().replace(b"the credit", b"the cr?dit"))
+    command = (single, scratch / "backup", scratch / "data", "--give-up-damaged")
+    assert "add --give-up-atomicity" in restore(*command, code=1)
+    assert "partial: the transaction 'transfers'" in restore(*command, "--give-up-atomicity")
+
+
+@pytest.mark.slow
 def test_the_best_survivor_becomes_a_cluster_that_grows_again(new_cluster, scratch):
     cluster = new_cluster(nodes=4, **SMALL)
     create_topic(ports(cluster), "t", 1)

@@ -119,6 +119,19 @@ package enum DamagedCommand {
         return (table, joined(table.encode(), batches.finish()))
     }
 
+    /// Returns a payload that aborts the transaction which `commit` has committed in `term`.
+    package static func aborting(_ commit: TransactionEnd, term: UInt64) -> ByteSlice {
+        var abort = TransactionEnd(name: commit.name, producer: commit.producer, commits: false, next: commit.next)
+        abort.table = commit.table
+        var batches = ByteWriter()
+        for (row, item) in commit.table.items.enumerated() {
+            let batch = marker(item, commits: false, epoch: LeaderEpochs.epoch(of: term))
+            abort.table.items[row].headerChecksum = RecordBatch.headerChecksum(of: batch)
+            batches.bytes(batch)
+        }
+        return joined(abort.encode(), batches.finish())
+    }
+
     /// Rebuilds a transaction marker. The command contains all of its fields, so a damaged marker loses no data.
     private static func marker(_ item: ProduceItem, commits: Bool, epoch: Int32) -> ByteSlice {
         RecordBatch.marker(

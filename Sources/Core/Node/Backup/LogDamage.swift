@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 
 /// Damage in a log or a backup, and the data that a cluster restored from it will lack.
 package struct LogDamage {
@@ -12,13 +13,19 @@ package struct LogDamage {
     package internal(set) var droppedPacks = 0
     /// Whether a lost entry may have moved some of the lost records to a pack. The bucket was not searched for it.
     package internal(set) var needsBucket = false
+    /// Whether a transaction may lack a part, and cannot be aborted any more.
+    package private(set) var hasPartialTransactions = false
+    /// One sentence for each committed transaction that may lack a part.
+    private(set) var transactions: [String] = []
 
     package var isEmpty: Bool { entries.isEmpty }
     /// Whether nobody needs the damaged data any more.
     package var isHarmless: Bool { unknown.isEmpty && losses.isEmpty }
 
     /// Report for the operator; empty without damage.
-    package var lines: [String] {
+    package var lines: [String] { entryLines + transactions }
+
+    private var entryLines: [String] {
         if isEmpty { return [] }
         let heading = "damaged: " + Self.words(Array(entries.ranges), singular: "entry", plural: "entries")
         if isHarmless { return [heading + "; nothing in there is needed any more"] }
@@ -29,6 +36,22 @@ package struct LogDamage {
                 + "records of a partition, acks, offsets of groups, settings, rights, or the end of a transaction. If "
                 + "a topic was created there, the next new topic may have its records"
         ]
+    }
+
+    /// Adds the transactions to the report. `keys` are the partitions that have lost records.
+    mutating func add(_ broken: BrokenTransactions, lostIn keys: [PartitionKey], _ state: Broker) {
+        func text(_ key: PartitionKey) -> String {
+            "\(state.name(ofTopic: key.topic) ?? "a deleted topic"), partition \(key.partition)"
+        }
+        for commit in broken.commits {
+            let markers = commit.end.table.items.map { "; it ends at offset \($0.baseOffset) of \(text($0.key))" }
+            transactions.append(
+                "\(commit.canAbort ? "aborted" : "partial"): the transaction '\(commit.end.name)' that entry "
+                    + "\(commit.index) has committed may lack a part\(markers.joined())")
+        }
+        let unknown = keys.filter(broken.hasUnknownTransaction)
+        transactions += unknown.map { "partial: the lost records of \(text($0)) may belong to committed transactions" }
+        hasPartialTransactions = !unknown.isEmpty || !broken.commits.allSatisfy(\.canAbort)
     }
 
     /// Formats ranges for the operator, for example "offset 7" or "offsets 3 to 5, 9". Lists at most 50 ranges.

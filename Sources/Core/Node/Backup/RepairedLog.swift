@@ -10,7 +10,8 @@ import HoldfastRaft
 /// and its substitute only fills the resulting gaps in the partitions' offsets (`OffsetGapFinder`). Lost records
 /// that fit no gap are deleted, together with the older records of their partition.
 ///
-/// The entries of a `SkipRequest` get substitutes, too (`SkippedCommands`).
+/// The entries of a `SkipRequest` get substitutes, too (`SkippedCommands`). So does the commit of a
+/// transaction that may have lost a part: it becomes an abort (`BrokenTransactions`).
 struct RepairedLog {
     /// Function that iterates over the entries from the given index to the end.
     typealias Source = (UInt64, (SalvagedEntry) throws -> Void) throws -> Void
@@ -47,6 +48,10 @@ struct RepairedLog {
     /// Payloads for damaged entries. A damaged entry without a payload here becomes a no-op.
     private var substitutes: [UInt64: ByteSlice] = [:]
     private var lostRecords: [UInt64: [PartitionOffsets]] = [:]
+    /// Offsets of the lost records that were still needed.
+    private var givenUp: [PartitionKey: OffsetRanges] = [:]
+    /// Commits that become aborts, by log index.
+    private var revokedCommits: [UInt64: TransactionEnd] = [:]
     /// Lost offsets that no substitute fills.
     private var unplaced: [PartitionKey: OffsetRanges] = [:]
     /// Indexes of the lost entries that created a topic: one element for each topic whose name is therefore unknown.
@@ -65,8 +70,44 @@ struct RepairedLog {
         self.request = request
         self.observer = observer
         if request.entries.isEmpty, try applyIfIntact(from: first) { return }
+        try repair(from: first)
+    }
+
+    private mutating func repair(from first: UInt64) throws {
+        let snapshot = state
         let lost = try findDamage(from: first)
         if !lost.isEmpty { try fillGaps(of: lost, from: first) }
+        let unapplied = self
+        try rebuildState(from: snapshot, first: first, lost: lost)
+        // Only the final state shows which lost records matter. So the aborts need a second replay.
+        let broken = try findBrokenTransactions(after: snapshot, first: first, lost: Set(lost))
+        if broken.commits.contains(where: \.canAbort) {
+            self = unapplied
+            for commit in broken.commits where commit.canAbort { revokedCommits[commit.index] = commit.end }
+            try rebuildState(from: snapshot, first: first, lost: lost)
+        }
+        damage.add(broken, lostIn: givenUp.keys.sorted(), state)
+    }
+
+    private func findBrokenTransactions(after snapshot: Broker, first: UInt64, lost: Set<UInt64>) throws
+        -> BrokenTransactions
+    {
+        var broken = BrokenTransactions(lost: givenUp, snapshot: snapshot, at: snapshotIndex, result: state)
+        if damage.isHarmless, request.entries.isEmpty { return broken }
+        try forEachEntry(from: first) { entry in
+            if lost.contains(entry.index) {
+                broken.addUnknown(at: entry.index)
+            } else if let command = skippedCommands[entry.index] {
+                broken.addSkipped(command, at: entry.index)
+            } else if entry.kind.isCommand {
+                broken.add(try observing(entry) { try Command.decode(entry.payload[0]) }, at: entry.index)
+            }
+        }
+        return broken
+    }
+
+    /// Applies the entries and their substitutes to `snapshot`, and gives up the records that are lost.
+    private mutating func rebuildState(from snapshot: Broker, first: UInt64, lost: [UInt64]) throws {
         while true {
             do {
                 try adopt(try applying(to: snapshot), from: first)
@@ -96,11 +137,12 @@ struct RepairedLog {
     func forEachEntry(from first: UInt64, _ body: (LogEntry) throws -> Void) throws {
         try source(first) { found in
             let entry = found.entry
-            guard damage.entries.contains(Int64(entry.index)) || request.contains(entry.index) else {
+            let abort = revokedCommits[entry.index].map { DamagedCommand.aborting($0, term: entry.term) }
+            guard abort != nil || damage.entries.contains(Int64(entry.index)) || request.contains(entry.index) else {
                 guard found.isIntact else { throw BackupError("entry \(entry.index) has just become damaged") }
                 return try body(entry)
             }
-            let payload = substitutes[entry.index].map { [$0] } ?? []
+            let payload = (abort ?? substitutes[entry.index]).map { [$0] } ?? []
             try body(
                 .make(
                     after: 0, index: entry.index, term: entry.term, kind: payload.isEmpty ? .noop : .command,
@@ -384,6 +426,7 @@ struct RepairedLog {
         var offsets = lost
         for settled in (state.queue(ofTopic: key.topic)?.settled ?? .init()).ranges { offsets.remove(settled) }
         guard !offsets.isEmpty, let topic = state.storedTopic(number: key.topic) else { return nil }
+        for range in offsets.ranges { givenUp[key, default: OffsetRanges()].insert(range) }
         state.forgetIDs(of: offsets, in: key)
         state.settleLost(offsets, in: key)
         let queue = topic.settings.isHidden ? "internal queue" : "queue"

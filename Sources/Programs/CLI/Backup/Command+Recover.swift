@@ -22,7 +22,8 @@ extension Command {
             Flag("object-store", "BUCKET", "the cluster's backup, to compare with this node [from --config]"),
             Flag(switch: "ignore-backup", "recover although the backup is newer than this node"),
             Flag("packs-in", "BUCKET", "object-store of the node, to search it for the packs of damaged entries"),
-            NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.segmentFlag,
+            NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.giveUpAtomicityFlag,
+            NewDirectory.segmentFlag,
         ] + Flag.cluster + Flag.bucket,
         details: """
             Use this only if half of the voters or more are lost permanently. Acknowledged records may be lost.

@@ -21,7 +21,8 @@ extension Command {
             Flag(switch: "keep-records", "set retention.ms of all topics to -1, so that old records stay"),
             Flag("packs-in", "BUCKET", "bucket with the old records of topics [--from, if that is a bucket]"),
             Flag(switch: "without-claim", "store nothing in the bucket, and let the old cluster delete old records"),
-            NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.segmentFlag,
+            NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.giveUpAtomicityFlag,
+            NewDirectory.segmentFlag,
         ] + BackupSource.flags,
         details: """
             Run this instead of 'holdfast format', once for each node, with the same backup, --peers and --keep-records.

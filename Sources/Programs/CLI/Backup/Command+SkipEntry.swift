@@ -15,7 +15,8 @@ extension Command {
             Flag(switch: "accept-loss", "leave the entries out; without this flag, only print what is lost"),
             Flag(switch: "unread", "do not decode the entries; use it if this command crashes at one of them"),
             Flag("to", "DIR", "write the new cluster into this empty directory, and keep --data as it is"),
-            NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.segmentFlag,
+            NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.giveUpAtomicityFlag,
+            NewDirectory.segmentFlag,
         ],
         details: """
             Use this only if a bug stops half of the voters or more at the same entry, and no other build helps.

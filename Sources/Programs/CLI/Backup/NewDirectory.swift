@@ -12,6 +12,8 @@ struct NewDirectory {
     static let segmentFlag = Flag("segment-bytes", "BYTES", "size of the log files", default: "134217728")
     static let giveUpFlag = Flag(switch: "give-up-damaged", "leave out damaged records, and keep all others")
     static let giveUpPacksFlag = Flag(switch: "give-up-packs", "also leave out intact packs before lost records")
+    static let giveUpAtomicityFlag = Flag(
+        switch: "give-up-atomicity", "also keep committed transactions that may lack a part")
 
     /// Opens the bucket of `--packs-in`; nil without that flag.
     static func packBucket(_ arguments: Arguments) throws(CommandError) -> BlockingObjectStore? {
@@ -54,10 +56,10 @@ struct NewDirectory {
     }
 
     /// Prints what is damaged. Throws if needed data is lost, unless `--give-up-damaged` is set. Intact packs need
-    /// `--give-up-packs`, too. `advice` suggests an alternative.
+    /// `--give-up-packs`, too, and partial transactions `--give-up-atomicity`. `advice` suggests an alternative.
     static func check(_ damage: LogDamage, _ arguments: Arguments, advice: String) throws(CommandError) {
         Progress.show(nil)
-        for line in damage.lines { Console.error(line) }
+        for line in damage.lines { Console.error(line.printable) }
         if damage.needsBucket, !arguments.has("give-up-packs") {
             let remedy = arguments.has("from") ? advice : "Name the bucket in --packs-in of 'holdfast recover'"
             throw .failed(
@@ -69,6 +71,12 @@ struct NewDirectory {
                 "nothing was changed. A partition cannot have a hole, so \(damage.droppedPacks) intact packs before "
                     + "the lost records would be lost, too. \(advice). A restore from the bucket, also with "
                     + "--until-entry, may keep them. To go on without them, add --give-up-packs and --give-up-damaged")
+        }
+        if damage.hasPartialTransactions, !arguments.has("give-up-atomicity") {
+            let backup = arguments.has("from") ? "" : ". 'holdfast restore' of an intact backup keeps them whole"
+            throw .failed(
+                "nothing was changed. The partial transactions cannot be aborted any more\(backup). \(advice). "
+                    + "To let consumers read their remaining parts, add --give-up-atomicity and --give-up-damaged")
         }
         if damage.isHarmless || arguments.has("give-up-damaged") { return }
         throw .failed("nothing was changed; add --give-up-damaged to go on without the lost data. \(advice)")

@@ -49,10 +49,13 @@ struct LogRebuild {
             guard survivor.isAlone else { return }
             let damage = survivor.image.damage
             for line in damage.lines { logger.log(damage.isHarmless ? .warning : .error, "damage", ["finding": line]) }
-            guard damage.isHarmless || configuration.givesUpDamage else {
+            let isAllowed =
+                configuration.givesUpDamage && (configuration.givesUpAtomicity || !damage.hasPartialTransactions)
+            guard damage.isHarmless || isAllowed else {
+                let flags = "--give-up-damaged" + (damage.hasPartialTransactions ? " and --give-up-atomicity" : "")
                 let advice =
                     configuration.spoolBytes != nil
-                    ? "start the spool once with --give-up-damaged" : "run 'holdfast recover' with --give-up-damaged"
+                    ? "start the spool once with \(flags)" : "run 'holdfast recover' with \(flags)"
                 throw BackupError("needed data is damaged, and nothing was changed. To go on without it, \(advice)")
             }
             let identity = NodeIdentity(

@@ -1,0 +1,113 @@
+import HoldfastBytes
+
+/// Finds the committed Kafka transactions that may lack a part, because log entries are damaged or skipped. No running
+/// node uses this type.
+///
+/// An abort can replace such a commit only while the log entry is its only record. That ends when a snapshot covers
+/// the entry, or when its markers are copied by a move, a compaction or an upload to tiered storage.
+package struct BrokenTransactions {
+    package struct Commit {
+        package let index: UInt64
+        package let end: TransactionEnd
+        package fileprivate(set) var canAbort: Bool
+    }
+
+    /// Commits of the transactions that may lack a part, ascending by index.
+    package private(set) var commits: [Commit] = []
+
+    private let snapshot: Broker
+    private let snapshotIndex: UInt64
+    private let result: Broker
+    private let lost: [PartitionKey: OffsetRanges]
+    /// Lost offsets whose producer no entry has named so far.
+    private var unattributed: [PartitionKey: OffsetRanges]
+    private var knownNames: Set<ByteString>
+    /// Transactional ids whose current or next transaction may have lost a command.
+    private var suspectNames: Set<ByteString> = []
+    /// Producers whose current transaction has lost records, each with one partition of these records.
+    private var suspectProducers: [Int64: PartitionKey] = [:]
+    /// Partitions in which each producer has records without a marker.
+    private var open: [Int64: Set<PartitionKey>] = [:]
+    /// Partitions that each producer's last markers have left open, because the end of an earlier transaction is lost.
+    /// A later commit there would include a part of that transaction.
+    private var leftOpen: [Int64: Set<PartitionKey>] = [:]
+
+    /// `lost` has the offsets of the lost records that were still needed. `snapshot` is the state after entry `index`,
+    /// and `result` is the state after the last entry.
+    package init(lost: [PartitionKey: OffsetRanges], snapshot: Broker, at index: UInt64, result: Broker) {
+        self.lost = lost
+        self.snapshot = snapshot
+        self.result = result
+        snapshotIndex = index
+        unattributed = lost
+        knownNames = Set(snapshot.allTransactions.map(\.name))
+        for transaction in snapshot.allTransactions { open[transaction.producer.id] = Set(transaction.partitions) }
+    }
+
+    /// Adds an entry whose command is unknown. After the snapshot, it may have been a part of any transaction.
+    package mutating func addUnknown(at index: UInt64) {
+        if index > snapshotIndex {
+            suspectNames = knownNames
+        } else {
+            // The entry may have been the commit of a transaction that has lost records.
+            for key in suspectProducers.values.sorted() { unattributed[key] = lost[key] }
+        }
+    }
+
+    package mutating func addSkipped(_ command: Command, at index: UInt64) {
+        switch command {
+        case .transactions(.add(let name, _, _, _)), .transactions(.addOffsets(let name, _, _, _)):
+            suspectNames.insert(name)
+        case .records(.produce): add(command, at: index)
+        default: break
+        }
+    }
+
+    /// Adds the next command that stays in the log. Its batches may be lost.
+    package mutating func add(_ command: Command, at index: UInt64) {
+        for row in command.rows { unattributed[row.key]?.remove(row.offsets) }
+        switch command {
+        case .records(.produce(let table)):
+            for row in table.items where row.isTransactional {
+                if index > snapshotIndex { open[row.producerId, default: []].insert(row.key) }
+                if lost[row.key]?.count(in: row.offsets) ?? 0 > 0 { suspectProducers[row.producerId] = row.key }
+            }
+        case .records(.replace(let replacement)):
+            let keys = Set(replacement.parts.map(\.key))
+            for slot in commits.indices where commits[slot].end.table.items.contains(where: { keys.contains($0.key) }) {
+                commits[slot].canAbort = false
+            }
+        case .transactions(.initialize(let name, _, _)): knownNames.insert(name)
+        case .transactions(.end(let end)): add(end, at: index)
+        default: break
+        }
+    }
+
+    private mutating func add(_ end: TransactionEnd, at index: UInt64) {
+        let producer = end.producer.id
+        let keys = end.table.items.map(\.key)
+        let isSuspect =
+            suspectProducers[producer] != nil || suspectNames.contains(end.name)
+            || leftOpen[producer]?.isDisjoint(with: keys) == false
+        suspectProducers[producer] = nil
+        suspectNames.remove(end.name)
+        if index > snapshotIndex {
+            open[producer]?.subtract(keys)
+            leftOpen[producer] = open[producer]
+        }
+        guard isSuspect, end.commits else { return }
+        let isUploaded = end.table.items.contains { marker in
+            result.partition(marker.key)?.packs.contains { $0.endOffset > marker.baseOffset } == true
+        }
+        commits.append(Commit(index: index, end: end, canAbort: index > snapshotIndex && !isUploaded))
+    }
+
+    /// Whether a partition has lost records from before the snapshot, whose producer is unknown, and which a marker
+    /// follows. They may belong to a transaction that is not among the `commits`. Call this after the last entry.
+    package func hasUnknownTransaction(in key: PartitionKey) -> Bool {
+        guard let first = Array((unattributed[key] ?? OffsetRanges()).ranges).first?.lowerBound,
+            let before = snapshot.partition(key), let after = result.partition(key)
+        else { return false }
+        return first < min(before.endOffset, after.transactions.lastMarkers.upperBound)
+    }
+}
