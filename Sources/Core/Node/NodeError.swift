@@ -61,10 +61,18 @@ extension NodeError: CustomStringConvertible {
         the node, and add it ('holdfast cluster add')
         """
 
+    private static func advice(after loss: LogStoreError) -> String {
+        var remedy = "run 'holdfast recover' on an intact node, or 'holdfast restore' with a backup"
+        if case .segmentDamaged = loss {
+            remedy += ". Without either, 'holdfast recover' with --give-up-damaged saves this node's intact entries"
+        }
+        return "\(rejoinAdvice). That needs a working majority. If there is none, \(remedy)"
+    }
+
     package var description: String {
         switch self {
         case .disk(let failure): "\(failure); a failed write or sync is final, the node stops"
-        case .log(let error): error.isLoss ? "\(error). \(Self.rejoinAdvice)" : "\(error)"
+        case .log(let error): error.isLoss ? "\(error). \(Self.advice(after: error))" : "\(error)"
         case .divergence(let index, let before, let sent):
             "log diverged: the entry sent for index \(index) with chain checksum \(String(sent, radix: 16)) does not "
                 + "continue ours, \(String(before, radix: 16))"

@@ -334,8 +334,11 @@ extension HoldfastServer {
             EventLogger(logger: logger, replica: opened.node.replica, configuration: configuration).logRecovery()
             return opened.node
         } catch {
-            if case .unreadableEntry = error {
-                try LogRebuild(disk: environment.disk, configuration: configuration, logger: logger).run()
+            let rebuild = LogRebuild(disk: environment.disk, configuration: configuration, logger: logger)
+            switch error {
+            case .unreadableEntry: try rebuild.run()
+            case .log(.segmentDamaged) where environment.settings.isSpool: try rebuild.run()
+            default: break
             }
             throw .node(error, data: configuration.data)
         }

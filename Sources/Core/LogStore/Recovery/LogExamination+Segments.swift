@@ -90,7 +90,10 @@ extension LogExamination {
                 hasSegmentIndex: hasSegmentIndex, hasOffsetIndex: hasOffsetIndex)
         }
         guard let entry, entry.index == first, entry.group == group else {
-            throw .segmentDamaged(path: path)
+            guard guessesHeaders else { throw .segmentDamaged(path: path) }
+            return ExaminedSegment(
+                header: try guessHeader(first: first, path), size: size, needsHeaderRewrite: false,
+                hasSegmentIndex: hasSegmentIndex, hasOffsetIndex: hasOffsetIndex, hasGuessedHeader: true)
         }
         report(path, "both copies of the segment header are damaged; rebuilt from the first entry")
         let header = SegmentHeader(
@@ -105,6 +108,7 @@ extension LogExamination {
     mutating func scanSegments(_ files: [DirectoryEntry]) throws(LogStoreError) {
         let firstResident = firstResident
         for number in segments.indices {
+            completeGuessedHeader(number)
             let isLast = number == segments.count - 1
             let next = isLast ? nil : segments[number + 1].header
             let first = segments[number].header.first
@@ -157,6 +161,7 @@ extension LogExamination {
         _ segment: ExaminedSegment, next: SegmentHeader, isReleased: Bool
     ) throws(LogStoreError) -> SegmentScan? {
         guard usesSegmentIndexes && segment.hasSegmentIndex && next.previousChainChecksum != 0 else { return nil }
+        if segment.hasGuessedHeader { return nil }
         let segmentIndex = SegmentIndex(
             directory: directory, header: segment.header, count: Int(clamping: next.first - segment.header.first),
             lastChainChecksum: next.previousChainChecksum)
@@ -288,7 +293,7 @@ extension LogExamination {
     /// Whether acknowledged entries may have followed the last entry. Even a torn tail may be damage to such entries.
     var mayHaveLostTail: Bool {
         guard let active = segments.last else { return false }
-        guard hint != nil else { return true }
+        guard hint != nil, !active.hasGuessedHeader else { return true }
         // A file is preallocated, and grows by whole pages.
         let hasGrown = active.size > settings.segmentBytes && active.size % WriteBatch.page == 0
         let hasRegularSize = active.size == settings.segmentBytes || hasGrown

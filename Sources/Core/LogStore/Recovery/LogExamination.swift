@@ -10,6 +10,8 @@ struct ExaminedSegment {
     var hasOffsetIndex: Bool
     /// True if the segment index differs from the segment. Checked only if `usesSegmentIndexes` is false.
     var hasWrongIndex = false
+    /// True if `header` comes from `guessHeader`.
+    var hasGuessedHeader = false
     var scan = SegmentScan()
 }
 
@@ -27,6 +29,8 @@ struct LogExamination {
     let usesSegmentIndexes: Bool
     var settings = LogStoreSettings()
     var formats = OwnerFormats()
+    /// See `LogStore.open`.
+    var guessesHeaders = false
 
     var state = LogState()
     var hint: TailHint?

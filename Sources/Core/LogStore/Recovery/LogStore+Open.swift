@@ -14,15 +14,19 @@ extension LogStore {
     }
 
     /// Opens a log and recovers it after a crash. Blocking. All entries of the returned log are durable.
+    ///
+    /// With `guessesHeaders`, a segment without a header is no error. No node may run on such a log.
     /// - Parameter mayLoseEnd: called if the end of the log cannot be read, so that entries may be lost. If it returns
     ///   true, the log is opened without them, and peers must send them again. Otherwise, `open` throws the disk error.
     package static func open(
         _ disk: any Disk, directory: String, settings: LogStoreSettings, entropy: @escaping () -> UInt64,
-        formats: OwnerFormats = OwnerFormats(), mayLoseEnd: (RecoveredLog) -> Bool = { _ in true }
+        formats: OwnerFormats = OwnerFormats(), guessesHeaders: Bool = false,
+        mayLoseEnd: (RecoveredLog) -> Bool = { _ in true }
     ) throws(LogStoreError) -> (store: LogStore, recovered: RecoveredLog) {
         var examination = LogExamination(
             disk: disk, directory: directory, group: settings.group, usesSegmentIndexes: true)
         examination.settings = settings
+        examination.guessesHeaders = guessesHeaders
         examination.formats = formats
         try examination.run()
         let statePath = directory + "/" + FileNames.state

@@ -261,7 +261,7 @@ struct SegmentScanner {
         return found
     }
 
-    private static func magicOffsets(in bytes: ByteSlice) -> [Int] {
+    static func magicOffsets(in bytes: ByteSlice) -> [Int] {
         bytes.withUnsafeBytes { raw in
             let magic = EntryHeader.magic.bigEndian
             var found: [Int] = []

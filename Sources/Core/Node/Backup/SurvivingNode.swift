@@ -30,7 +30,7 @@ package struct SurvivingNode {
         identity = try Node.readIdentity(disk).identity
         let (log, recovered) = try LogStore.open(
             disk, directory: Node.groupDirectory, settings: settings, entropy: entropy.next, formats: .broker,
-            mayLoseEnd: { _ in mayLoseEnd })
+            guessesHeaders: true, mayLoseEnd: { _ in mayLoseEnd })
         if let missing = recovered.missingState { throw missing }
         let restored = try Node.restore(
             log, recovered: recovered, disk: disk, settings: NodeSettings(), identity: identity)

@@ -126,6 +126,30 @@ import Testing
         #expect(damage.losses == ["lost: offsets \(lost[0]) to \(lost[0] + lost.count - 1) of topic t, partition 0"])
     }
 
+    /// `copytruncate` empties a file. If the node then appends to it, zeros take the place of the earlier entries.
+    @Test(.slow, arguments: [10, 30, 38], [false, true])
+    func aSegmentWithoutAHeaderCostsOnlyItsLostEntries(last: Int, isEmpty: Bool) throws {
+        let member = cluster.member(1)
+        let (path, location) = try member.place(of: indexes[last])
+        let kept = try values.indices.filter { try member.place(of: indexes[$0]).path != path || !isEmpty && $0 > last }
+        replica.saveFlushedMark()
+        cluster.settle()
+        cluster.crash(member, losesPower: false)
+        let end = Int(location.payloadOffset) + location.payloadLength
+        member.disk.damage(path) { $0 = isEmpty ? [] : [UInt8](repeating: 0, count: end) + $0[end...] }
+        // A dry run must not let the node start with a guessed header.
+        _ = try SurvivingNode(member.disk, settings: cluster.settings.log, entropy: SeededEntropy(seed: 4))
+        let error = #expect(throws: NodeError.self) { try cluster.start(member) }
+        #expect(error?.description.contains("'holdfast recover' with --give-up-damaged") == true)
+        let image = try cluster.survivor().image
+        #expect(!image.damage.isHarmless)
+        try cluster.restore(image)
+        try cluster.start(member)
+        try #require(cluster.run(until: { cluster.leader != nil }))
+        try writer.produce(["new"])
+        #expect(try read() == kept.map { values[$0] } + ["new"])
+    }
+
     @Test func theOtherBatchesOfAnEntryStay() throws {
         for value in ["first", "second", "third"] { _ = replica.leader?.admit(.batch([value], timestamp: 1), to: key) }
         cluster.settle()
