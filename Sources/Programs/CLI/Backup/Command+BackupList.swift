@@ -20,7 +20,7 @@ extension Command {
 
             'holdfast status' shows the history of a running cluster.
 
-            The command judges by the names of the objects. 'holdfast verify' reads them all.
+            The command judges by the names and sizes of the objects. 'holdfast verify' reads them all.
             """
     ) { arguments throws(CommandError) in
         let limit = try arguments.integer("limit", in: 0...1_000_000)
@@ -40,7 +40,10 @@ extension Command {
                 if let branch { text += "branch \(branch.text):\n" }
                 text += try namingErrors(with: source.location) {
                     let reader = try source.backups.reader(of: listing.history, branch: branch)
-                    let removals = try source.watching(reader) { try reader.removals(limit: limit) }
+                    let removals = try source.watching(reader) {
+                        reader.excludeTruncatedParts()
+                        return try reader.removals(limit: limit)
+                    }
                     branches.append(document(of: reader.catalog, branch: branch, removals))
                     return restorableRanges(of: reader.catalog) + table(of: removals)
                 }

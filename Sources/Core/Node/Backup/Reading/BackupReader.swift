@@ -83,6 +83,16 @@ package final class BackupReader {
         catalog = catalog(without: excluded)
     }
 
+    /// Reports the parts whose listed size is wrong, and leaves them out of the catalog. A restore does not call this,
+    /// because it can use their remaining entries.
+    package func excludeTruncatedParts() {
+        for part in listing.parts where !part.hasRightSize {
+            report("damaged: the object \(name(.part(part.name)))")
+            excluded.insert(ByteString(name(.part(part.name))))
+        }
+        catalog = catalog(without: excluded)
+    }
+
     private func catalog(without names: Set<ByteString>) -> BackupCatalog {
         BackupCatalog(
             BackupListing(catalog.history, objects.filter { !names.contains(ByteString($0.name)) }), branch: branch)
