@@ -308,7 +308,11 @@ def test_a_purged_queue_is_refilled_while_it_is_in_use(new_cluster, scratch):
             finally:
                 slow.kill()
         client.publish(queue, b"between")
-        assert "continuing" in restore(cluster, scratch, queue, "--append")
+        output = restore(cluster, scratch, queue, "--append")
+        assert "continuing" in output and "limited to 4 messages" in output
         messages = client.drain(queue)
         assert [one.body for one in messages if one.headers == headers] == old
         assert [body for body in bodies(messages) if body not in old] == [b"before", b"between"]
+        client.publish(queue, b"own")
+        assert "new messages push out the oldest" in restore(cluster, scratch, queue, "--append")
+        assert bodies(client.drain(queue)) == [b"own", *old]

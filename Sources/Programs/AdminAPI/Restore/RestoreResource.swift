@@ -46,13 +46,13 @@ package final class RestoreResource: AdminHandler {
             let rights = try caller.nodeRights(in: hub)
             let existing = broker.topicNumber(named: name)
             if let existing, progress(of: existing)?.source == plan.source {
-                return sendPosition(of: existing, respond)
+                return sendPosition(of: existing, warning: plan.appends ? limitWarning(for: existing) : nil, respond)
             }
             if existing != nil || plan.appends {
                 let progress = try progress(appending: plan, to: name)
                 context.audit.record(event, isTrusted: true)
                 return propose([(.backups(.saveRestore(progress)), .cluster)], rights, respond) { [self] in
-                    sendPosition(of: progress.topic, respond)
+                    sendPosition(of: progress.topic, warning: limitWarning(for: progress.topic), respond)
                 }
             }
             let (policy, policyWarning) = try policy(for: plan, manager)
@@ -294,10 +294,28 @@ package final class RestoreResource: AdminHandler {
         }
     }
 
-    private func mayExpire(_ chunk: RestoreChunk) -> Bool {
-        guard let queue = broker.queue(ofTopic: chunk.topic)?.declaration else { return false }
+    /// Settings of a queue, including those of its policy; nil for a topic.
+    private func settings(ofQueue topic: UInt32) -> QueueSettings? {
+        guard let queue = broker.queue(ofTopic: topic)?.declaration else { return nil }
         let policy = replica.report(ofQueue: queue.name)?.policy
-        let settings = QueueSettings(policy?.merged(into: queue.arguments) ?? queue.arguments)
+        return QueueSettings(policy?.merged(into: queue.arguments) ?? queue.arguments)
+    }
+
+    /// Warning for a queue that appended messages may take over its length limit; nil if it has no limit.
+    private func limitWarning(for topic: UInt32) -> String? {
+        guard let settings = settings(ofQueue: topic) else { return nil }
+        let bytes = settings.maximumBytes ?? settings.retentionBytes
+        let limits = [settings.maximumLength.map { "\($0) messages" }, bytes.map { "\($0) bytes" }].compactMap { $0 }
+        if limits.isEmpty { return nil }
+        let effect =
+            settings.overflow == .dropHead
+            ? "new messages push out the oldest ones, which are dropped or dead-lettered" : "it refuses new messages"
+        return "the queue is limited to \(limits.joined(separator: " and ")), and the restored messages count. While "
+            + "it is full, \(effect). Pause its publishers until consumers have caught up"
+    }
+
+    private func mayExpire(_ chunk: RestoreChunk) -> Bool {
+        guard let settings = settings(ofQueue: chunk.topic) else { return false }
         return chunk.hasExpiry || settings.messageLifetime != nil || settings.retentionMilliseconds != nil
     }
 
