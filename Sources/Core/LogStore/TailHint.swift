@@ -47,6 +47,9 @@ extension LogStore {
     /// Last entry that was known to be committed while it was durable here. The log may have lost it.
     package var committed: LogPoint { state.committed }
 
+    /// Number of committed entries after the log's end.
+    package var lostCommitCount: UInt64 { committed.index - min(committed.index, lastIndex) }
+
     /// Notes that the entry with `index` and `term` is committed and durable. The next hint or save stores that.
     package func recordCommit(index: UInt64, term: UInt64) {
         guard index != committed.index || term != committed.term else { return }

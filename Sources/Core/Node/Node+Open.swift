@@ -89,10 +89,11 @@ extension Node {
             throw .impossibleTerm(opened.store.term, ofLastEntry: opened.store.lastTerm)
         }
         // A single node cannot wait for a copy, so it cuts a torn last entry even if that was committed. A larger loss
-        // is for the operator to accept, except in a spool, which must stay available.
-        let lostCount = opened.store.committed.index - min(opened.store.committed.index, opened.store.lastIndex)
-        if isAlone(opened.recovered), lostCount == 1 || lostCount > 1 && environment.settings.isSpool {
-            opened.store.acceptLossOfTail()
+        // is for the operator to accept. A spool reports it like any other damage.
+        let lostCount = opened.store.lostCommitCount
+        if isAlone(opened.recovered), lostCount == 1 { opened.store.acceptLossOfTail() }
+        if isAlone(opened.recovered), lostCount > 1, environment.settings.isSpool {
+            throw .unreadableEntry(index: opened.store.lastIndex + 1, "\(lostCount) committed entries are gone")
         }
         // A sole voter could lead without meeting the peers that would recognise it as an old copy.
         let newest = newestConfiguration(of: opened.recovered, identity)

@@ -12,6 +12,8 @@ package struct SurvivingNode {
     package var image: ClusterImage
     /// Whether damage was found, also in entries that are older than all in `image`.
     package let isDamaged: Bool
+    /// Number of committed entries that are gone from the end of the log.
+    package let lostCommitCount: UInt64
 
     package var lastTerm: UInt64 { image.term }
     package var voters: [MemberID] { image.configuration.membership.voters }
@@ -49,6 +51,7 @@ package struct SurvivingNode {
                 source, from: first, snapshot: restored.broker, at: restored.appliedIndex, skipping: request,
                 observer: observer, bucket: bucket),
             configuration: restored.configurations.newest, oldest: first, last: log.lastIndex, term: log.lastTerm)
+        lostCommitCount = log.lostCommitCount
         isDamaged = !image.damage.isEmpty || !recovered.damaged.isEmpty
     }
 }

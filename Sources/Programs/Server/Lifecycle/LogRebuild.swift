@@ -49,9 +49,14 @@ struct LogRebuild {
             guard survivor.isAlone else { return }
             let damage = survivor.image.damage
             for line in damage.lines { logger.log(damage.isHarmless ? .warning : .error, "damage", ["finding": line]) }
+            if survivor.lostCommitCount > 0 {
+                let loss = "lost: \(survivor.lostCommitCount) committed entries after entry \(survivor.image.last)"
+                logger.error("damage", ["finding": loss])
+            }
             let isAllowed =
                 configuration.givesUpDamage && (configuration.givesUpAtomicity || !damage.hasPartialTransactions)
-            guard damage.isHarmless || isAllowed else {
+            // One torn last entry needs no consent, as in `Node.open`.
+            guard damage.isHarmless && survivor.lostCommitCount <= 1 || isAllowed else {
                 let flags = "--give-up-damaged" + (damage.hasPartialTransactions ? " and --give-up-atomicity" : "")
                 let advice =
                     configuration.spoolBytes != nil
