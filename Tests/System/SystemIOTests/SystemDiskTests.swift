@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastCSystem
 import HoldfastPorts
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Synchronization
 import Testing
 
@@ -173,6 +174,24 @@ import Testing
         try disk.write(files[1], offset: 5_000, [ByteSlice([11])])
         #expect(try disk.startRead("10.log", count: 9_000)().array == [UInt8](repeating: 10, count: 5_000))
         #expect(try disk.startRead("11.log", count: 9_000)().array == [UInt8](repeating: 11, count: 5_001))
+    }
+
+    /// This test forbids new descriptors, so it gets a process of its own.
+    @Test(.slow) func aParkedSegmentIsReadWithoutAFreeDescriptor() async {
+        await #expect(processExitsWith: .success) { try SystemDiskTests().readWithoutDescriptors() }
+    }
+
+    private func readWithoutDescriptors() throws {
+        let disk = try disk()
+        let file = try makeSegments(on: disk)[0]
+        try #require(disk.table.withLock { $0.parked[file.id] } != nil)
+        let resource = Int32(RLIMIT_NOFILE.rawValue)
+        var old = rlimit()
+        try #require(getrlimit(resource, &old) == 0)
+        var none = rlimit(rlim_cur: 0, rlim_max: old.rlim_max)
+        try #require(setrlimit(resource, &none) == 0)
+        defer { setrlimit(resource, &old) }
+        try #require(try disk.read(file, offset: 0, count: 5_000).array == [UInt8](repeating: 10, count: 5_000))
     }
 
     @Test func aParkedSegmentIsRecycledUnlessItWasSent() throws {
