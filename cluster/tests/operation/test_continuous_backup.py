@@ -209,6 +209,7 @@ def test_a_purged_queue_and_a_deleted_topic_come_back(new_cluster, bucket, scrat
         before = int(datetime.fromisoformat(rows[0][0]).timestamp() * 1000) - 1000
         text = restore_topic(queue, "--until", f"@{before}")
         assert "restored bindings: 1" in text and "queue purged" not in text
+        assert "--append needs --until" in restore_topic(queue, "--append", code=2)
         client.publish("job.new", b"new", exchange=exchange)
         assert bodies(client.drain(queue)) == [b"one", b"two", b"new"]
         text = restore_topic(queue, "--until-entry", rows[1][3], "--as", "copy")
@@ -268,7 +269,7 @@ def test_a_delayed_message_of_a_backup_does_not_expire(new_cluster, scratch):
         channel.queue_bind("reminders", "later")
         client.publish("", b"due", exchange="later", headers={"x-delay": 3_600_000})
     holdfast(cluster, "backup", "--to", scratch, "--admin", cluster.admin)
-    # Until its delay is over, any message that enters the queue may be that one.
+    # The pending delayed message suspends expiry in all restored queues, so "held" outlives its time to live.
     with Client(restored(new_cluster, scratch, 1).leader().amqp_port) as client:
         new, dead = client.queue_with_dead_letters()
         client.publish("reminders", b"held")
@@ -342,6 +343,9 @@ def test_a_drill_cannot_harm_the_real_cluster(new_cluster, bucket, scratch):
     assert "--history" in restore(real, bucket.url, scratch / "data", *bucket.flags, code=1)
     assert "may still run" in holdfast(real, "backup", "prune", history, "--from", bucket.url, *bucket.flags, code=1)
     assert read(restored(new_cluster, bucket.url, 1, *bucket.flags, "--history", history)) == values
+    holdfast(real, "backup", "prune", own, "--from", bucket.url, *bucket.flags, "--replaced", "--yes")
+    assert not any(own in name for name in bucket.names())
+    assert "complete and verified" in holdfast(real, "verify", bucket.url, *bucket.flags)
 
 
 @pytest.mark.slow(seconds=10)
@@ -374,6 +378,7 @@ def test_recover_compares_the_survivor_with_the_backup(new_cluster, bucket):
     cluster = start(new_cluster, bucket, QUICK, nodes=3)
     behind = next(node for node in cluster.nodes if node is not cluster.leader())
     behind.kill()
+    # The first call adds an entry that the dead node lacks, and the second waits for its upload.
     await_upload(cluster)
     await_upload(cluster)
     leader = cluster.leader()
@@ -395,7 +400,7 @@ def test_recover_compares_the_survivor_with_the_backup(new_cluster, bucket):
 @pytest.mark.slow(seconds=120)
 @pytest.mark.timeout(900)
 def test_the_set_up_of_the_handbook_is_restored_from_three_pages_of_objects(new_cluster, signed_bucket):
-    """Only the upload interval differs from the handbook. With its default, 2,500 parts would take 42 minutes."""
+    """Segments and the upload interval are smaller than in the handbook, where 2,500 parts would take 42 minutes."""
     bucket = signed_bucket
     bucket.client.put_bucket_versioning(Bucket=bucket.name, VersioningConfiguration={"Status": "Enabled"})
     cluster = start(new_cluster, bucket, "--backup-upload-interval-ms=10", nodes=3)

@@ -119,6 +119,20 @@ private final class PackRig {
         }
     }
 
+    @Test(.slow, arguments: [false, true]) func aSweepFindsADamagedPack(inIndex: Bool) throws {
+        let rig = try PackRig()
+        try rig.produce(10)
+        let backup = try #require(try rig.leader().continuousBackup)
+        try #require(!rig.packNames.isEmpty && backup.lastingFailure == nil)
+        for pack in try rig.partition().packs {
+            var bytes = try #require(rig.bucket.contents(pack.id.name)).array
+            for place in inIndex ? pack.byteCount..<bytes.count : 0..<pack.byteCount { bytes[place] = 0 }
+            rig.bucket.write(pack.id.name, ByteSlice(bytes))
+        }
+        #expect(rig.cluster.run(until: { backup.lastingFailure != nil }))
+        #expect(backup.lastingFailure?.description.contains("is damaged") == true && backup.verificationAge == nil)
+    }
+
     @Test(.slow) func aPackIsLoggedOnlyWhenItWasReadBack() throws {
         let rig = try PackRig()
         rig.bucket.onEffect = { [unowned bucket = rig.bucket] request in

@@ -74,6 +74,39 @@ import Testing
         #expect(try rig.history().lastBreak == .damage && rig.restoredOffsets() == [3])
     }
 
+    @Test func aTruncatedPartEndsTheRestorableRange() throws {
+        try work(records: 3)
+        let listing = try BackupStore(WaitingBucket(rig.bucket)).histories[0]
+        let part = try #require(listing.parts.last).name
+        let name = BackupObject.part(part).name(in: listing.history)
+        rig.bucket.write(name, try #require(rig.bucket.contents(name)).slice(0, 10))
+        let reader = try BackupStore(WaitingBucket(rig.bucket)).reader()
+        reader.excludeTruncatedParts()
+        #expect(reader.catalog.ranges.last?.entries.upperBound == part.first - 1)
+        #expect(reader.problems == ["damaged: the object \(name)"])
+    }
+
+    @Test(.slow) func aMergedPartIsReadBeforeItsSourcesAreDeleted() throws {
+        var merged: [PartName] = []
+        var read: Set<PartName> = []
+        var deletions = 0
+        rig.bucket.onEffect = { request in
+            guard case .part(let part) = request.object else { return }
+            if request.operation == .put, part.stored.contains(part.last) { merged.append(part) }
+            if request.operation == .get { read.insert(part) }
+            guard request.operation == .delete,
+                let cover = merged.last(where: { $0 != part && $0.first <= part.first && part.last <= $0.last })
+            else { return }
+            deletions += 1
+            #expect(read.contains(cover))
+        }
+        for _ in 0..<50 {
+            try rig.produce(1, bytes: 1)
+            rig.cluster.run(milliseconds: 100)
+        }
+        #expect(deletions >= 12)
+    }
+
     @Test(.slow) func aNewLeaderIsAwaitedUntilItHasUploaded() throws {
         rig.bucket.faults.outage = .unreachable
         try restart(rig.cluster.members)

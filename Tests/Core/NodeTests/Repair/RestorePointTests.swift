@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
+import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestTiers
@@ -154,6 +155,18 @@ import Testing
         #expect(try rig.problems().map { $0.hasPrefix("missing: the object with entry \(late - 1) ") } == [true])
         #expect(point.adviceOnDamage.contains("--until-entry \(late - 2)."))
         #expect(try rig.point(.entry(late - 2)).image.damage.isEmpty)
+    }
+
+    @Test(arguments: [false, true]) func theNewestPointLiesBeyondADamagedManifestOrAHole(isHole: Bool) throws {
+        let cluster = try rig.point().cluster
+        if isHole { rig.bucket.remove(try rig.name(ofPart: late - 1)) } else { try rig.flip(lateBase[0], byte: 20) }
+        #expect(try BackupStore(rig.store).newestPoint(of: cluster)?.last.index == late)
+        #expect(try BackupStore(rig.store).newestPoint(of: rig.founder.cluster) == nil)
+    }
+
+    @Test func aForeignManifestDoesNotHideTheBackup() throws {
+        rig.bucket.write("other/manifest", ByteSlice(utf8: "x"))
+        #expect(try rig.point().last.index == late)
     }
 
     @Test func aSweepDuringTheRestoreMakesItListAgain() throws {
