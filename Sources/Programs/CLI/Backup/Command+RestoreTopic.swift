@@ -141,7 +141,7 @@ extension Command {
         if plan.appends, plan.queue == nil {
             throw .usage("--append is only for queues; give a topic a name with --as")
         }
-        // A continuous backup ends with the messages that the queue still has.
+        // The newest point of a continuous backup has the queue's current messages, which would become duplicates.
         if plan.appends, BackupSource.isBucket(try arguments.text("from")), !arguments.has("until"),
             !arguments.has("until-entry")
         {

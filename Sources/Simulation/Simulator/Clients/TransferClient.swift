@@ -4,7 +4,7 @@ import HoldfastNode
 import HoldfastRecords
 
 /// A producer of a `BucketRun` that writes a debit and a credit in each transaction. It keeps running when its cluster
-/// is restored: it goes on with its open transaction until it is fenced. Each client has a topic of its own.
+/// is restored, and continues its open transaction until it is fenced. Each client has a topic of its own.
 final class TransferClient: CommitWaiter {
     enum Step { case initialize, begin, debit, credit, commit }
 
@@ -21,7 +21,7 @@ final class TransferClient: CommitWaiter {
 
     var isPaused: Bool { pause == next }
 
-    /// Takes one step. The leader must have applied the one before.
+    /// Takes one step. The leader must have applied the previous step.
     func step(at replica: Replica) throws(ViolationError) {
         guard let leader = replica.leader, !isPaused else { return }
         func propose(_ command: Command) { _ = leader.propose(command, waiter: self, ticket: 0) }

@@ -75,7 +75,7 @@ extension BucketRun {
 
     /// One part never arrives, later ones do, and all disks are lost. A new cluster is restored.
     ///
-    /// Three producers are about to commit then. The backup has none, one and both records of their transactions.
+    /// Three producers are about to commit when the cluster is lost. The backup has 0, 1 and 2 of their two records.
     private func loseSite() throws {
         let site = try begin()
         transfers = (0...2).map { TransferClient(name: "transfers-\($0)") }

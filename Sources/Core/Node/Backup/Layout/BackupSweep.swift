@@ -10,7 +10,7 @@ package struct BackupSweep: Sendable {
     package private(set) var damage: String?
     /// Whether the newest base cannot be restored through the mark.
     package private(set) var isNewestDamaged = false
-    /// Whether a later list may end the `damage`. That is not so if parts with a wrong size explain all of it.
+    /// Whether a lagging list may explain the `damage`; false if parts with a wrong size explain all of it.
     private(set) var mayBeLate = false
     /// The objects of the newest base; nil if it is incomplete, or if a gap follows it.
     private(set) var newest: BackupListing.Base?
