@@ -46,6 +46,8 @@ extension Broker {
                 state.groupsByTopic.groupCount(ofTopic: topic) + state.locks.byTopic.groupCount(ofTopic: topic)
                 + subscriptions.count(ofTopic: topic)
             return (storedPartitionCount(ofTopic: topic) ?? 0) * (1 + groups)
+        case .offsets(.commit(let group, let committed)):
+            return state.newTopics(in: committed, of: group).reduce(0) { $0 + (storedPartitionCount(ofTopic: $1) ?? 0) }
         case .groups(.delete(let name)):
             return offsets(ofGroup: name).count + (locks(ofGroup: name)?.locks.count ?? 0)
                 + subscriptions.count(ofGroup: name)

@@ -6,7 +6,7 @@ import HoldfastQueues
 
 /// The server's verdict on the account of a queue or a group. The page and the command line only show it.
 package enum AccountState: String {
-    case unknown, blocked, refuses, drops, missed, failing, uncommitted, retrying, behind
+    case unknown, blocked, refuses, drops, missed, skipped, failing, uncommitted, retrying, behind
     case caughtUp = "caught-up"
     case atLimit = "at-limit"
     case noConsumers = "no-consumers"
@@ -23,6 +23,7 @@ package enum AccountState: String {
         case (.transaction, _), (.deadLetters, _): self = .blocked
         case (_, .refused): self = .refuses
         case (_, .missed): self = .missed
+        case (_, .skipped): self = .skipped
         case (_, .undeliverable), (_, .dropped): self = .drops
         case (_, .failed): self = .failing
         case (.unacknowledged, _): self = .atLimit
@@ -42,6 +43,7 @@ package enum AccountState: String {
         case .refuses: "Refuses publishes"
         case .drops: "Drops messages"
         case .missed: "Has missed messages"
+        case .skipped: "Has skipped messages"
         case .failing: "Most messages fail"
         case .uncommitted: "Has not committed yet"
         case .retrying: "Retrying"
@@ -58,7 +60,7 @@ package enum AccountState: String {
         switch self {
         case .caughtUp, .keepingUp: "ok"
         case .unknown, .uncommitted, .noConsumers, .retrying, .awaitsAcks, .behind: "neutral"
-        case .blocked, .refuses, .drops, .missed, .failing, .atLimit: "warning"
+        case .blocked, .refuses, .drops, .missed, .skipped, .failing, .atLimit: "warning"
         }
     }
 }
@@ -107,7 +109,8 @@ extension AdminHandler {
             ("stored", account.stored), ("done", account.done), ("waiting", account.waiting),
             ("inFlight", account.inFlight), ("retrying", account.retrying), ("deadPending", account.deadPending),
             ("waitingForRoom", account.waitingForRoom), ("dead", account.dead), ("dropped", account.droppedCount),
-            ("missed", account.missed), ("refused", account.refused),
+            ("missed", account.missed), ("skipped", account.skipped), ("unverified", account.unverified),
+            ("refused", account.refused),
         ]
         let numbers = Document(figures.map { ($0.0, $0.1.jsonValue) } + [("drops", account.dropped.json)])
         return ["account": verdict + numbers]

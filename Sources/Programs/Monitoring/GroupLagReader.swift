@@ -138,8 +138,10 @@ package final class GroupLagReader: AdminHandler {
     private func account(of position: GroupPosition, _ lag: GroupLag) -> MessageAccount {
         var account = MessageAccount()
         account.missed = position.missed
+        account.skipped = position.note?.skipped ?? 0
+        account.unverified = position.note?.unverified ?? 0
         // This is negative if the position counts the losses of other partitions, too.
-        account.done = lag.end - lag.records - position.missed
+        account.done = lag.end - lag.records - position.missed - account.skipped - account.unverified
         if let counts = lag.shared {
             account.waiting = Int64(counts.waiting)
             account.inFlight = Int64(counts.inFlight)

@@ -13,6 +13,7 @@ extension Rights {
             if !allowWritingSomewhere { try require(.idempotentWrite, .cluster, AclResource.clusterName) }
         case .transactions(let command): try require(command)
         case .offsets(.commit(let group, let offsets)): try require(.read, group: group, offsets.map(\.key.topic))
+        case .offsets(.pass(let group, let gaps)): try require(.read, group: group, gaps.map(\.key.topic))
         case .offsets(.delete(let group, let keys)): try require(.delete, group: group, keys.map(\.topic))
         case .groups(.delete(let group)): try require(.delete, .group, group)
         case .groups(.lock(let group, _, let taken, _)): try require(.read, group: group, taken.map(\.topic))

@@ -85,6 +85,8 @@ struct CommandCodingTests {
         .clock(.confirm(5)),
         .offsets(.delete(group: "g", keys: [PartitionKey(topic: 1, partition: 2)])),
         .offsets(.expire(before: -1)),
+        .offsets(
+            .pass(group: "g", gaps: [OffsetGap(key: PartitionKey(topic: 1, partition: 2), end: 3, isSkipped: true)])),
         .quotas(
             .set(
                 QuotaEntity(user: .standard, client: .named("é")),

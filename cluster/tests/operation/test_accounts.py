@@ -20,7 +20,8 @@ from port_blocks import next_offset
 # These tests raise alarms, so they share a cluster of their own.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("accounts")]
 DELETE_RECORDS = 21
-PARTS = ("done", "waiting", "inFlight", "retrying", "deadPending", "waitingForRoom", "dead", "dropped", "missed")
+PARTS = ("done", "waiting", "inFlight", "retrying", "deadPending", "waitingForRoom", "dead", "dropped", "missed",
+         "skipped", "unverified")
 
 
 @pytest.fixture(scope="module")

@@ -6,15 +6,18 @@ package struct ClusterLosses: Equatable, Sendable {
     package fileprivate(set) var queues = QueueLosses()
     /// Sum of `MessageAccount.missed` over all groups.
     package fileprivate(set) var missed: Int64 = 0
+    /// Offsets that groups have skipped, including those that they have read after a reset.
+    package fileprivate(set) var skipped: Int64 = 0
     package internal(set) var recent = RecentLosses()
 }
 
 extension ClusterLosses: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(queues, missed, recent) }
+    package func encode(into writer: inout ByteWriter) { writer.write(queues, missed, skipped, recent) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         queues = try reader.read()
         missed = try reader.nonNegative()
+        skipped = try reader.nonNegative()
         recent = try reader.read()
     }
 }
@@ -159,6 +162,11 @@ extension BrokerState {
     private mutating func onMissed(_ count: Int64, by group: ByteString) {
         losses.missed = losses.missed.saturatingAdding(count)
         losses.recent.add(lost: count, .missed, of: .group(group), now: clock)
+    }
+
+    mutating func onSkipped(_ count: Int64, by group: ByteString) {
+        losses.skipped = losses.skipped.saturatingAdding(count)
+        losses.recent.add(lost: count, .skipped, of: .group(group), now: clock)
     }
 
     /// Notes the acknowledgements and dead letters of a subscription's step.

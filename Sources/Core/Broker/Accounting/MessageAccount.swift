@@ -3,6 +3,7 @@ import HoldfastBytes
 /// The fate of all messages of one queue or one group. Each stored message counts in exactly one figure:
 ///
 ///     stored = done + waiting + inFlight + retrying + deadPending + waitingForRoom + dead + dropped + missed
+///         + skipped + unverified
 ///
 /// Refused messages were not stored. The figures of losses are replicated. Only the leader knows which of the
 /// unfinished messages are in flight, and what blocks them.
@@ -37,6 +38,10 @@ package struct MessageAccount: Equatable, Sendable {
     package var dropped: [DropReason: Int64] = [:]
     /// Offsets that were deleted before the group had committed or acknowledged them.
     package var missed: Int64 = 0
+    /// Offsets that the group has jumped over, because its consumer began at the partition's end.
+    package var skipped: Int64 = 0
+    /// Offsets that the group has either read or skipped. The leader has not seen where its consumer began.
+    package var unverified: Int64 = 0
     /// Value of `QueueLosses.refused`.
     package var refused: Int64 = 0
     package var blocker: Blocker?
@@ -45,7 +50,7 @@ package struct MessageAccount: Equatable, Sendable {
 
     package var droppedCount: Int64 { dropped.count(for: DropReason.allCases) }
     package var unfinished: Int64 { waiting &+ inFlight &+ retrying &+ deadPending &+ waitingForRoom }
-    package var stored: Int64 { done &+ unfinished &+ dead &+ droppedCount &+ missed }
+    package var stored: Int64 { [done, unfinished, dead, droppedCount, missed, skipped, unverified].reduce(0, &+) }
 
     /// Moves messages from `waiting` to `inFlight` and `deadPending`.
     package mutating func hold(inFlight held: Int64, deadPending dying: Int64) {
@@ -62,6 +67,8 @@ package struct MessageAccount: Equatable, Sendable {
         retrying &+= other.retrying
         deadPending &+= other.deadPending
         missed &+= other.missed
+        skipped &+= other.skipped
+        unverified &+= other.unverified
         blocker = blocker ?? other.blocker
     }
 }

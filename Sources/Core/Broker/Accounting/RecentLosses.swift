@@ -17,6 +17,8 @@ package struct RecentLosses: Equatable, Sendable {
         case dropped
         /// Messages became dead letters, and not by a limit. A time to live with a dead-letter exchange is a delay.
         case failed
+        /// A group has jumped over records that were still stored.
+        case skipped
 
         /// Whether a few such losses are normal, so that only their share of all messages matters.
         fileprivate var isOrdinary: Bool { self == .dropped || self == .failed }

@@ -16,8 +16,10 @@ package struct GroupPosition: Equatable, Sendable {
     /// Number of offsets that were deleted before the group had finished them. A group's first position in a topic also
     /// counts for the partitions without a position.
     package private(set) var missed: Int64 = 0
-    /// False if the group has no commit here, and has running Kafka consumers. They may have begun at the end.
+    /// False if the group has no commit here, and has running Kafka consumers that may have begun at the end.
     package private(set) var isKnown = true
+    /// Gaps before the position. Only `GroupRecord.accountedPositions` sets this.
+    package fileprivate(set) var note: PartitionNote?
 
     /// Same as `offset`, except after a commit beyond the partition's end.
     package var finishedEnd: Int64 { min(offset, next) }
@@ -195,6 +197,7 @@ package struct GroupRecord {
     package var accountedPositions: [GroupPosition] {
         let isKnown = broker.group(named: name)?.memberCount ?? 0 == 0
         let own = positions
+        let stored = broker.state.offsets[name]
         var all: [GroupPosition] = []
         var index = 0
         while index < own.count {
@@ -203,15 +206,31 @@ package struct GroupRecord {
                 let key = PartitionKey(topic: topic, partition: number)
                 if index < own.count, own[index].key == key {
                     all.append(own[index])
+                    all[all.count - 1].note = stored?.note(of: key)
                     index += 1
                 } else if broker.partition(key)?.endOffset ?? 0 > 0 {
-                    all.append(GroupPosition(uncommitted: key, isKnown: isKnown))
+                    all.append(GroupPosition(uncommitted: key, isKnown: isKnown || beginsAtOldest(in: key)))
                 }
             }
             while index < own.count, own[index].key.topic == topic { index += 1 }
         }
         return all
     }
+
+    /// Whether Kafka's consumers begin at the oldest record, whatever their `auto.offset.reset` says. They do if the
+    /// group never had an offset in the partition, which was empty or absent at the group's first commit in the topic.
+    package func beginsAtOldest(in key: PartitionKey) -> Bool {
+        hasCommitted(inTopic: key.topic) && position(in: key) == nil && note(of: key)?.firstDue == nil
+    }
+
+    /// Offset at which a consumer must begin to skip nothing. It is nil if the group has a valid offset in the
+    /// partition, or is new to the topic.
+    package func expectedStart(in key: PartitionKey) -> Int64? { broker.state.expectedStart(of: name, in: key) }
+
+    package func note(of key: PartitionKey) -> PartitionNote? { broker.state.offsets[name]?.note(of: key) }
+
+    /// Notes of the partitions in which the group has skipped records, sorted by partition.
+    package var skips: [PartitionNote] { broker.state.offsets[name]?.notes.filter { $0.skipped > 0 } ?? [] }
 
     /// Decides where a consumer of any kind begins in a partition. The first of these rules that applies counts:
     ///

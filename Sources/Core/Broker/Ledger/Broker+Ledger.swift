@@ -78,6 +78,9 @@ extension Broker {
         case .topics(let command): return claims(of: command, by: author)
         case .transactions(let command): return claims(of: command, by: author)
         case .groups(let command): return claims(of: command, by: author)
+        case .offsets(.pass(let group, let gaps)):
+            return claims(adding: gaps.count * GroupOffsets.offsetBytes, to: state.offsets[group], by: author)
+        case .offsets(.delete(let group, let keys)): return claims(deleting: keys, in: group)
         case .offsets(.commit(let group, let offsets)): return claims(committing: offsets, in: group, by: author)
         case .queues(.declare(let queue, _)):
             return [Claim(queue.metadataBytes, of: .metadata, for: Principal(declaredBy: queue.owner))]
@@ -152,8 +155,19 @@ extension Broker {
 
     private func claims(committing offsets: [CommittedOffset], in group: ByteString, by author: Principal) -> [Claim] {
         let old = state.offsets[group]
-        let growth = (old ?? GroupOffsets(name: group, createdAt: 0)).growth(by: offsets)
+        let growth =
+            (old ?? GroupOffsets(name: group, createdAt: 0)).growth(by: offsets)
+            + state.partitionsLeftOut(by: offsets, of: group).count * GroupOffsets.offsetBytes
         return claims(adding: growth + (old == nil ? GroupOffsets.baseBytes(of: group) : 0), to: old, by: author)
+    }
+
+    /// A deletion needs memory only for the notes of partitions that had no offset.
+    private func claims(deleting keys: [PartitionKey], in group: ByteString) -> [Claim] {
+        guard let old = state.offsets[group] else { return [] }
+        var new = old
+        new.remove(keys, isExpiry: false)
+        let growth = new.memoryBytes - old.memoryBytes
+        return growth > 0 ? claims(adding: growth, to: old, by: old.payer) : []
     }
 
     private func claims(of command: GroupCommand, by author: Principal) -> [Claim] {

@@ -11,7 +11,8 @@ extension BrokerState {
                 forgetReading(of: topic, by: name)
             }
             guard let slot = offsets.slot(name) else { break }
-            removeOffsets(keys, at: slot)
+            removeOffsets(keys.filter(directory.hasPartition), at: slot)
+        case .pass(let group, let gaps): count(gaps, of: group, by: author)
         case .expire(let time, let slots): expireOffsets(before: confirmed(time), in: slots)
         }
         return .done
@@ -42,7 +43,11 @@ extension BrokerState {
         if known.isEmpty { return }
         let slot = offsets.slot(group) ?? offsets.insert(GroupOffsets(name: group, createdAt: clock))
         let count = offsets[slot].offsets.count
-        offsets.update(slot, by: author) { [clock] in $0.put(known, at: clock) }
+        let leftOut = partitionsLeftOut(by: known, of: group)
+        offsets.update(slot, by: author) { [clock] stored in
+            stored.put(known, at: clock)
+            for (key, end) in leftOut { stored.updateNote(of: key) { $0.firstDue = end } }
+        }
         if offsets[slot].offsets.count > count { groupsByTopic.add(group, known.lazy.map(\.key)) }
         if offsets[slot].users.wouldAdd(author), known.contains(where: { !directory.isOfGroup($0.key.topic) }) {
             let user = GroupUser(principal: author, since: appliedIndex)
@@ -96,8 +101,8 @@ extension BrokerState {
         }
     }
 
-    mutating func removeOffsets(_ keys: [PartitionKey], at slot: Int) {
-        offsets[slot].remove(keys)
+    mutating func removeOffsets(_ keys: [PartitionKey], at slot: Int, isExpiry: Bool = false) {
+        offsets[slot].remove(keys, isExpiry: isExpiry)
         let group = offsets[slot]
         groupsByTopic.remove(group.name, keys) { group.offsets.contains(topic: $0) }
     }
@@ -117,7 +122,7 @@ extension BrokerState {
         }
         for slot in slots.indices(below: offsets.elements.count).reversed() where isUnused(offsets[slot], since: time) {
             let expired = offsets[slot].offsets.filter { isExpired($0, before: time) }.map(\.key)
-            removeOffsets(expired, at: slot)
+            removeOffsets(expired, at: slot, isExpiry: true)
             if offsets[slot].offsets.isEmpty { offsets.remove(slot) }
         }
         for slot in slots.indices(below: groups.elements.count).reversed()

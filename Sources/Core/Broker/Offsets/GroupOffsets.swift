@@ -2,12 +2,15 @@ import HoldfastBytes
 
 /// Offsets that a consumer group has committed. Clients can commit offsets for a group without being members.
 package struct GroupOffsets: Sendable, Charged {
-    private static let offsetBytes = 64
+    /// Memory for one offset or one note, in bytes.
+    static let offsetBytes = 64
 
     package let name: ByteString
     /// Time of the first commit, by the log's clock, in milliseconds since 1970.
     private(set) var createdAt: Int64
     package private(set) var offsets = ChunkedArray<CommittedOffset>()
+    /// Notes, sorted by partition. Only topics in which the group has an offset have any.
+    private(set) var notes = ChunkedArray<PartitionNote>()
     /// Upper bound of `createdAt` and of the times of all offsets.
     private(set) var latestTime: Int64
     private var metadataBytes = 0
@@ -24,13 +27,14 @@ package struct GroupOffsets: Sendable, Charged {
 
     static func baseBytes(of name: ByteString) -> Int { 512 + name.count + GroupListSize.surcharge(length: name.count) }
 
-    var memoryBytes: Int { Self.baseBytes(of: name) + offsets.count * Self.offsetBytes + metadataBytes }
+    var memoryBytes: Int { Self.baseBytes(of: name) + (offsets.count + notes.count) * Self.offsetBytes + metadataBytes }
 
     /// Commits offsets at `time`, in milliseconds since 1970. Of equal keys, the last counts.
     mutating func put(_ committed: [CommittedOffset], at time: Int64) {
         latestTime = max(latestTime, time)
         for var new in committed {
             new.committedAt = time
+            if !notes.isEmpty { updateNote(of: new.key) { $0.onCommitted(new.offset) } }
             metadataBytes += new.metadata.count
             let position = offsets.lowerBound { $0.key < new.key }
             if let old = offsets.element(at: position), old.key == new.key {
@@ -51,8 +55,31 @@ package struct GroupOffsets: Sendable, Charged {
         offsets[position].missed = old.missed.saturatingAdding(count)
     }
 
-    mutating func remove(_ keys: [PartitionKey]) {
-        for key in keys { remove(from: key) { $0 == key } }
+    func note(of key: PartitionKey) -> PartitionNote? {
+        notes.element(at: notes.lowerBound { $0.key < key }).flatMap { $0.key == key ? $0 : nil }
+    }
+
+    mutating func updateNote(of key: PartitionKey, _ change: (inout PartitionNote) -> Void) {
+        let old = note(of: key)
+        var new = old ?? PartitionNote(key: key)
+        change(&new)
+        let position = notes.lowerBound { $0.key < key }
+        switch (old == nil, new.isEmpty) {
+        case (true, true): break
+        case (true, false): notes.insert(new, at: position)
+        case (false, true): notes.remove(at: position)
+        case (false, false): notes[position] = new
+        }
+    }
+
+    /// Removes offsets, so that the client chooses where it begins. Records after an expired offset are still due.
+    mutating func remove(_ keys: [PartitionKey], isExpiry: Bool) {
+        for key in keys where offsets.contains(topic: key.topic) {
+            var new = PartitionNote(key: key)
+            new.firstDue = isExpiry ? offsets.offset(of: key)?.finishedEnd : .max
+            updateNote(of: key) { $0 = new }
+            remove(from: key) { $0 == key }
+        }
     }
 
     mutating func remove(topic: UInt32) { remove(from: PartitionKey(topic: topic, partition: 0)) { $0.topic == topic } }
@@ -66,6 +93,9 @@ package struct GroupOffsets: Sendable, Charged {
             end = offsets.index(after: end)
         }
         offsets.removeSubrange(start..<end)
+        if offsets.contains(topic: first.topic) { return }
+        let unused = notes.lowerBound { $0.key.topic < first.topic }..<notes.lowerBound { $0.key.topic <= first.topic }
+        if !unused.isEmpty { notes.removeSubrange(unused) }
     }
 
     /// Upper bound of the memory that this commit adds, in bytes.
@@ -97,6 +127,7 @@ extension GroupOffsets: BinaryCodable {
             if offset.missed != 0 { writer.write(offset.missed) }
             if offset.partitionEnd != .max { writer.write(offset.partitionEnd) }
         }
+        writer.write(Array(notes))
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -115,5 +146,8 @@ extension GroupOffsets: BinaryCodable {
         latestTime = stored.reduce(createdAt) { max($0, $1.committedAt) }
         metadataBytes = stored.reduce(0) { $0 + $1.metadata.count }
         offsets = ChunkedArray(sorted: stored)
+        let storedNotes: [PartitionNote] = try reader.read()
+        if !storedNotes.isAscending({ $0.key < $1.key }) { throw .badValue("order of notes", 0) }
+        for note in storedNotes { notes.insert(note, at: notes.endIndex) }
     }
 }

@@ -9,6 +9,8 @@ package enum OffsetCommand: Equatable, Sendable {
     /// `CommittedOffset.permanentMetadata` are kept, and so are those in topics that keep unread records. Offsets of
     /// deleted topics are deleted at any `before`.
     case expire(before: Int64, in: SlotRange = .all)
+    /// Counts gaps as skipped or unverified. The leader proposes it before the commit that passes them.
+    case pass(group: ByteString, gaps: [OffsetGap])
 }
 
 extension OffsetCommand {
@@ -16,6 +18,7 @@ extension OffsetCommand {
         case commit = 10
         case delete = 12
         case expire = 13
+        case pass = 35
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -23,6 +26,7 @@ extension OffsetCommand {
         case .commit(let group, let offsets): writer.command(Kind.commit, group, offsets)
         case .delete(let group, let keys): writer.command(Kind.delete, group, keys)
         case .expire(let time, let slots): writer.command(Kind.expire, time, slots)
+        case .pass(let group, let gaps): writer.command(Kind.pass, group, gaps)
         }
     }
 
@@ -30,6 +34,7 @@ extension OffsetCommand {
         switch kind {
         case .commit: self = .commit(group: try reader.read(), offsets: try reader.read())
         case .delete: self = .delete(group: try reader.read(), keys: try reader.read())
+        case .pass: self = .pass(group: try reader.read(), gaps: try reader.read())
         case .expire: self = .expire(before: try reader.read(), in: try reader.read())
         }
     }

@@ -6,7 +6,7 @@ enum AccountText {
     private static let parts = [
         ("done", "done"), ("waiting", "waiting"), ("in flight", "inFlight"), ("retrying", "retrying"),
         ("becoming dead letters", "deadPending"), ("waiting for room", "waitingForRoom"), ("dead", "dead"),
-        ("dropped", "dropped"), ("missed", "missed"),
+        ("dropped", "dropped"), ("missed", "missed"), ("skipped", "skipped"), ("unverified", "unverified"),
     ]
 
     /// The state in a few words, for a table.

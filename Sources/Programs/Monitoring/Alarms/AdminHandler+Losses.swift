@@ -16,6 +16,7 @@ extension AdminHandler {
         switch loss.subject {
         case .queue(let number):
             return broker.queue(ofTopic: number).map { !broker.isMuted($0.declaration.name) } ?? false
+        case .group(let name) where loss.kind == .skipped: return !broker.record(ofGroup: name).skips.isEmpty
         case .group(let name): return broker.subscriptions.has(group: name) || broker.group(named: name) != nil
         }
     }
@@ -44,10 +45,26 @@ extension AdminHandler {
         case .group(let name):
             subject = Alarm.Subject(kind: .group, name: name.abbreviated)
             title = "Group '\(name.abbreviated.escaped)'"
-            command = "'holdfast group status' shows its account."
+            command =
+                (loss.kind == .skipped ? rereadAdvice(for: name) : "") + "'holdfast group status' shows its account."
         }
         let (code, problem, advice) = loss.kind.description
         return Alarm(code: code, subject: subject, text: "\(title) \(problem).\(note)", advice: "\(advice) \(command)")
+    }
+
+    /// Sentences with the commands that let a group read its skipped records; empty if those are deleted.
+    func rereadAdvice(for group: ByteString, where isShown: (ByteString) -> Bool = { _ in true }) -> String {
+        let places = broker.record(ofGroup: group).skips.compactMap { note -> (ByteString, UInt32, Int64)? in
+            guard let topic = broker.name(ofTopic: note.key.topic), isShown(topic) else { return nil }
+            return broker.partition(note.key).flatMap(note.firstSkipped).map { (topic, note.key.partition, $0) }
+        }
+        if places.isEmpty { return "" }
+        let commands = places.prefix(Self.namedLosses).map { topic, partition, offset in
+            "'holdfast group reset-offsets \(group.shellWord ?? "GROUP") --topic \(topic.shellWord ?? "TOPIC") "
+                + "--partition \(partition) --to \(offset)'"
+        }
+        let rest = places.count > commands.count ? "\(places.count - commands.count) more partitions follow. " : ""
+        return "To read the records, stop the group and run \(commands.joined(separator: " and ")). \(rest)"
     }
 
     /// Adds the sums of all losses. Each series exists from 0 on, so that an alert sees the first increase.
@@ -57,6 +74,17 @@ extension AdminHandler {
         page.counter(
             "holdfast_groups_missed_total", "offsets deleted before their group had finished them",
             UInt64(clamping: losses.missed))
+        page.counter(
+            "holdfast_groups_skipped_total", "offsets that groups have jumped over", UInt64(clamping: losses.skipped))
+    }
+}
+
+extension ByteString {
+    /// The name, if an operator can safely paste it into a shell; otherwise nil.
+    fileprivate var shellWord: String? {
+        let text = escaped
+        let isPlain = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-%:/@".contains($0)) }
+        return isPlain && count <= 255 && text.first != "-" ? text : nil
     }
 }
 
@@ -70,6 +98,11 @@ extension RecentLosses.Kind {
             (
                 .groupMessagesDeleted, "has missed messages that retention, a limit or an operator deleted",
                 "Start more consumers, keep the messages for longer, or delete an unused group."
+            )
+        case .skipped:
+            (
+                .groupSkipped, "has skipped records, because a consumer began at the end of a partition",
+                "Set auto.offset.reset=earliest."
             )
         case .undeliverable:
             (

@@ -81,6 +81,7 @@ package enum AlarmCode: String, CaseIterable {
     case queueRefuses = "queue-refuses"
     case queueDrops = "queue-drops"
     case groupMessagesDeleted = "group-messages-deleted"
+    case groupSkipped = "group-skipped"
     case mostMessagesFail = "most-messages-fail"
 
     // Retention and transactions

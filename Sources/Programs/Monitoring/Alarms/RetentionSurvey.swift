@@ -79,7 +79,11 @@ struct RetentionSurvey {
         // Consumers need not commit past the markers and the aborted records at a partition's end.
         guard first < state.committedEnd, position?.finishedEnd ?? first < expected else { return }
         // Running Kafka consumers may have begun at the end. Some commit only after they have read a record.
-        if position == nil, !keepsUnread, broker.group(named: group)?.memberCount ?? 0 > 0 { return }
+        if position == nil, !keepsUnread, broker.group(named: group)?.memberCount ?? 0 > 0,
+            !broker.record(ofGroup: group).beginsAtOldest(in: key)
+        {
+            return
+        }
         let outlook = outlook ?? broker.retentionOutlook(of: key, at: lags.hub.agreedMilliseconds)
         self.outlook = outlook
         let step = outlook.step(at: first)

@@ -24,6 +24,7 @@ package final class KafkaGateway: Gateway {
     private lazy var offsetsPublisher = OffsetsPublisher(gateway: self)
     /// Lookups of records by timestamp. They run one at a time, because each may decompress much data.
     let lookups = FairQueue()
+    var starts = ConsumerStarts()
     /// Earliest time of the next warning about a group that refuses its first member.
     var nextJoinWarning = Instant.zero
 
@@ -80,6 +81,7 @@ package final class KafkaGateway: Gateway {
 
     package func onRoleChange() {
         followerReads.onRoleChange()
+        starts = ConsumerStarts()
         checkTransfers()
         coordinator.syncWithLeadership()
     }

@@ -337,7 +337,12 @@ package final class GroupHistory {
     package func fetched(_ group: Int, _ partition: Int, _ offset: Int64, floor: Int64, requestedAt: Int) -> String? {
         if offset < 0, floor >= 0 { return "lost: partition \(partition) was committed to \(floor), now to nothing" }
         if offset < floor { return "went back: partition \(partition) was committed to \(floor), now to \(offset)" }
-        if offset >= 0, groups[group].partitions[partition].possibleOffsets[offset] ?? 0 <= 0 {
+        let isCommitted = groups[group].partitions[partition].possibleOffsets[offset] ?? 0 > 0
+        // After a commit in another partition, the group may begin here at the oldest record. That sets no floor.
+        let mayBeStart =
+            offset == 0
+            && groups[group].partitions.enumerated().contains { $0 != partition && !$1.possibleOffsets.isEmpty }
+        if offset >= 0, !isCommitted, !mayBeStart {
             return "phantom: \(offset) of partition \(partition) was never committed"
         }
         // Remember the response in each open transaction. The coordinator should have waited for the transaction, so
@@ -346,7 +351,7 @@ package final class GroupHistory {
         where open.accepted < requestedAt && !open.isEnding {
             groups[group].partitions[partition].open[position].received = offset
         }
-        raiseFloor(group, partition, to: offset)
+        if !mayBeStart { raiseFloor(group, partition, to: offset) }
         return nil
     }
 }

@@ -174,6 +174,7 @@ struct FetchReader {
         }
         result.error = gateway.check(leaderEpoch: partition.currentLeaderEpoch)
         if result.error.isError { return }
+        observeStart(at: partition.fetchOffset, in: key, state)
         result.fetchOffset = partition.fetchOffset
         result.highWatermark = state.endOffset
         result.lastStable = state.lastStableOffset
@@ -206,6 +207,12 @@ struct FetchReader {
         case .failure(let error): result.error = KafkaErrorCode(error)
         }
         if ranges.count > first { take(first, partition, state, grant, maximumBytes: max(remaining, 0), &result) }
+    }
+
+    private func observeStart(at offset: Int64, in key: PartitionKey, _ state: PartitionState) {
+        guard !gateway.starts.isEmpty || offset < state.logStartOffset, gateway.hub.isActiveLeader else { return }
+        gateway.starts.onFetch(
+            at: offset, in: key, records: (state.logStartOffset, state.committedEnd), client: session.fingerprint)
     }
 
     /// Makes a follower's failed download an error for `leaveToLeader`, because the leader may reach the bucket.

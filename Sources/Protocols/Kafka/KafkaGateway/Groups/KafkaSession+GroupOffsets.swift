@@ -56,6 +56,8 @@ extension KafkaSession {
                         return unknown.contains(key) ? .unknownTopicOrPartition : committed
                     }))
         }
+        reportGaps(
+            before: offsets, of: request.groupId, by: request.generationIdOrMemberEpoch < 0 ? .outsider : .member)
         if request.generationIdOrMemberEpoch < 0 {
             gateway.hub.offsets.commitAsReset(offsets, group: request.groupId, for: rights, completion: finish)
         } else {
@@ -217,9 +219,11 @@ extension KafkaSession {
                     name: topic.name, topicId: topic.topicId,
                     partitions: topic.partitions.map { index in
                         if let refusal { return .failed(index, refusal) }
-                        guard let number = grant?.topic, index >= 0 else { return .init(index, nil) }
+                        guard let grant, let number = grant.topic, index >= 0 else { return .init(index, nil) }
                         let key = PartitionKey(topic: number, partition: UInt32(index))
-                        return unstable[key] > 0 ? .unstable(index) : .init(index, committed.offset(of: key))
+                        let offset = startOffset(
+                            of: request.groupId, in: key, grant, committed: committed.offset(of: key))
+                        return unstable[key] > 0 ? .unstable(index) : .init(index, offset)
                     })
             })
     }

@@ -107,6 +107,7 @@ final class OffsetLookup {
         case -3 where version < 7, -4 where version < 8, -5 where version < 9, -6 where version < 11:
             return .result(.init(partitionIndex: index, errorCode: .unsupportedVersion))
         case -1:
+            gateway.starts.onListed(end: end(of: state), in: key, client: session.fingerprint)
             return .result(
                 .init(partitionIndex: index, offset: end(of: state), leaderEpoch: gateway.leaderEpoch))
         // Timestamp -2 asks for the first offset, -4 for the first on local disks.

@@ -16,6 +16,7 @@ extension KafkaSession {
         guard !offsets.isEmpty else {
             return respond(header, request.response { refused[TopicPartition(topic: $0, partition: $1)] ?? .none })
         }
+        reportGaps(before: offsets, of: request.groupId, by: .producer)
         let ticket = reserve(holding: 0)
         let name = request.transactionalId
         let group = request.groupId

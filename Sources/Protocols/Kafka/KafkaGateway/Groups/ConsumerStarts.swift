@@ -1,0 +1,145 @@
+import HoldfastAccess
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastOperations
+
+/// Observes where consumers without a valid offset begin to read. Only the leader's memory has this table.
+///
+/// Fetch and ListOffsets name no group, and use another connection than commits. So the table matches requests by user,
+/// host and client id. If several consumers share those, the lowest fetch counts, which avoids false alarms.
+struct ConsumerStarts {
+    struct Start {
+        /// Fingerprint of the group; nil if the observation began with a fetch below the log start.
+        fileprivate let group: UInt64?
+        fileprivate let client: UInt64
+        /// Value that changes when the consumer may have chosen its start again.
+        fileprivate var round: Int64 = 0
+        /// End of the partition, as ListOffsets has last reported it to the client.
+        fileprivate var listedEnd: Int64?
+        fileprivate(set) var lowestFetch: Int64?
+        /// Whether the client has asked for the partition's end, and has then fetched there.
+        fileprivate(set) var hasJumped = false
+    }
+
+    private static let maximumCount = 50_000
+    private static let maximumPerPartition = 64
+
+    private var starts: [PartitionKey: [Start]] = [:]
+    private var count = 0
+
+    var isEmpty: Bool { count == 0 }
+
+    /// FNV-1a hash of names, so that long names take no memory here.
+    static func fingerprint(_ names: ByteString...) -> UInt64 {
+        let prime: UInt64 = 0x100_0000_01b3
+        return names.reduce(0xcbf2_9ce4_8422_2325) { hash, name in
+            name.reduce(hash &* prime) { ($0 ^ UInt64($1)) &* prime }
+        }
+    }
+
+    /// Begins an observation, because OffsetFetch has found no valid offset. A repeated query in one round is ignored.
+    mutating func onNoOffset(in key: PartitionKey, group: UInt64, client: UInt64, round: Int64) {
+        remove(in: key) { $0.group == group && $0.client == client && $0.round != round }
+        add(Start(group: group, client: client, round: round), in: key)
+    }
+
+    mutating func onListed(end: Int64, in key: PartitionKey, client: UInt64) {
+        update(in: key, of: client) { $0.listedEnd = end }
+    }
+
+    /// `records` reaches from the log start to the end of the last committed record. Only markers and records of open
+    /// or aborted transactions follow it.
+    mutating func onFetch(at offset: Int64, in key: PartitionKey, records: (start: Int64, end: Int64), client: UInt64) {
+        guard offset >= records.start else {
+            remove(in: key) { $0.client == client && $0.lowestFetch ?? .max < records.start }
+            return add(Start(group: nil, client: client), in: key)
+        }
+        update(in: key, of: client) {
+            $0.lowestFetch = min($0.lowestFetch ?? .max, offset, max(records.end, records.start))
+            if $0.listedEnd == offset { $0.hasJumped = true }
+        }
+    }
+
+    /// Ends the observation that explains a commit, and returns it. A nil `client` matches all clients of the group.
+    mutating func take(for commit: CommittedOffset, group: UInt64, client: UInt64?, mayBeOvertaken: Bool) -> Start? {
+        let fitting = (starts[commit.key] ?? []).filter {
+            $0.client == client ?? $0.client && $0.lowestFetch ?? .max <= commit.offset
+        }
+        let overtaken = mayBeOvertaken && client != nil ? fitting.last { $0.group == nil } : nil
+        guard let found = fitting.last(where: { $0.group == group }) ?? overtaken else { return nil }
+        remove(in: commit.key) { $0.group == group || $0.group == nil && $0.client == found.client }
+        return found
+    }
+
+    private mutating func add(_ start: Start, in key: PartitionKey) {
+        if starts[key]?.contains(where: { $0.group == start.group && $0.client == start.client }) == true { return }
+        if count >= Self.maximumCount { self = ConsumerStarts() }
+        if starts[key]?.count == Self.maximumPerPartition { starts[key]?.removeFirst() } else { count += 1 }
+        starts[key, default: []].append(start)
+    }
+
+    private mutating func update(in key: PartitionKey, of client: UInt64, _ change: (inout Start) -> Void) {
+        for index in 0..<(starts[key]?.count ?? 0) where starts[key]?[index].client == client {
+            change(&starts[key, default: []][index])
+        }
+    }
+
+    private mutating func remove(in key: PartitionKey, where isRemoved: (Start) -> Bool) {
+        guard let old = starts[key] else { return }
+        let kept = old.filter { !isRemoved($0) }
+        count -= old.count - kept.count
+        starts[key] = kept.isEmpty ? nil : kept
+    }
+}
+
+extension KafkaSession {
+    enum Committer {
+        case member
+        /// A tool that resets offsets, or a consumer that assigns its own partitions.
+        case outsider
+        /// A transactional producer, whose client id may differ from that of its consumer.
+        case producer
+    }
+
+    /// Returns the offset that OffsetFetch reports for a partition. If that is no valid commit, the leader observes
+    /// where the client begins.
+    func startOffset(of name: ByteString, in key: PartitionKey, _ grant: Grant, committed: CommittedOffset?)
+        -> CommittedOffset?
+    {
+        guard let state = grant.partition(key.partition), committed?.offset ?? -1 < state.logStartOffset,
+            let record = view.record(ofGroup: name)
+        else { return committed }
+        let running = view.group(named: name).flatMap { $0.memberCount > 0 ? $0 : nil }
+        let round = running.map { Int64($0.membership?.epoch ?? $0.generation.number) } ?? link.summary.openedAt
+        gateway.starts.onNoOffset(in: key, group: ConsumerStarts.fingerprint(name), client: fingerprint, round: round)
+        // The first commit may have arrived since `committed` was read.
+        guard record.beginsAtOldest(in: key) else { return committed ?? record.position(in: key)?.commit }
+        // Tools expect no offset in an empty partition. A member needs one, because a record may arrive at any moment.
+        guard running != nil || state.endOffset > state.logStartOffset else { return nil }
+        return CommittedOffset(key: key, offset: state.logStartOffset)
+    }
+
+    /// Proposes the gaps that a commit passes. Call it just before the commit is proposed.
+    func reportGaps(before commits: [CommittedOffset], of name: ByteString, by committer: Committer) {
+        let found = findGaps(before: commits, of: name, by: committer)
+        // The commit fails for the same reasons as this command, and its response tells the client.
+        if !found.isEmpty { gateway.hub.submit([.offsets(.pass(group: name, gaps: found))], for: rights) { _ in } }
+    }
+
+    private func findGaps(before commits: [CommittedOffset], of name: ByteString, by committer: Committer)
+        -> [OffsetGap]
+    {
+        guard let record = view.record(ofGroup: name) else { return [] }
+        let group = ConsumerStarts.fingerprint(name)
+        let client = committer == .producer ? nil : fingerprint
+        return commits.compactMap { commit in
+            let expected = record.expectedStart(in: commit.key)
+            let start = gateway.starts.take(for: commit, group: group, client: client, mayBeOvertaken: expected != nil)
+            let end = start?.lowestFetch ?? commit.offset
+            guard let expected, end > expected else { return nil }
+            if start == nil, committer == .outsider || record.beginsAtOldest(in: commit.key) { return nil }
+            return OffsetGap(key: commit.key, end: end, isSkipped: start?.hasJumped == true)
+        }
+    }
+}
