@@ -226,6 +226,14 @@ package final class MetricsReporter: AdminHandler {
         page.counter("holdfast_stalls_total", "times that the node has not run for 0.6 s or more", hub.metrics.stalls)
         page.counter(
             "holdfast_late_requests_total", "requests that were too old to be carried out", hub.metrics.lateRequests)
+        for (kind, count) in [
+            ("unconfirmed", hub.metrics.discardedUnconfirmed), ("acks-0", hub.metrics.discardedAcksZero),
+            ("oneway", hub.metrics.discardedOneway),
+        ] {
+            page.counter(
+                "holdfast_discarded_messages_total", "discarded messages whose producers expect no acknowledgement",
+                count, labels: "kind=\"\(kind)\"")
+        }
         page.gauge("holdfast_quotas", "entities with quotas", broker.quotas.entries.count)
         page.gauge("holdfast_acls", "access control rules", broker.acls.count)
         port.reportManagement(to: &page)

@@ -14,6 +14,12 @@ package final class GatewayMetrics {
     package var stalls: UInt64 = 0
     /// Requests that were not carried out, because they had waited for too long. A batch or a connection counts once.
     package var lateRequests: UInt64 = 0
+    /// AMQP messages without a confirm or a transaction that this node has read and then discarded.
+    package var discardedUnconfirmed: UInt64 = 0
+    /// Kafka records with `acks=0` that this node has read and then discarded.
+    package var discardedAcksZero: UInt64 = 0
+    /// RocketMQ oneway sends that this node has read and then discarded.
+    package var discardedOneway: UInt64 = 0
     /// Requests that exceeded a quota.
     package var throttledRequests: UInt64 = 0
     /// Total time for which quotas paused connections, in milliseconds.
