@@ -6,11 +6,40 @@ import HoldfastRecords
 extension QueueManager {
     /// At most `limit` incidents of each kind, without the muted ones.
     package func incidents(limit: Int) -> [Incident] {
-        let growing = monitor.sampler.growingQueues.lazy.filter { [context] in
-            !context.settings.isSpool && !context.broker.isMuted($0.name)
+        func reported(_ queues: [LeaderQueue], as incident: (QueueName, Int64) -> Incident) -> [Incident] {
+            let shown = context.settings.isSpool ? [] : queues.filter { !context.broker.isMuted($0.name) }
+            return shown.prefix(limit).map { incident($0.name, $0.messages.ready.count) }
         }
         return monitor.incidents.incidents(limit: limit, context)
-            + growing.prefix(limit).map { .growingQueue($0.name, count: $0.messages.ready.count) }
+            + reported(monitor.sampler.growingQueues, as: Incident.growingQueue)
+            + reported(monitor.sampler.outgrownQueues, as: Incident.slowConsumers)
+    }
+
+    /// Names of the limits by which a queue drops messages, from its arguments or its policy. Streams and temporary
+    /// queues have none, because they are meant to lose unread messages.
+    package func droppingLimits(of name: QueueName) -> [String] {
+        guard isOpen, let queue = registry.queue(named: name) else { return [] }
+        registry.updatePolicy(of: queue)
+        let settings = queue.settings
+        if settings.isStream || queue.owner != nil || queue.declaration.isAutoDelete { return [] }
+        var limits = settings.unusedLifetime == nil ? [] : ["expires"]
+        if mayKeepDeadLetters(of: name, settings) { return limits }
+        if settings.messageLifetime != nil { limits.append("message-ttl") }
+        if settings.overflow == .dropHead, settings.maximumLength != nil { limits.append("max-length") }
+        if settings.overflow == .dropHead, settings.maximumBytes != nil { limits.append("max-length-bytes") }
+        return limits
+    }
+
+    /// Whether dead letters wait for a target, or can reach one with a suitable routing key.
+    private func mayKeepDeadLetters(of name: QueueName, _ settings: QueueSettings) -> Bool {
+        guard let exchange = settings.deadLetterExchange.map({ name.sibling($0) }) else { return false }
+        if settings.isAtLeastOnce { return true }
+        let broker = context.broker
+        if exchange.name.isEmpty {
+            return settings.deadLetterKey.map { broker.number(ofQueue: name.sibling($0)) != nil } ?? true
+        }
+        return broker.routing.bindings.bindings(from: exchange, rows: 0..<1).total > 0
+            || broker.routing[exchange]?.arguments["alternate-exchange"] != nil
     }
 
     /// Stops or resumes the warnings about a queue or an exchange.

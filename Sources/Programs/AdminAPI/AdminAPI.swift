@@ -48,6 +48,7 @@ package final class AdminAPI: AdminHandler {
 
     package func onRoleChange() {
         resources.overview.onRoleChange()
+        context.alarms.noteLeader()
         cache.removeAll()
     }
 

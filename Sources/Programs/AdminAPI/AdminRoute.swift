@@ -130,6 +130,11 @@ struct AdminRoute: Sendable {
         "/exchange/route": .get(.leader, needs: .exchange(.inspect), isScan: true) { $0.incidents.route },
         "/history": .get(.allNodes, needs: .monitor) { $0.incidents.history },
         "/samples": .peer(.get) { $0.incidents.reportSamples },
+        IncidentResource.copyPath: .peer(.post) { $0.incidents.receiveSamples },
+        "/events": .get(.allNodes, needs: .monitor) { $0.incidents.listEvents },
+        "/node/events": .peer(.get) { $0.incidents.reportEvents },
+        "/doctor": .get(.leader, needs: .monitor, isScan: true) { $0.doctor.examine },
+        Doctor.nodePath: .peer(.get, isScan: true) { $0.doctor.report },
         "/history/named": .get(.allNodes, needs: .history) { $0.incidents.named.gather },
         "/samples/named": .peer(.get) { $0.incidents.named.report },
         "/queue/history": .get(.preferLeader, needs: .queue(.inspect)) { $0.incidents.queueHistory },
@@ -198,6 +203,7 @@ package struct AdminResources {
     package let messages: MessageResource
     let outcomes: OutcomeResource
     package let queues: QueueResource
+    let doctor: Doctor
     let incidents: IncidentResource
     package let exchanges: ExchangeResource
     package let virtualHosts: VirtualHostResource
@@ -219,6 +225,7 @@ package struct AdminResources {
         messages = MessageResource(context)
         outcomes = OutcomeResource(context)
         queues = QueueResource(context)
+        doctor = Doctor(context)
         incidents = IncidentResource(context, lags)
         exchanges = ExchangeResource(context)
         virtualHosts = VirtualHostResource(context)

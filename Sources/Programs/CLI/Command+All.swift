@@ -23,7 +23,7 @@ extension CommandLineTool {
         sections: [
             "Messages": "produce consume publish find trace outcome bench", "Topics": "topic group half transaction",
             "Queues": "queue exchange vhost policy definitions", "Clients": "connection channel quota",
-            "Access": "token new-key user acl permission", "Cluster": "status health limits alarm cluster",
+            "Access": "token new-key user acl permission", "Cluster": "status health doctor limits alarm cluster",
             "Nodes": "dev format serve spool", "Backups": "backup verify restore restore-topic recover skip-entry",
             "Setup": "completion version help context",
         ]

@@ -110,6 +110,7 @@ extension AdminHandler {
             ("inFlight", account.inFlight), ("retrying", account.retrying), ("deadPending", account.deadPending),
             ("waitingForRoom", account.waitingForRoom), ("dead", account.dead), ("dropped", account.droppedCount),
             ("missed", account.missed), ("skipped", account.skipped), ("unverified", account.unverified),
+            ("autoAcked", account.autoAcked),
             ("refused", account.refused),
         ]
         let numbers = Document(figures.map { ($0.0, $0.1.jsonValue) } + [("drops", account.dropped.json)])

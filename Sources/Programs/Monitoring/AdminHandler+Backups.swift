@@ -8,7 +8,7 @@ import HoldfastNode
 /// Reports of the last backup's age.
 extension AdminHandler {
     /// Time since the last complete backup began, in seconds; nil if there was none.
-    private var backupAge: Int64? {
+    var backupAge: Int64? {
         guard let last = broker.backups.last, last.cluster == "\(node.identity.cluster)" else { return nil }
         return max(hub.agreedMilliseconds - last.startedAt, 0).converted(from: .milliseconds, to: .seconds)
     }

@@ -72,6 +72,7 @@ extension MetricsPage {
             }
         }
         counters("dead_lettered", "messages moved as dead letters") { $0.dead }
+        counters("auto_acked", "messages delivered to consumers with auto-ack") { $0.autoAcked }
         counters("refused", "publishes, transactions and batches refused for lack of room") { $0.refused }
         counters("dropped", "messages removed without an ack, for any reason") { $0.droppedCount }
         for queue in queues {

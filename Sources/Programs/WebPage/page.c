@@ -21,6 +21,9 @@ static const unsigned char chart_js[] = {
 static const unsigned char connections_js[] = {
 #embed "files/connections.js"
 };
+static const unsigned char doctor_js[] = {
+#embed "files/doctor.js"
+};
 static const unsigned char dom_js[] = {
 #embed "files/dom.js"
 };
@@ -133,6 +136,7 @@ const holdfast_page_file holdfast_page_files[] = {
     FILE_OF("base.css", base_css),
     FILE_OF("chart.js", chart_js),
     FILE_OF("connections.js", connections_js),
+    FILE_OF("doctor.js", doctor_js),
     FILE_OF("dom.js", dom_js),
     FILE_OF("exchanges.js", exchanges_js),
     FILE_OF("format.js", format_js),

@@ -21,6 +21,7 @@ package final class GatewayHub {
     /// dropped. Without its queues, a client could create a topic with such a name.
     package private(set) var awaitsImport: Bool
     package let metrics = GatewayMetrics()
+    package private(set) var recentRisks = RecentRisks()
     package private(set) var gateways: [any Gateway] = []
     /// The other shards; nil in a cluster with one shard.
     package private(set) var shards: Shards?
@@ -208,6 +209,7 @@ package final class GatewayHub {
     package func close(_ link: ClientLink) {
         link.end()
         links.removeValue(forKey: ObjectIdentifier(link))
+        for client in link.riskyClients { recentRisks.add(client, now: now) }
         forwarder.drop(requestsOf: link)
         waiting.remove(link)
         awaitingLogin.remove(link.number)

@@ -176,6 +176,9 @@ struct RandomLog {
                         group: ByteString(group), epoch: Int32(serial), assignor: "uniform", changed: members,
                         removed: ["m\(random.below(4))-0"], replacesAll: serial % 5 == 0)))
         case 2, 7: return .groups(.delete(ByteString(group)))
+        case 3 where serial % 2 == 0:
+            let gaps = [key(), key()].map { OffsetGap(key: $0, end: Int64(serial % 7), isSkipped: serial % 4 == 0) }
+            return .offsets(.pass(group: ByteString(group), gaps: gaps))
         case 3: return .offsets(.delete(group: ByteString(group), keys: [key(), key()]))
         case 4: return .offsets(.expire(before: leader.clock - Int64(random.below(2_000))))
         case 8:

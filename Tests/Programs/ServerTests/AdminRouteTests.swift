@@ -27,7 +27,7 @@ import Testing
             let isProtected =
                 route.target == .leaderThenApply || path.hasPrefix("/restore/") || path == "/login"
                 || path.hasPrefix("/backup/") || path.hasPrefix("/cluster/") || path.hasSuffix("/close")
-                || path == AlarmWatch.handoverPath
+                || path == AlarmWatch.handoverPath || path == IncidentResource.copyPath
             #expect((route.method == .post) == isProtected, "\(path)")
         }
     }

@@ -52,6 +52,33 @@ import Testing
         #expect(!advice.contains("recover") && !advice.contains("remove"))
     }
 
+    @Test func anIsolatedNodeIsCutOff() {
+        let link: Document = ["node": 3, "heard": false, "cut": true]
+        let report: Document = ["status": ["links": [link]] as Document]
+        let alarms = reports([report, report, nil], leader: NodeID(1)).alarms
+        #expect(alarms.map(\.text) == ["Node 3 is cut off from the other nodes."])
+        #expect(reports([report, [:], [:]], leader: NodeID(1)).alarms.map(\.code) == [.linkBroken])
+    }
+
+    @Test func theHistoryIsBoundedAndKeepsActiveAlarms() {
+        var events = RecentEvents()
+        for time: Int64 in 0..<150 {
+            events.update([alarm(.unroutable), alarm(.queueGrows, queue: "\(time)")], time: time)
+        }
+        let all = RecentEvents.merge(events.documents.map(\.jsonValue))
+        #expect(all.count == RecentEvents.maximumCount + 2)
+        #expect(all.last?["code"]?.text == "unroutable")
+    }
+
+    @Test func aDiscardRaisesAnAlarmForAWhile() {
+        var watch = DiscardWatch()
+        for second in 1...5 { watch.sample(unconfirmed: 0, acksZero: 7, oneway: 0, now: .zero + .seconds(second)) }
+        let counts = [10, 11].map {
+            watch.recent(on: NodeID(1), within: .seconds(10), now: .zero + .seconds($0)).map(\.count)
+        }
+        #expect(counts == [[7], []])
+    }
+
     @Test func aSubjectWithAnOddNameArrivesAtAnotherNode() {
         let sent = alarm(.hungConsumer, queue: ByteString(escaped: #"a\xFF\x5Cx41"#))
         #expect(Alarm.list(in: [sent].jsonValue).map(\.subject) == [sent.subject])

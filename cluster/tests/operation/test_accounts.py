@@ -21,7 +21,7 @@ from port_blocks import next_offset
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("accounts")]
 DELETE_RECORDS = 21
 PARTS = ("done", "waiting", "inFlight", "retrying", "deadPending", "waitingForRoom", "dead", "dropped", "missed",
-         "skipped", "unverified")
+         "skipped", "unverified", "autoAcked")
 
 
 @pytest.fixture(scope="module")

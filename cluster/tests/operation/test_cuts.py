@@ -89,12 +89,12 @@ def is_acknowledged(node, value):
 
 
 @pytest.mark.parametrize("words, minority, links", [
-    ("leader", "L", ["from node {L} to node {A}", "from node {L} to node {B}"]),
-    ("{A}", "A", ["from node {A} to node {L}", "from node {A} to node {B}"]),
+    ("leader", "L", []),
+    ("{A}", "A", []),
     ("{L} {A}", "", ["between nodes {L} and {A}"]),
     ("{A} {B}", "", ["between nodes {A} and {B}"]),
-    ("leader --one-way", "L", ["from node {L} to node {A}", "from node {L} to node {B}"]),
-    ("{A} --one-way", "A", ["from node {A} to node {L}", "from node {A} to node {B}"]),
+    ("leader --one-way", "L", []),
+    ("{A} --one-way", "A", []),
     ("leader {A} --one-way", "", ["from node {L} to node {A}"]),
     ("{A} leader --one-way", "", ["from node {A} to node {L}"]),
 ])
@@ -113,7 +113,9 @@ def test_the_majority_goes_on_and_the_minority_acknowledges_nothing(local, words
         assert not is_acknowledged(nodes[name], b"minority")
     expected = {re.sub(r"(\d) and (\d)", lambda ends: " and ".join(sorted(ends.groups())), link.format(**numbers))
                 for link in links}
-    assert set(re.findall(r"ALARM: The link (.*) is broken", local.shell("cluster/status", code=1))) == expected
+    status = local.shell("cluster/status", code=1)
+    assert set(re.findall(r"ALARM: The link (.*) is broken", status)) == expected
+    assert re.findall(r"ALARM: Node (.) is cut off", status) == [str(numbers[name]) for name in minority]
     assert "healed" in local.shell("cluster/heal")
     wait_until(lambda: len({str(node.digest()) for node in cluster.nodes}) == 1, SECONDS, "equal logs and states")
     values = [value for _, _, value in read_all(cluster.bootstrap, "cuts", 1)[0]]
@@ -204,7 +206,7 @@ def test_readmes_commands_for_a_cluster_and_for_acks_run_as_written(local):
                                     *(f"{line} || echo FAILED: {line.split()[0]}" for line in lines)]))
     # cluster/status reports a cut with its exit code.
     assert set(re.findall("FAILED: (.*)", output)) <= {"cluster/status"}, output
-    assert "is broken" in output and "produced 1 record" in output and "note:" not in output
+    assert "is cut off" in output and "produced 1 record" in output and "note:" not in output
     assert "produced 6000 records" in output and "identical" in output
 
 

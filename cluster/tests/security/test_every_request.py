@@ -90,7 +90,7 @@ def admin_table(ids):
         ("/access /login", OPEN, OPEN, NO_ID),
         ("/topics /groups /queues /queue/list /exchanges /vhosts /policies", FILTERED, FILTERED, NO_ID),
         ("/overview /digest /limits /connections /channels /history /history/named /half-messages /muted /mute /unmute "
-         "/topic /topic/create /topic/configure /topic/grow /topic/delete /trace "
+         "/doctor /events /topic /topic/create /topic/configure /topic/grow /topic/delete /trace "
          "/group /group/reset-offsets /group/configure /group/delete /group/redrive /queue /queue/history "
          "/exchange /exchange/route /exchange/declare /exchange/delete /policy/set /policy/delete /vhost/set "
          "/vhost/delete /definitions/import /definitions/export /definitions/progress /users /user/keys /user/set-tags "

@@ -3,7 +3,7 @@ import HoldfastBytes
 /// The fate of all messages of one queue or one group. Each stored message counts in exactly one figure:
 ///
 ///     stored = done + waiting + inFlight + retrying + deadPending + waitingForRoom + dead + dropped + missed
-///         + skipped + unverified
+///         + skipped + unverified + autoAcked
 ///
 /// Refused messages were not stored. The figures of losses are replicated. Only the leader knows which of the
 /// unfinished messages are in flight, and what blocks them.
@@ -42,6 +42,8 @@ package struct MessageAccount: Equatable, Sendable {
     package var skipped: Int64 = 0
     /// Offsets that the group has either read or skipped. The leader has not seen where its consumer began.
     package var unverified: Int64 = 0
+    /// Value of `QueueLosses.autoAcked`.
+    package var autoAcked: Int64 = 0
     /// Value of `QueueLosses.refused`.
     package var refused: Int64 = 0
     package var blocker: Blocker?
@@ -50,7 +52,9 @@ package struct MessageAccount: Equatable, Sendable {
 
     package var droppedCount: Int64 { dropped.count(for: DropReason.allCases) }
     package var unfinished: Int64 { waiting &+ inFlight &+ retrying &+ deadPending &+ waitingForRoom }
-    package var stored: Int64 { [done, unfinished, dead, droppedCount, missed, skipped, unverified].reduce(0, &+) }
+    package var stored: Int64 {
+        [done, unfinished, dead, droppedCount, missed, skipped, unverified, autoAcked].reduce(0, &+)
+    }
 
     /// Moves messages from `waiting` to `inFlight` and `deadPending`.
     package mutating func hold(inFlight held: Int64, deadPending dying: Int64) {
@@ -86,7 +90,9 @@ extension Broker {
         }
         let settled = partition.logStartOffset + queue.settled.count
         let lost = queue.losses.dead.saturatingAdding(queue.losses.droppedCount) - queue.losses.passedOn
-        account.done = max(settled - max(lost, 0), 0)
+        let consumed = max(settled - max(lost, 0), 0)
+        account.autoAcked = min(queue.losses.autoAcked, consumed)
+        account.done = consumed - account.autoAcked
         account.waiting = max(partition.endOffset - settled - queue.transactions.openCount, 0)
         account.waitingForRoom = waitingCount(for: number)
         account.dead = queue.losses.dead

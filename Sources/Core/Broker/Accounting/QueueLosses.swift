@@ -10,10 +10,12 @@ package struct QueueLosses: Equatable, Sendable {
     package var refused: Int64 = 0
     /// Part of `dead` and `dropped` that never had an offset in the queue (`reject-publish-dlx`).
     package var passedOn: Int64 = 0
+    /// Messages that went to consumers with auto-ack. The broker cannot know whether they were processed.
+    package var autoAcked: Int64 = 0
 
     package init() {}
 
-    package var isEmpty: Bool { dead == 0 && refused == 0 && passedOn == 0 && dropped.isEmpty }
+    package var isEmpty: Bool { dead == 0 && refused == 0 && passedOn == 0 && autoAcked == 0 && dropped.isEmpty }
     package var droppedCount: Int64 { dropped.count(for: DropReason.allCases) }
 
     package mutating func drop(_ count: Int64, _ reason: DropReason) {
@@ -24,6 +26,7 @@ package struct QueueLosses: Equatable, Sendable {
         dead = dead.saturatingAdding(other.dead)
         refused = refused.saturatingAdding(other.refused)
         passedOn = passedOn.saturatingAdding(other.passedOn)
+        autoAcked = autoAcked.saturatingAdding(other.autoAcked)
         if other.dropped.isEmpty { return }
         for reason in DropReason.allCases { drop(other.dropped[reason] ?? 0, reason) }
     }
@@ -40,7 +43,7 @@ extension QueueLosses: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.write(!isEmpty)
         if isEmpty { return }
-        writer.write(dead, refused, passedOn)
+        writer.write(dead, refused, passedOn, autoAcked)
         for reason in DropReason.allCases { writer.int64(dropped[reason] ?? 0) }
     }
 
@@ -49,6 +52,7 @@ extension QueueLosses: BinaryCodable {
         dead = try reader.nonNegative()
         refused = try reader.nonNegative()
         passedOn = try reader.nonNegative()
+        autoAcked = try reader.nonNegative()
         for reason in DropReason.allCases { drop(try reader.nonNegative(), reason) }
         if isEmpty { throw .badValue("losses of a queue", 0) }
     }

@@ -10,6 +10,8 @@ package enum Incident: Equatable, Sendable {
     case unroutable(QueueName, count: Int)
     /// The queue gets messages, but nobody has taken any for a while. This many are ready.
     case growingQueue(QueueName, count: Int64)
+    /// The queue gets messages faster than its consumers take them. This many are ready.
+    case slowConsumers(QueueName, count: Int64)
 }
 
 /// The `IncidentTracker`'s state for one queue.

@@ -8,6 +8,8 @@ struct QueueSampler {
     private static let maximumQueues = 1_000
     /// Number of samples, half a minute's worth, over which a queue must grow without a delivery to be noticed.
     private static let growthSamples = 7
+    /// Number of samples over which a queue with consumers must grow to be noticed.
+    private static let backlogSamples = 4
 
     private var series: [(queue: LeaderQueue, samples: [[Int64]])] = []
 
@@ -42,6 +44,18 @@ struct QueueSampler {
             let old = samples[samples.count - Self.growthSamples]
             let isUnread = Int64(clamping: queue.traffic.counters.delivered) == old[3]
             return isUnread && old[1] > 0 && queue.messages.ready.count > old[1] ? queue : nil
+        }
+    }
+
+    /// Queues with consumers whose backlog has grown through the last samples, and has messages from before them.
+    var outgrownQueues: [LeaderQueue] {
+        series.compactMap { queue, samples in
+            guard !queue.isDeleted, !queue.settings.isStream, samples.count >= Self.backlogSamples else { return nil }
+            let old = samples[samples.count - Self.backlogSamples]
+            let delivered = Int64(clamping: queue.traffic.counters.delivered) - old[3]
+            // Workers that poll with `basic.get` are no consumers, but they get deliveries.
+            let isRead = queue.consumers.count > 0 || delivered > 0
+            return isRead && delivered < old[1] && queue.messages.ready.count > old[1] ? queue : nil
         }
     }
 

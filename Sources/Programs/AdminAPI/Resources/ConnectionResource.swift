@@ -60,6 +60,7 @@ package final class ConnectionResource: AdminHandler {
         let gateway = hub.gateways.first { $0.protocolID == links[0].protocolID }
         var received = 0
         var sent = 0
+        let risks = Set(links.flatMap { $0.summary.risks.map(\.kind) })
         for link in links {
             received += link.summary.receivedBytes
             sent += link.summary.sentBytes
@@ -68,7 +69,7 @@ package final class ConnectionResource: AdminHandler {
             "node": localID, "protocol": gateway?.descriptor.name,
             "listener": client.listener.name, "tls": client.listener.usesTLS, "client": summary.name ?? "",
             "user": client.user, "host": client.host, "count": links.count, "since": summary.openedAt,
-            "bytesIn": received, "bytesOut": sent,
+            "bytesIn": received, "bytesOut": sent, "risks": risks.map(\.description.code.rawValue).sorted(),
         ]
     }
 }

@@ -79,8 +79,20 @@ final class HistoryResource: AdminHandler {
             code: .groupFallsBehind, subject: .init(kind: .group, name: name),
             text: "Group '\(name.abbreviated)' \(isReading ? "falls behind" : "does not move"). "
                 + "\(lag.records) messages wait, the oldest for \(age.wholeSeconds) s.",
-            advice: "'holdfast group status' shows its members. Repair them, or start more of them.")
+            advice: "'holdfast group status' shows its members. " + remedy(for: name, at: positions))
         return [incident]
+    }
+
+    /// Advice for a group that falls behind. Without a subscription, only one member reads each partition.
+    private func remedy(for name: ByteString, at positions: [GroupPosition]) -> String {
+        if positions.contains(where: { $0.subscription != nil }) { return "Repair them, or start more of them." }
+        let topics = Set(positions.map(\.key.topic)).filter { !broker.isRetryTopic($0, ofGroup: name) }
+        let partitions = topics.reduce(0) { $0 + (broker.partitionCount(ofTopic: $1) ?? 0) }
+        guard max(group(named: name)?.memberCount ?? 0, 1) < partitions else {
+            return "Each partition has a consumer, so further ones would be idle. "
+                + "Speed them up, or drain the backlog with a share group."
+        }
+        return "Repair them, or run up to \(partitions), one for each partition."
     }
 
     func gather(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {

@@ -4,19 +4,23 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastMonitoring
 import HoldfastNode
+import HoldfastPorts
 import HoldfastQueues
 import HoldfastSystemIO
 
 /// Requests that help to explain an incident: the last minutes of traffic, the route of a key, and muting.
 final class IncidentResource: AdminHandler {
+    /// Path at which a node hands its newest samples to the others.
+    static let copyPath: ByteString = "/samples/copy"
     private static let sampleMilliseconds: Int64 = 5_000
     private static let maximumSamples = 61
     private static let maximumQueues = 1_000
 
     let context: AdminContext
     let named: HistoryResource
-    /// This node's recent counters, as `openapi/incidents.json` describes them.
-    private var samples: [[JSONValue]] = []
+    /// Recent counters of each node, as `openapi/incidents.json` describes them. The copies from other nodes keep the
+    /// past rates complete when such a node is unreachable or has restarted.
+    private var samples: [Int64: [JSONValue]] = [:]
 
     init(_ context: AdminContext, _ lags: GroupLagReader) {
         self.context = context
@@ -37,20 +41,60 @@ final class IncidentResource: AdminHandler {
         let commits = context.commitTimes.snapshot()
         let counts = ["messagesIn", "messagesOut", "bytesIn", "bytesOut"].map { traffic[$0] ?? .integer(0) }
         let waited = commits.sum.converted(from: .nanoseconds, to: .microseconds)
-        samples = samples.suffix(Self.maximumSamples - 1)
-        samples.append([time.jsonValue] + counts + [commits.count.jsonValue, waited.jsonValue])
+        let new = JSONValue.array([time.jsonValue] + counts + [commits.count.jsonValue, waited.jsonValue])
+        let last = samples[Int64(localID.rawValue)]?.last
+        let latest: Document = ["node": localID, "samples": [last, new].compactMap { $0 }]
+        merge([latest.jsonValue])
+        // A node without traffic sends nothing.
+        if let last, Array(last.elements.dropFirst().prefix(counts.count)) != counts {
+            context.forwarder.gather(Self.copyPath, ["nodes": [latest]], from: nodes.filter { $0 != localID }) { _ in }
+        }
         named.sample(time: time, keeping: Self.maximumSamples)
         scheduleSample()
     }
 
+    /// Adds the samples of some nodes, and forgets those that are too old.
+    private func merge(_ series: [JSONValue]) {
+        for one in series { samples[one["node"]?.int ?? 0, default: []] += one["samples"]?.elements ?? [] }
+        let oldest = hub.agreedMilliseconds - Self.sampleMilliseconds * Int64(Self.maximumSamples)
+        let time = { (sample: JSONValue) in sample.elements.first?.int ?? 0 }
+        samples = samples.compactMapValues { all in
+            let kept = all.filter { time($0) > oldest }.uniqued(by: time).sorted { time($0) < time($1) }
+            return kept.isEmpty ? nil : Array(kept.suffix(Self.maximumSamples))
+        }
+    }
+
+    private var samplesDocument: Document {
+        ["nodes": nodes.map { ["node": $0, "samples": samples[Int64($0.rawValue)] ?? []] as Document }]
+    }
+
+    func receiveSamples(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        merge(parameters.take("nodes")?.elements ?? [])
+        respond(Document([]).response)
+    }
+
     func reportSamples(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        respond((["node": localID, "samples": samples] as Document).response)
+        respond(samplesDocument.response)
     }
 
     func history(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
-        context.forwarder.gather("/samples", [:], from: nodes) { documents in
-            respond((["nodes": documents.compactMap { $0 }] as Document).response)
+        context.forwarder.gather("/samples", [:], from: nodes) { [self] documents in
+            merge(documents.flatMap { $0?["nodes"]?.elements ?? [] })
+            respond(samplesDocument.response)
+        }
+    }
+
+    func reportEvents(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        send(["events": context.alarms.events.documents], respond)
+    }
+
+    func listEvents(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
+        try parameters.finish()
+        let nodes = nodes
+        context.forwarder.gather("/node/events", [:], from: nodes) { [self] documents in
+            let events = RecentEvents.merge(documents.flatMap { $0?["events"]?.elements ?? [] })
+            send(["missing": zip(nodes, documents).filter { $0.1 == nil }.map(\.0), "events": events], respond)
         }
     }
 

@@ -15,6 +15,21 @@ extension Command {
         return verdict.isRed ? 1 : 0
     }
 
+    static let alarmHistory = Command(
+        "alarm history", "show recent alarms and elections, newest first", flags: [.json] + Flag.cluster,
+        details: "Each node keeps its part of the list in memory, until it restarts."
+    ) { arguments throws(CommandError) in
+        var admin = try QueueAdmin(arguments)
+        let list = try admin.get("/events")
+        for node in list["missing"]?.elements ?? [] { Console.error("node \(node.encoded) has not answered") }
+        let events = list["events"]?.elements ?? []
+        let rows = events.map { event -> [String] in
+            let times = ["time", "ended"].map { name in event[name]?.int.map { TimeText.iso($0) } ?? "-" }
+            return times + [QueueText.cell(event["code"]), QueueText.cell(event["text"])]
+        }
+        return try admin.print(.array(events), or: TextTable(rows: [["BEGAN", "ENDED", "CODE", "EVENT"]] + rows).text)
+    }
+
     static let alarmMute = muting("mute", "stop the warnings about a queue or an exchange, for everybody")
     static let alarmUnmute = muting("unmute", "resume the warnings about a queue or an exchange")
 

@@ -26,9 +26,11 @@ extension Command {
         let columns = ["node", "protocol", "client", "user", "host", "tls", "count"]
         let rows = clients.map { client -> [String] in
             let sizes = ["bytesIn", "bytesOut"].map { NumberText.bytes(client[$0]?.int ?? 0) }
-            return columns.map { QueueText.cell(client[$0]) } + sizes + [TimeText.iso(client["since"]?.int ?? -1)]
+            let risks = (client["risks"]?.elements ?? []).map(QueueText.cell).joined(separator: ",")
+            let rest = [TimeText.iso(client["since"]?.int ?? -1), risks.isEmpty ? "-" : risks]
+            return columns.map { QueueText.cell(client[$0]) } + sizes + rest
         }
-        let titles = columns.map { $0.uppercased() } + ["IN", "OUT", "SINCE"]
+        let titles = columns.map { $0.uppercased() } + ["IN", "OUT", "SINCE", "RISKS"]
         return try admin.print(.array(clients), or: TextTable(rows: [titles] + rows).text)
     }
 

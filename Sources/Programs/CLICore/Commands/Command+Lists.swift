@@ -1,7 +1,8 @@
 extension Command {
     /// Commands that only talk to a running cluster, in the order in which `holdfast help` lists them.
     package static let clientCommands: [Command] = [
-        health, status, alarmList, alarmMute, alarmUnmute, clusterAdd, clusterPromote, clusterRemove, clusterTransfer,
+        health, status, doctor, alarmList, alarmHistory, alarmMute, alarmUnmute, clusterAdd, clusterPromote,
+        clusterRemove, clusterTransfer,
         clusterUpgrade, clusterAcceptLoss, topicCreate, topicList, topicDescribe, topicConfigure, topicAddPartitions,
         topicDelete,
         groupList, groupDescribe, groupStatus, groupConfigure, groupResetOffsets, groupRedrive, groupDelete, halfList,

@@ -4,7 +4,8 @@ import HoldfastBytes
 enum AccountText {
     /// Figures that add up to `stored`, with their fields in the admin API.
     private static let parts = [
-        ("done", "done"), ("waiting", "waiting"), ("in flight", "inFlight"), ("retrying", "retrying"),
+        ("done", "done"), ("auto-acked", "autoAcked"), ("waiting", "waiting"), ("in flight", "inFlight"),
+        ("retrying", "retrying"),
         ("becoming dead letters", "deadPending"), ("waiting for room", "waitingForRoom"), ("dead", "dead"),
         ("dropped", "dropped"), ("missed", "missed"), ("skipped", "skipped"), ("unverified", "unverified"),
     ]

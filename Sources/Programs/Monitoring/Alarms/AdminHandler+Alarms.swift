@@ -14,6 +14,7 @@ extension AdminHandler {
             packReadAlarms,
             shardAlarms,
             context.alarms.volatileDataAlarms,
+            discardAlarms,
             readinessAlarms,
             duplicateAlarms,
             context.alarms.loopLoad.alarms(of: localID),

@@ -90,14 +90,14 @@ extension ByteString {
 
 extension RecentLosses.Kind {
     /// Parts of the alarm. `problem` completes a sentence that begins with the queue or the group.
-    fileprivate var description: (code: AlarmCode, problem: String, advice: String) {
+    var description: (code: AlarmCode, problem: String, advice: String) {
         switch self {
         case .refused:
             (.queueRefuses, "has refused publishes, because it has no room", "Consume from it, or raise its limit.")
         case .missed:
             (
                 .groupMessagesDeleted, "has missed messages that retention, a limit or an operator deleted",
-                "Start more consumers, keep the messages for longer, or delete an unused group."
+                "Speed up its consumers, raise the retention, or delete an unused group."
             )
         case .skipped:
             (

@@ -29,6 +29,11 @@ extension AdminHandler {
         return alarms
     }
 
+    var discardAlarms: [Alarm] {
+        context.alarms.discards.recent(on: localID, within: context.configuration.lossAlarmTime, now: context.loop.now)
+            .map(\.alarm)
+    }
+
     var duplicateAlarms: [Alarm] {
         context.peers.links.secondProcesses.map { id, host in
             Alarm(

@@ -42,6 +42,12 @@ extension AdminHandler {
                     text: "\(count == 1 ? "1 message was" : "\(count) messages were") dropped, because exchange "
                         + "\(exchange.quotedWithHost) has no queue for the routing key.",
                     advice: "Correct the publisher's routing key, or bind a queue.")
+            case .slowConsumers(let queue, let count):
+                return Alarm(
+                    code: .queueGrows, subject: .init(queue: queue),
+                    text: "Queue \(queue.quotedWithHost) grows faster than its consumers work. "
+                        + "\(count) messages are waiting.",
+                    advice: "Start more consumers, or speed them up. 'holdfast queue consumers' shows them.")
             case .growingQueue(let queue, let count):
                 return Alarm(
                     code: .queueGrows, subject: .init(queue: queue),

@@ -53,9 +53,8 @@ package struct Alarm {
 
 extension Alarm: JSONConvertible {
     package var jsonValue: JSONValue {
-        let about = subject.map { ["kind": $0.kind.rawValue, "name": $0.name, "vhost": $0.host] as Document }
         let document: Document = [
-            "level": level.rawValue, "code": code.rawValue, "node": node, "subject": about, "text": text,
+            "level": level.rawValue, "code": code.rawValue, "node": node, "subject": subject?.document, "text": text,
             "advice": advice,
         ]
         return document.jsonValue
@@ -81,7 +80,16 @@ extension Alarm.Subject {
 
     package init(exchange: QueueName) { self.init(kind: .exchange, name: exchange.name, host: exchange.host) }
 
-    fileprivate init?(decoding value: JSONValue) {
+    var document: Document { ["kind": kind.rawValue, "name": name, "vhost": host] }
+    var queueName: QueueName { QueueName(host: host ?? "/", name: name) }
+
+    /// Kind and name for a sentence, such as "queue 'jobs' in vhost 'shop'".
+    var label: String {
+        "\(kind.rawValue) '\(name.abbreviated.escaped)'"
+            + (queueName.host == "/" ? "" : " in vhost '\(queueName.host.escaped)'")
+    }
+
+    init?(decoding value: JSONValue) {
         guard let kind = value["kind"]?.text.flatMap(Kind.init), let name = value["name"]?.name else { return nil }
         self.init(kind: kind, name: name.unescaped, host: value["vhost"]?.name?.unescaped)
     }

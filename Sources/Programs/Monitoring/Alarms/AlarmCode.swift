@@ -4,6 +4,7 @@ package enum AlarmCode: String, CaseIterable {
     case noLeader = "no-leader"
     case nodeDown = "node-down"
     case linkBroken = "link-broken"
+    case nodeCutOff = "node-cut-off"
     case otherCluster = "other-cluster"
     case notReady = "not-ready"
     case rejoining
@@ -70,6 +71,7 @@ package enum AlarmCode: String, CaseIterable {
     case groupDeadLettersBlocked = "group-dead-letters-blocked"
     case hungConsumer = "hung-consumer"
     case unroutable
+    case messagesDiscarded = "messages-discarded"
     case queueGrows = "queue-grows"
     case groupFallsBehind = "group-falls-behind"
     case retriesUnread = "retries-unread"

@@ -5,6 +5,7 @@ import HoldfastConfiguration
 import HoldfastGatewayCore
 import HoldfastListeners
 import HoldfastNode
+import HoldfastOperations
 import HoldfastSystemIO
 
 /// Keeps the part of the alarms that needs a memory, and serves the alarms as metrics. Only the event loop uses it.
@@ -21,6 +22,8 @@ package final class AlarmWatch: AdminHandler {
     package var groupIncidents: [Alarm] = []
     private(set) var retryWatch: RetryWatch?
     private(set) var loopLoad = LoopLoad()
+    private(set) var discards = DiscardWatch()
+    package private(set) var events = RecentEvents()
     private var inheritance = InheritedAlarms()
     /// Whether the last list that this node has handed over had an alarm.
     private var hasHandedOver = false
@@ -84,13 +87,27 @@ package final class AlarmWatch: AdminHandler {
         loopLoad.sample(busy: .nanoseconds(context.loop.turnTimes.snapshot().sum), now: context.loop.now)
         let isUnready = !context.isReady && !context.isLeaving && replica.leaderID != nil
         unreadySince = isUnready ? unreadySince ?? context.loop.now : nil
-        if replica.isLeader { handOver() } else { groupIncidents = [] }
+        let counts = hub.metrics
+        discards.sample(
+            unconfirmed: counts.discardedUnconfirmed, acksZero: counts.discardedAcksZero,
+            oneway: counts.discardedOneway, now: hub.now)
+        let ofCluster = replica.isLeader ? alarmsOfCluster() : []
+        if replica.isLeader { handOver(ofCluster) } else { groupIncidents = [] }
         checkContacts()
+        noteLeader()
+        // The leader records the missing nodes. Each node begins without a leader, which is no event.
+        let contacts = contactAlarms.filter { replica.isLeader || $0.code == .noLeader && events.hasSeenLeader }
+        let all = contacts + nodeAlarms + ofCluster
+        events.update(all, time: hub.agreedMilliseconds)
+    }
+
+    package func noteLeader() {
+        if let leader = replica.leaderID { events.onLeader(leader, term: replica.term, time: hub.agreedMilliseconds) }
     }
 
     /// Tells the other nodes the alarms that a successor would miss. A cluster without such alarms sends nothing.
-    private func handOver() {
-        let alarms = alarmsOfCluster().filter { $0.code.detectionTime(hungConsumerTime: .zero) > .zero }
+    private func handOver(_ all: [Alarm]) {
+        let alarms = all.filter { $0.code.detectionTime(hungConsumerTime: .zero) > .zero }
         inheritance.remember(alarms, now: context.loop.now)
         guard hasHandedOver || !alarms.isEmpty else { return }
         hasHandedOver = !alarms.isEmpty
@@ -115,7 +132,7 @@ package final class AlarmWatch: AdminHandler {
     /// Whether the alarm's subject has been deleted or muted.
     private func isObsolete(_ alarm: Alarm) -> Bool {
         guard let subject = alarm.subject else { return false }
-        let name = QueueName(host: subject.host ?? "/", name: subject.name)
+        let name = subject.queueName
         let isMuted = alarm.code.isIncident && broker.isMuted(name, isExchange: subject.kind == .exchange)
         return switch subject.kind {
         case .queue: isMuted || broker.topicNumber(named: name.topicName) == nil

@@ -41,7 +41,22 @@ package struct ClusterReports {
             return member.isReachable ? member.isForeign : !isCutOff
         }
         return (leader == nil ? [noLeader] : [])
-            + broken.map { Alarm(code: .linkBroken, text: $0.text, advice: $0.advice) } + missing.map(alarm(about:))
+            + linkAlarms(about: broken) + missing.map(alarm(about:))
+    }
+
+    /// One alarm for each node that is cut off from all others, and one for each further link.
+    private func linkAlarms(about broken: [BrokenLink]) -> [Alarm] {
+        let reachable = members.filter(\.isReachable).map { Int64($0.id.rawValue) }
+        var rest = broken
+        var alarms: [Alarm] = []
+        for id in members.map(\.id) where BrokenLink.isolate(Int64(id.rawValue), from: reachable, in: broken) {
+            let isOwn = { (link: BrokenLink) in [link.sender, link.receiver].contains(Int64(id.rawValue)) }
+            let advice = broken.first { isOwn($0) && $0.isCut }?.advice ?? "It is running. Check its network."
+            alarms.append(
+                Alarm(code: .nodeCutOff, node: id, text: "Node \(id) is cut off from the other nodes.", advice: advice))
+            rest.removeAll(where: isOwn)
+        }
+        return alarms + rest.map { Alarm(code: .linkBroken, text: $0.text, advice: $0.advice) }
     }
 
     /// The alarm of a node without a leader. Without a majority, it cannot know whether the others have one.
@@ -73,7 +88,7 @@ package struct ClusterReports {
         let advice =
             member.isConnected
             ? "It is connected, so it hangs, is overloaded, or its network has just failed. Read its log."
-            : "Start it, or check the network." + (leader == nil ? "" : removal)
+            : "It is down or cut off. Start it, or check the network." + (leader == nil ? "" : removal)
         let text = "Node \(id) does not answer" + (leader == nil ? " node \(collector)." : ".")
         return Alarm(code: .nodeDown, node: id, text: text, advice: advice)
     }

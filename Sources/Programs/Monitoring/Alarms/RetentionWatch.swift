@@ -130,7 +130,7 @@ extension AdminHandler {
 }
 
 extension RetentionFinding {
-    fileprivate var forecast: String {
+    var forecast: String {
         if bytesLeft == 0 || timeLeft.map({ $0 < .seconds(1) }) == true {
             return "Group '\(group)' loses records of topic '\(topic)' now: retention has reached its unread records."
         }

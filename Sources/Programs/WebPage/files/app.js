@@ -2,13 +2,14 @@
 
 import { poll, redraw, setToken, start, token, user } from "./api.js";
 import { channelsView, connectionsView } from "./connections.js";
+import { doctorView } from "./doctor.js";
 import { h, patch } from "./dom.js";
 import { exchangesView, exchangeView } from "./exchanges.js";
 import { brief, clock, sentence } from "./format.js";
 import { groupsView, groupView } from "./groups.js";
 import { icon } from "./icons.js";
 import { limitsView } from "./limits.js";
-import { lastSeen, overviewView, remember, toneOf } from "./overview.js";
+import { eventsView, lastSeen, overviewView, remember, toneOf } from "./overview.js";
 import { button, empty, loaded, notice, state } from "./parts.js";
 import { mutedView, policiesView, vhostsView } from "./policies.js";
 import { askForToken, askToLogIn, hasAdminToken, toast, unlockButtons } from "./question.js";
@@ -22,7 +23,7 @@ import { waitingView } from "./waiting.js";
 
 // Entries of the navigation, each with its views.
 const SECTIONS = [
-  { id: "overview", label: "Overview", views: { overview: overviewView, trouble: troubleView } },
+  { id: "overview", label: "Overview", views: { overview: overviewView, trouble: troubleView, events: eventsView } },
   { id: "topics", label: "Topics", views: { topics: topicsView, topic: topicView } },
   {
     id: "queues", label: "Queues",
@@ -38,6 +39,7 @@ const SECTIONS = [
     views: { connections: connectionsView, channels: channelsView, users: usersView, limits: limitsView },
   },
   { id: "trace", label: "Trace", views: { trace: traceView } },
+  { id: "doctor", label: "Doctor", views: { doctor: doctorView } },
 ];
 
 const root = document.documentElement;

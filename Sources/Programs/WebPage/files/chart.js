@@ -29,7 +29,8 @@ export function growth(lists, column, divisor) {
   for (const samples of lists) {
     samples.slice(1).forEach((sample, index) => {
       const grown = (at) => sample[at] - samples[index][at];
-      if (grown(0) <= 0) return;
+      // A counter decreases when its node restarts.
+      if (grown(0) <= 0 || grown(column) < 0) return;
       const [total, count] = sums.get(sample[0]) ?? [0, 0];
       sums.set(sample[0],
         divisor ? [total + grown(column), count + grown(divisor)] : [total + 1000 * grown(column) / grown(0), 1]);

@@ -34,6 +34,7 @@ function columns({ time, connections }) {
     const name = printable(row.client || "no name");
     const isRepeated = connections[index - 1]?.client === row.client;
     return [isRepeated ? h("span.muted.repeated", name) : h("strong", name),
+      row.risks.flatMap((risk) => [" ", badge(risk, "warning")]),
       h("p.muted.narrow-only", `${protocol(row)[0]} · node ${row.node}`)];
   };
   return [

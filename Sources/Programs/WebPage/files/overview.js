@@ -9,7 +9,9 @@ import {
 } from "./format.js";
 import { groupColumns } from "./groups.js";
 import { icon } from "./icons.js";
-import { amount, badge, button, card, counter, empty, facts, muted, state, table } from "./parts.js";
+import {
+  amount, badge, button, card, counter, empty, facts, heading, loaded, muted, notice, parent, state, table,
+} from "./parts.js";
 import { queueColumns, queueKey } from "./queues.js";
 import { exchangeLink, link, queueLink } from "./route.js";
 import { waitingFigures } from "./waiting.js";
@@ -72,9 +74,10 @@ function lastBackup({ backup }) {
 }
 
 /** The node's advice has commands in single quotes. */
-const withCommands = (text) => text.split(/'(holdfast [^']*)'/).map((part, at) => (at % 2 ? h("code", part) : part));
+export const withCommands = (text) =>
+  text.split(/'(holdfast [^']*)'/).map((part, at) => (at % 2 ? h("code", part) : part));
 
-function subjectLink(subject) {
+export function subjectLink(subject) {
   const { kind, name } = subject;
   const transaction = link("waiting", { tab: "transactions" });
   const address = { queue: queueLink(subject), exchange: name && exchangeLink(subject), transaction }[kind]
@@ -97,9 +100,26 @@ function verdict(overview) {
   return h("section.notice.verdict", { class: toneOf(overview) },
     h("header", icon(toneOf(overview)),
       h("div", h("h1", { "aria-live": "polite" }, summary),
-        h("p.muted", leadership(overview) + lastBackup(overview)))),
+        h("p.muted", leadership(overview) + lastBackup(overview), " ",
+          h("a", { href: link("events") }, "Recent alarms and elections")))),
     h("ul.alarms", alarms.map((one) => row(one, false)), incidents.map((one) => row(one, true))));
 }
+
+const span = ({ time, ended }) => (ended === null ? badge("active", "warning") : ended > time && age(ended - time));
+
+export const eventsView = () => [
+  heading({ title: "Recent alarms and elections", above: parent("overview", "Overview") }),
+  loaded(poll("events"), ({ events, missing }) => [
+    missing.length > 0
+      && notice("warning", "Some events may be missing.", `No answer from node ${missing.join(", ")}.`),
+    h("section.card", table([
+      { title: "Began", cell: ({ time }) => recent(time).split(".")[0] },
+      { title: "Duration", cell: span },
+      { title: "Code", wide: true, cell: ({ code }) => badge(code) },
+      { title: "Event", look: "name", cell: ({ text }) => printable(text) },
+    ], events)),
+  ]),
+];
 
 function charts(overview) {
   const { messagesIn, messagesOut, bytesIn, bytesOut, latency } = remember(overview);

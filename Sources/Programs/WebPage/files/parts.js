@@ -51,7 +51,7 @@ export const figures = (...pairs) =>
 const ACCOUNT_PARTS = [["Done", "done"], ["Waiting", "waiting"], ["In flight", "inFlight"], ["Retrying", "retrying"],
   ["Becoming dead letters", "deadPending"], ["Waiting for room", "waitingForRoom"], ["Dead", "dead"],
   ["Dropped", "dropped"], ["Missed", "missed"], ["Skipped", "skipped"], ["Unverified", "unverified"],
-  ["Refused, not stored", "refused"]];
+  ["Auto-acked", "autoAcked"], ["Refused, not stored", "refused"]];
 
 /** The account of a queue or a group, without the figures that are 0. */
 export const accountCard = ({ account }) => card("Account", state(account.text, account.level),

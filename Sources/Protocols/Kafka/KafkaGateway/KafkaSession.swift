@@ -283,6 +283,10 @@ package final class KafkaSession: ClientSession {
                 into: &writer, version: 0, correlationId: header.correlationId)
             return respond(writer.finish())
         }
+        if case .unsupportedVersion(let header) = error {
+            if link.summary.name == nil { link.summary.setName(header.clientIdText) }
+            link.note(.refusedVersion)
+        }
         link.close(reason: error.description)
     }
 

@@ -8,6 +8,7 @@ package struct ClientSummary {
     package private(set) var name: ByteString?
     package internal(set) var receivedBytes = 0
     package internal(set) var sentBytes = 0
+    package internal(set) var risks: [ClientRisk] = []
 
     init(openedAt: Int64) { self.openedAt = openedAt }
 

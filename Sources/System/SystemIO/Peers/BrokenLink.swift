@@ -37,6 +37,18 @@ package struct BrokenLink: Equatable, Sendable {
         }
     }
 
+    /// Whether `links` separate a node from at least two nodes, and from all that are `reachable`.
+    package static func isolate(_ node: Int64, from reachable: [Int64], in links: [BrokenLink]) -> Bool {
+        let directions = links.flatMap {
+            [($0.sender, $0.receiver)] + ($0.isBothWays ? [($0.receiver, $0.sender)] : [])
+        }
+        let receivers = directions.filter { $0.0 == node }.map(\.1)
+        let senders = directions.filter { $0.1 == node }.map(\.0)
+        return [receivers, senders].contains { peers in
+            peers.count >= 2 && reachable.allSatisfy { $0 == node || peers.contains($0) }
+        }
+    }
+
     package var text: String {
         let ends = isBothWays ? "between nodes \(sender) and \(receiver)" : "from node \(sender) to node \(receiver)"
         return "The link \(ends) is broken."

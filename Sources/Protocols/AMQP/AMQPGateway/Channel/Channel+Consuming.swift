@@ -38,6 +38,7 @@ extension Channel {
             }
             consumerOptions.priority = priority
         }
+        if !consumerOptions.acknowledges { session.link.note(.autoAck, at: .queue(queue)) }
         subscribe(to: queue, tag, consumerOptions, noWait: noWait)
     }
 
@@ -110,6 +111,7 @@ extension Channel {
         var options = ConsumerOptions()
         options.acknowledges = acknowledges
         options.maximumPropertyBytes = session.maximumPropertyBytes
+        if !acknowledges { session.link.note(.autoAck, at: .queue(queue)) }
         request(.get(queue, options), respondToGet)
     }
 

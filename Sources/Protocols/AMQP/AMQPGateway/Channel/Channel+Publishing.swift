@@ -80,6 +80,10 @@ extension Channel {
         guard let head = dropIncoming(), let bytes = head.properties else { return }
         var routable = RoutableMessage(
             QueueMessage(exchange: head.exchange, routingKey: head.key, properties: bytes, body: body))
+        if confirmed == nil, transaction == nil, !Self.isReply(routable.message) {
+            session.link.note(
+                .noConfirms, at: head.exchange.isEmpty ? .queue(named(head.key)) : .exchange(named(head.exchange)))
+        }
         guard MessageProperties.areOpaque(bytes), transaction == nil, !gateway.settings.isSpool,
             !Self.isReply(routable.message)
         else { return try publishDecoding(routable.message, isMandatory: head.isMandatory) }

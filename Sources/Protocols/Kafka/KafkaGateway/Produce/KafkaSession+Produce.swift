@@ -12,6 +12,7 @@ extension KafkaSession {
     /// allow it, `acks=1` waits only for the leader's disk. With `acks=0` there is no response, but an error closes the
     /// connection.
     func produce(_ header: KafkaRequestHeader, _ request: ProduceRequest, frame: ByteSlice) {
+        if request.acks == 0 { link.note(.acksZero, at: request.firstTarget) }
         if let code = refusal(of: request) { return refuse(header, request, code) }
         var transaction: Grant?
         if let name = request.transactionalId {
@@ -33,6 +34,7 @@ extension KafkaSession {
             if request.transactionalId != nil, result.hasError { return confirm(header, request, result.response) }
             return respond(header, result.response)
         }
+        if request.acks == 1, !task.write.isUpgraded { link.note(.leaderAcks, at: request.firstTarget) }
         responses.add(condition, result)
         writes.wait(for: condition)
     }
@@ -103,6 +105,7 @@ extension KafkaSession {
         _ partition: Int32, _ code: KafkaErrorCode, message: String? = nil
     ) -> ProduceResponse.Partition {
         gateway.metrics.produceErrors += 1
+        if code == .unsupportedForMessageFormat { link.note(.refusedVersion) }
         if code == .kafkaStorageError { gateway.metrics.refusedForSpace += 1 }
         // With a message, the code stands for `originalInTransaction`.
         if code == .notEnoughReplicas, message == nil { gateway.metrics.notEnoughReplicas += 1 }
@@ -198,6 +201,12 @@ extension BrokerError {
             [Int32(clamping: index)]
         default: []
         }
+    }
+}
+
+extension ProduceRequest {
+    fileprivate var firstTarget: ClientRisk.Target? {
+        topics.first.map { .topic($0.nameText.clipped(to: QueueName.maximumTopicLength)) }
     }
 }
 

@@ -94,6 +94,7 @@ final class Sends {
         if topic == .template || topic == .parked {
             throw RocketMQError(.noPermission, "topic \(topic.name) takes no messages from clients")
         }
+        if request.responder.isOneway { session.link.note(.oneway, at: .topic(topic.storedName)) }
         // After a refusal, the client's retry at another node makes no duplicate. A oneway send has no retry.
         if gateway.isStopping, !request.responder.isOneway { throw .unavailable("the node stops") }
         if !request.responder.isOneway { try request.refuseIfLate() }

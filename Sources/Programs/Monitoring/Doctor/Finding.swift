@@ -1,0 +1,148 @@
+import HoldfastAdminCore
+import HoldfastBytes
+import HoldfastGatewayCore
+
+/// One way in which a cluster can lose messages, or has lost them. Findings do not change the cluster's health.
+package struct Finding: JSONConvertible {
+    /// Sections of the handbook's page "Where messages get lost".
+    enum Place: String, CaseIterable {
+        case producer = "At the producer"
+        case sync = "Before the sync"
+        case disk = "With a disk"
+        case retention = "By retention"
+        case consumer = "At the consumer"
+        case cluster = "With the whole cluster"
+
+        /// Risks at this place that a broker cannot see.
+        var blindSpot: String {
+            switch self {
+            case .producer: "Whether producers check each result, and send again after an error."
+            case .sync: "Whether the disks keep synced data through a power failure."
+            case .disk: "Whether the nodes share a disk, a host or a power supply."
+            case .retention: "Readers that commit no offsets, and the expiration of single messages before it is due."
+            case .consumer:
+                "Kafka's auto-commit (enable.auto.commit), and any ack that is sent before the work is done."
+            case .cluster: "Whether producers keep their messages during an outage, and whether backups are off site."
+            }
+        }
+    }
+
+    package enum Code: String, CaseIterable {
+        case acksZero = "acks-0"
+        case noConfirms = "no-confirms"
+        case oneway
+        case refusedVersion = "refused-version"
+        case discarded, unroutable
+        case asyncFlush = "async-flush"
+        case volatileData = "volatile-data"
+        case leaderAcks = "leader-acks"
+        case tooFewNodes = "too-few-nodes"
+        case queueDrops = "queue-drops"
+        case nearRetention = "near-retention"
+        case missed
+        case autoAck = "auto-ack"
+        case skipped
+        case noBackup = "no-backup"
+
+        var place: Place {
+            switch self {
+            case .acksZero, .noConfirms, .oneway, .refusedVersion, .discarded, .unroutable: .producer
+            case .asyncFlush, .volatileData: .sync
+            case .leaderAcks, .tooFewNodes: .disk
+            case .queueDrops, .nearRetention, .missed: .retention
+            case .autoAck, .skipped: .consumer
+            case .noBackup: .cluster
+            }
+        }
+    }
+
+    let code: Code
+    var subject: Alarm.Subject?
+    /// Name that the client gives itself; nil if the finding is about no client.
+    var client: ByteString?
+    let text: String
+    let fix: String
+    /// Number of messages that are already lost; nil if the broker cannot know it.
+    var lost: Int64?
+    /// Number of the queue's messages that went to auto-ack consumers; nil for other codes.
+    var autoAcked: Int64?
+
+    package var jsonValue: JSONValue {
+        let document: Document = [
+            "code": code.rawValue, "place": code.place.rawValue, "subject": subject?.document, "client": client,
+            "text": text, "fix": fix, "lost": lost, "autoAcked": autoAcked,
+        ]
+        return document.jsonValue
+    }
+}
+
+extension Finding {
+    /// Decodes the finding of another node; nil if this build lacks its code.
+    init?(decoding value: JSONValue) {
+        guard let code = value["code"]?.text.flatMap(Code.init) else { return nil }
+        self.init(
+            code: code, subject: value["subject"].flatMap(Alarm.Subject.init(decoding:)),
+            client: value["client"]?.name?.unescaped, text: value["text"]?.text ?? "", fix: value["fix"]?.text ?? "",
+            lost: value["lost"]?.int)
+    }
+
+    init(_ code: Code, _ alarm: Alarm, lost: Int64? = nil) {
+        self.init(code: code, subject: alarm.subject, text: alarm.text, fix: alarm.advice, lost: lost)
+    }
+
+    init(_ client: RiskyClient) {
+        let subject: Alarm.Subject? =
+            switch client.risk.target {
+            case .topic(let name): .init(kind: .topic, name: name)
+            case .queue(let name): .init(queue: name)
+            case .exchange(let name): .init(exchange: name)
+            case nil: nil
+            }
+        let (code, behaviour, fix) = client.risk.kind.description
+        let title = client.name.isEmpty ? "A client without a name" : "Client '\(client.name.escaped)'"
+        let target = subject.map { " \(code == .autoAck ? "from" : "to") \($0.label)" } ?? ""
+        let text = "\(title) (\(client.user.abbreviated.escaped) at \(client.host.escaped)) \(behaviour)\(target)."
+        self.init(code: code, subject: subject, client: client.name, text: text, fix: fix)
+    }
+}
+
+extension ClientRisk.Kind {
+    package var description: (code: Finding.Code, behaviour: String, fix: String) {
+        switch self {
+        case .acksZero: (.acksZero, "sends with acks=0", "Set acks=all.")
+        case .leaderAcks:
+            (
+                .leaderAcks, "waits only for the leader's disk when it sends",
+                "Set acks=all, or remove the topic's setting holdfast.acks.leader=allow."
+            )
+        case .noConfirms: (.noConfirms, "publishes without confirms", "Turn on publisher confirms (confirm.select).")
+        case .oneway: (.oneway, "sends oneway", "Use a synchronous send, and wait for SEND_OK.")
+        case .refusedVersion:
+            (
+                .refusedVersion, "sends requests that are refused for their version",
+                "Upgrade its library, or set its protocol version to Kafka 0.11 or later."
+            )
+        case .autoAck: (.autoAck, "consumes with auto-ack", "Turn off auto-ack (no-ack), and ack after the work.")
+        }
+    }
+}
+
+/// Findings without duplicates. Each code has a limit of its own, so that a frequent risk hides no other.
+struct FindingList {
+    static let maximumPerCode = 100
+
+    private var byCode: [Finding.Code: [Finding]] = [:]
+    /// Whether findings were left out.
+    var isCut = false
+
+    var all: [Finding] { Finding.Code.allCases.flatMap { (byCode[$0] ?? []).sorted { $0.text < $1.text } } }
+
+    mutating func add(_ finding: Finding) {
+        if byCode[finding.code]?.contains(where: { $0.text == finding.text }) == true { return }
+        if byCode[finding.code]?.count == Self.maximumPerCode {
+            isCut = true
+        } else {
+            byCode[finding.code, default: []].append(finding)
+        }
+    }
+}

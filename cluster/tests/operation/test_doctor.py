@@ -1,0 +1,235 @@
+"""holdfast doctor, skipped records, backlogs and the recent past, with real clients."""
+
+import json
+import re
+from contextlib import ExitStack, closing
+
+import pika
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
+
+import wire
+from api_client import Api
+from browser import chromium
+from clusters import delete_checked, follower, kafka_ports
+from commands import allow, holdfast, tool
+from keys import admin_token
+from nodes import ephemeral_cluster, require_binary, wait_until
+from page_tab import Tab
+from port_blocks import next_offset
+from rocketmq_clients import NEW
+
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("doctor")]
+SECONDS = 60
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    options = ("--group-rebalance-delay-ms", "0")
+    cluster = ephemeral_cluster("test-doctor", next_offset(), require_binary(), serve_options=options)
+    yield cluster
+    delete_checked(cluster)
+
+
+@pytest.fixture
+def api(cluster):
+    return Api(follower(cluster), admin_token(cluster))
+
+
+def create(cluster, name, *settings):
+    holdfast(cluster, "topic", "create", name, "--partitions", 1, "--bootstrap", cluster.bootstrap,
+             *(word for setting in settings for word in ("--config", setting)))
+
+
+def produce(cluster, name, count, partition=0):
+    assert wire.produce_to_leader(kafka_ports(cluster), name, partition, wire.batch([b"x" * 100] * count))[0] == 0
+
+
+def consumer(cluster, group, **settings):
+    return closing(Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "enable.auto.commit": False,
+                             "enable.partition.eof": True, "fetch.wait.max.ms": 20, **settings}))
+
+
+def commit(cluster, name, offset):
+    with consumer(cluster, name) as client:
+        client.commit(offsets=[TopicPartition(name, 0, offset)], asynchronous=False)
+
+
+def connect(node, name):
+    return pika.BlockingConnection(
+        pika.ConnectionParameters(node.host, node.amqp_port, heartbeat=0, client_properties={"connection_name": name}))
+
+
+def doctor(cluster, node, *flags, code=1):
+    """The findings, by their code and the name of their subject or client."""
+    found = json.loads(holdfast(cluster, "doctor", "--json", "--admin", node.admin, *flags, code=code))["findings"]
+    return {(one["code"], one["subject"]["name"] if one["subject"] else one["client"]): one for one in found}
+
+
+def use_kafka(cluster):
+    """Returns the producers, so that they stay connected."""
+    producers = []
+    for name, acks, settings in [
+            ("unsafe-0", 0, []), ("unsafe-1", 1, ["holdfast.acks.leader=allow"]), ("safe-1", 1, []),
+            ("safe-all", -1, ["holdfast.acks.leader=allow"]), ("unsafe-flush", -1, ["holdfast.flush=async"])]:
+        create(cluster, name, *settings)
+        producers.append(Producer({"bootstrap.servers": cluster.bootstrap, "client.id": name, "acks": acks}))
+        producers[-1].produce(name, b"x")
+        assert producers[-1].flush(SECONDS) == 0
+    old = Producer({"bootstrap.servers": cluster.bootstrap, "client.id": "unsafe-old", "api.version.request": False,
+                    "broker.version.fallback": "0.9.0", "message.timeout.ms": 2000, "log_level": 0})
+    old.produce("safe-all", b"x")
+    old.flush(SECONDS)
+    for name, offset in (("unsafe-reader", 0), ("safe-reader", 80)):
+        create(cluster, name, "retention.bytes=10000")
+        for _ in range(8):
+            produce(cluster, name, 10)
+        commit(cluster, name, offset)
+    return producers
+
+
+def use_amqp(cluster, stack):
+    safe = stack.enter_context(connect(cluster.node(1), "safe"))
+    channel, transaction = safe.channel(), safe.channel()
+    channel.confirm_delivery()
+    transaction.tx_select()
+    dead_letters = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "safe-jobs"}
+    for name, arguments in {
+            "safe-jobs": {}, "unsafe-jobs": {}, "unsafe-logs": {}, "unsafe-length": {"x-max-length": 1},
+            "safe-length": {"x-max-length": 1, **dead_letters}, "unsafe-ttl": {"x-message-ttl": 10**8},
+            "safe-refusing": {"x-max-length": 9, "x-overflow": "reject-publish"}}.items():
+        channel.queue_declare(name, durable=True, arguments=arguments)
+        for _ in range(3):
+            channel.basic_publish("", name, b"x")
+    transaction.basic_publish("", "safe-jobs", b"x")
+    transaction.tx_commit()
+    channel.queue_bind("safe-jobs", "amq.fanout")
+    for name, arguments in (("unsafe-exchange", {}), ("safe-exchange", {"alternate-exchange": "amq.fanout"})):
+        channel.exchange_declare(name, arguments=arguments)
+        channel.basic_publish(name, "nowhere", b"x")
+    channel.basic_ack(next(channel.consume("safe-jobs"))[0].delivery_tag)
+    next(stack.enter_context(connect(cluster.node(2), "worker")).channel().consume("unsafe-jobs", auto_ack=True))
+    with connect(cluster.node(3), "script") as script:
+        script.channel().basic_publish("", "unsafe-logs", b"x")
+
+
+@pytest.mark.long
+def test_doctor_names_each_unsafe_example_and_no_safe_one(new_cluster, rocketmq, scratch):
+    cluster = new_cluster()
+    api = Api(follower(cluster), admin_token(cluster))
+    assert set(doctor(cluster, api.node)) == {("no-backup", None)} and api("/overview")["health"] == "green"
+    holdfast(cluster, "backup", "--to", scratch / "backup", "--admin", cluster.admin)
+    assert doctor(cluster, api.node, code=0) == {}
+    expected = {("acks-0", "unsafe-0"), ("leader-acks", "unsafe-1"), ("async-flush", "unsafe-flush"),
+                ("refused-version", "unsafe-old"), ("near-retention", "unsafe-reader"), ("oneway", "unsafe-oneway"),
+                ("no-confirms", "unsafe-logs"), ("auto-ack", "unsafe-jobs"), ("unroutable", "unsafe-exchange"),
+                ("queue-drops", "unsafe-length"), ("queue-drops", "unsafe-ttl")}
+    with ExitStack() as stack:
+        stack.callback(use_kafka(cluster).clear)
+        use_amqp(cluster, stack)
+        sender = rocketmq.producer(NEW, api.node)
+        for name in ("safe-sync", "unsafe-oneway"):
+            create(cluster, name)
+            sender.send(name, "x")
+        sender.send("unsafe-oneway", *"xyz", method="send_oneway")
+        wait_until(lambda: expected <= set(doctor(cluster, api.node)), SECONDS, "all findings")
+        for node in cluster.nodes:
+            assert set(found := doctor(cluster, node)) == expected
+        assert (found["queue-drops", "unsafe-length"]["lost"], found["unroutable", "unsafe-exchange"]["lost"]) == (2, 1)
+        assert {"client": "worker", "autoAcked": 3}.items() <= found["auto-ack", "unsafe-jobs"].items()
+        assert {"done": 0, "autoAcked": 3, "stored": 3}.items() <= api("/queue", name="unsafe-jobs")["account"].items()
+        assert [alarm["code"] for alarm in api("/overview")["alarms"]] == ["retention-nears-group"]
+        assert ["acks-0"] in [row["risks"] for row in api("/connections")["connections"]]
+        assert "auto-commit" in holdfast(cluster, "doctor", "--admin", cluster.admin, code=1)
+        with chromium() as browser:
+            tab = Tab(browser)
+            tab.open(api.node, "doctor")
+            tab.sees(".finding", "unsafe-length", "2 lost")
+            tab.open(api.node, "events")
+            tab.sees("tr", "became leader")
+            assert not tab.problems
+
+
+def test_a_single_node_is_a_risk_and_a_user_sees_only_its_topics(new_cluster):
+    cluster = new_cluster(nodes=1, serve_options=("--authorization", "true", "--super-users", "User:ANONYMOUS"))
+    node = cluster.node(1)
+    assert set(doctor(cluster, node, "--ignore", "no-backup")) == {("too-few-nodes", None)}
+    for name in ("own", "foreign"):
+        create(cluster, name, "holdfast.flush=async")
+    tool(cluster, "user", "set", "eve", stdin="secret\n")
+    for resource in (["--cluster"], ["--topic", "own"]):
+        allow(cluster, "--user", "eve", "--operation", "describe", *resource)
+    findings = Api(node, login="eve:secret")("/doctor")["findings"]
+    assert [one["subject"]["name"] for one in findings if one["subject"]] == ["own"]
+
+
+def test_a_discarded_publish_is_a_loss_and_an_alarm(api):
+    with connect(api.node, "shipper") as shipper:
+        shipper.channel().basic_publish("missing", "", b"x")
+        api.until(lambda overview: "messages-discarded" in [one["code"] for one in overview["alarms"]], "/overview")
+    assert [one["lost"] for one in api("/doctor")["findings"] if one["code"] == "discarded"] == [1]
+
+
+def read_to_end(client, partitions):
+    """Returns the number of records before the ends of that many partitions."""
+    count = 0
+    while partitions:
+        is_end = client.poll(SECONDS).error() is not None
+        count, partitions = count + (not is_end), partitions - is_end
+    return count
+
+
+@pytest.mark.parametrize("story, reset, read, skipped", [
+    ("empty", "latest", 7, 0), ("quiet", "latest", 0, 7), ("quiet", "earliest", 10, 0), ("overtaken", "latest", 0, 5),
+    ("overtaken", "earliest", 5, 0), ("new group", "latest", 0, 0)])
+def test_a_group_reads_records_or_counts_them_as_skipped(cluster, api, topic, story, reset, read, skipped):
+    """Seven records arrive while the group is stopped. A quiet partition had three before the group's first commit."""
+    name, partition = topic(2), int(story != "overtaken")
+    if story == "quiet":
+        produce(cluster, name, 3, partition)
+    if story != "new group":
+        commit(cluster, name, 0)
+    produce(cluster, name, 7, partition)
+    if story == "overtaken":
+        admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+        admin.delete_records([TopicPartition(name, 0, 2)]).popitem()[1].result(SECONDS)
+    with consumer(cluster, name, **{"auto.offset.reset": reset}) as client:
+        client.subscribe([name])
+        assert read_to_end(client, 2) == read
+        produce(cluster, name, 1, partition)
+        client.commit(client.poll(SECONDS), asynchronous=False)
+    assert {"skipped": skipped, "unverified": 0, "waiting": 0}.items() <= api("/group", name=name)["account"].items()
+    if skipped:
+        def advice(overview):
+            return [one["advice"] for one in overview["alarms"] if one["code"] == "group-skipped"]
+
+        assert doctor(cluster, api.node)["skipped", name]["lost"] == skipped
+        command = re.search("'holdfast (.*?)'", advice(api.until(advice, "/overview"))[0])[1]
+        holdfast(cluster, *command.split(), "--bootstrap", cluster.bootstrap)
+        api.until(lambda group: (group["account"]["skipped"], group["lag"]) == (0, skipped + 1), "/group", name=name)
+        api.until(lambda overview: not advice(overview), "/overview")
+
+
+@pytest.mark.long
+def test_a_backlog_is_reported_and_the_past_outlasts_a_node(new_cluster):
+    cluster = new_cluster()
+    leader, api, name = cluster.leader(), Api(follower(cluster), admin_token(cluster)), "jobs"
+    with connect(leader, "slow") as connection:
+        channel = connection.channel()
+        channel.queue_declare(name)
+
+        def is_reported(overview):
+            for _ in range(10):
+                channel.basic_publish("", name, b"x")
+            channel.basic_get(name, auto_ack=True)
+            return any("faster than its consumers" in one["text"] for one in overview["incidents"])
+
+        api.until(is_reported, "/overview")
+    leader.kill()
+    (samples,) = (one["samples"] for one in api("/history")["nodes"] if one["node"] == leader.number)
+    assert samples[-1][1] > samples[0][1]
+    events = api.until(lambda answer: "node-down" in [one["code"] for one in answer["events"]], "/events")["events"]
+    elections = [one["text"] for one in events if one["code"] == "election"]
+    assert len(set(elections)) == len(elections) >= 2
+    assert elections[0] in holdfast(cluster, "alarm", "history", "--admin", api.node.admin)
