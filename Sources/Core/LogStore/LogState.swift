@@ -21,7 +21,7 @@ struct LogState: Equatable, Sendable {
     /// first.
     static let padding = ByteSlice([UInt8](repeating: 0, count: 4096 - slotSize))
     static let magic: UInt32 = 0x4846_7631
-    static let version: UInt32 = 4
+    static let version: UInt32 = 5
     static let maximumTruncations = 32
     static let maximumLaterMembers = 16
 

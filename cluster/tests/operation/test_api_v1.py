@@ -73,7 +73,7 @@ def test_the_description_names_exactly_the_routes_and_each_has_a_test(api):
     for name in ("amqp/test_definitions.py", "amqp/test_policies.py", "operation/test_page_amqp.py",
                  "operation/test_share_operation.py", "operation/test_nightly_backups.py",
                  "operation/test_restore_topic.py", "operation/test_retention_and_transactions.py",
-                 "security/test_logins_and_audit.py"):
+                 "operation/test_doctor.py", "security/test_logins_and_audit.py"):
         source += (own.parents[1] / name).read_text()
     assert not [path for path in served if not re.search(rf'(api\(|, )"{path}"', source)]
 

@@ -8,7 +8,10 @@ import pika
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
+from kafka import KafkaProducer
+from kafka.errors import KafkaError
 
+import remoting
 import wire
 from api_client import Api
 from browser import chromium
@@ -77,10 +80,10 @@ def use_kafka(cluster):
         producers.append(Producer({"bootstrap.servers": cluster.bootstrap, "client.id": name, "acks": acks}))
         producers[-1].produce(name, b"x")
         assert producers[-1].flush(SECONDS) == 0
-    old = Producer({"bootstrap.servers": cluster.bootstrap, "client.id": "unsafe-old", "api.version.request": False,
-                    "broker.version.fallback": "0.9.0", "message.timeout.ms": 2000, "log_level": 0})
-    old.produce("safe-all", b"x")
-    old.flush(SECONDS)
+    old = KafkaProducer(bootstrap_servers=cluster.bootstrap.split(","), client_id="unsafe-old", api_version=(0, 10, 0),
+                        enable_idempotence=False, retries=0)
+    with closing(old), pytest.raises(KafkaError):
+        old.send("safe-all", b"x").get(SECONDS)
     for name, offset in (("unsafe-reader", 0), ("safe-reader", 80)):
         create(cluster, name, "retention.bytes=10000")
         for _ in range(8):
@@ -132,7 +135,9 @@ def test_doctor_names_each_unsafe_example_and_no_safe_one(new_cluster, rocketmq,
         for name in ("safe-sync", "unsafe-oneway"):
             create(cluster, name)
             sender.send(name, "x")
-        sender.send("unsafe-oneway", *"xyz", method="send_oneway")
+        # RocketMQ's Python packages do not mark their oneway sends, so this request is made by hand.
+        marked = stack.enter_context(remoting.Connection(api.node.rocketmq_port))
+        marked.begin(remoting.SEND, remoting.send_fields("unsafe-oneway"), b"x", flag=remoting.ONEWAY)
         wait_until(lambda: expected <= set(doctor(cluster, api.node)), SECONDS, "all findings")
         for node in cluster.nodes:
             assert set(found := doctor(cluster, node)) == expected
@@ -193,7 +198,8 @@ def test_a_group_reads_records_or_counts_them_as_skipped(cluster, api, topic, st
     produce(cluster, name, 7, partition)
     if story == "overtaken":
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-        admin.delete_records([TopicPartition(name, 0, 2)]).popitem()[1].result(SECONDS)
+        (deletion,) = admin.delete_records([TopicPartition(name, 0, 2)]).values()
+        deletion.result(SECONDS)
     with consumer(cluster, name, **{"auto.offset.reset": reset}) as client:
         client.subscribe([name])
         assert read_to_end(client, 2) == read
@@ -209,6 +215,19 @@ def test_a_group_reads_records_or_counts_them_as_skipped(cluster, api, topic, st
         holdfast(cluster, *command.split(), "--bootstrap", cluster.bootstrap)
         api.until(lambda group: (group["account"]["skipped"], group["lag"]) == (0, skipped + 1), "/group", name=name)
         api.until(lambda overview: not advice(overview), "/overview")
+
+
+def test_records_are_unverified_if_another_leader_saw_the_consumer_begin(cluster, api, topic):
+    name = topic(2)
+    produce(cluster, name, 3, 1)
+    commit(cluster, name, 0)
+    produce(cluster, name, 7, 1)
+    with consumer(cluster, name) as client:
+        client.subscribe([name])
+        assert read_to_end(client, 2) == 0
+        cluster.change("transfer", "--to", api.node.number)
+        client.commit(offsets=[TopicPartition(name, 1, 10)], asynchronous=False)
+    assert {"done": 3, "skipped": 0, "unverified": 7}.items() <= api("/group", name=name)["account"].items()
 
 
 @pytest.mark.long

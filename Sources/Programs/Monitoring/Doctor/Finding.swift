@@ -16,7 +16,9 @@ package struct Finding: JSONConvertible {
         /// Risks at this place that a broker cannot see.
         var blindSpot: String {
             switch self {
-            case .producer: "Whether producers check each result, and send again after an error."
+            case .producer:
+                "Whether producers check each result, and send again after an error. "
+                    + "The oneway sends of RocketMQ's C++ and Python clients look like ordinary sends."
             case .sync: "Whether the disks keep synced data through a power failure."
             case .disk: "Whether the nodes share a disk, a host or a power supply."
             case .retention: "Readers that commit no offsets, and the expiration of single messages before it is due."

@@ -16,7 +16,7 @@ const place = ({ name, unseen }, findings) => card(name,
   findings.map(finding), h("div.finding.muted", h("p", "A broker cannot see"), h("p", unseen)));
 
 export const doctorView = () => [
-  heading({ title: "Doctor", below: "Where messages can get lost. A risk does not change the cluster's health" }),
+  heading({ title: "Doctor", below: "Where messages can get lost, and how to prevent it" }),
   loaded(poll("doctor"), ({ places, findings, missing, cut }) => [
     missing.length > 0
       && notice("warning", "Some clients are not checked.", `No answer from node ${missing.join(", ")}.`),
