@@ -25,7 +25,7 @@ HEARTBEAT = struct.pack(">BI5Q", 7, 0, 1 << 20, 0, 0, 0, 0)
 
 
 def frame(kind, body):
-    return b"HFPL" + struct.pack(">BH", kind, 11) + body
+    return b"HFPL" + struct.pack(">BH", kind, 12) + body
 
 
 def ask(link, sent=None):

@@ -119,7 +119,7 @@ struct PolicyTests {
         try grow(steps: 5)
         #expect(try rig.manager.incidents(limit: 5) == [.growingQueue(QueueName(host: "/", name: "grows"), count: 9)])
         try rig.settle([try rig.get("grows")], .ack)
-        #expect(try rig.manager.incidents(limit: 5).isEmpty)
+        #expect(try rig.manager.incidents(limit: 5) == [.slowConsumers(QueueName(host: "/", name: "grows"), count: 8)])
     }
 
     @Test func oneHungConsumerAmongBusyOnesIsAnIncident() throws {
