@@ -97,11 +97,15 @@ def test_the_steps_of_the_handbook(secured, api, scratch, monkeypatch):
     for line in re.findall(r"^holdfast (.*)", PAGE.read_text(), re.MULTILINE):
         holdfast(secured, *shlex.split(line), "--admin", api.node.admin)
         assert (listed(api, "app") is None) == ("--dry-run" in line)
+        if line.startswith("exchange bind"):
+            shovel = json.loads(re.search(r"'({.*?})'", PAGE.read_text(), re.DOTALL)[1])
+            assert not shovel.keys() & {"dest-queue", "dest-exchange-key"}, "these replace the routing key"
+            with connect(api, "app", "shop") as client:
+                client.publish("order.paid", b"as a shovel does", exchange=shovel["dest-exchange"], user_id="ann")
     back = json.loads(Path("back.json").read_text())
     assert Path("back.json").stat().st_mode & 0o077 == 0
     assert all(row in back[section] for section in definitions.keys() - {"vhosts"} for row in definitions[section])
     with connect(api, "app", "shop") as client:
-        client.publish("orders", b"as a shovel does")
         assert load(api, definitions) == load(api, back) == 0
         client.channel.queue_declare("orders", durable=True)
         client.publish("orders", b"switched", exchange="events")
