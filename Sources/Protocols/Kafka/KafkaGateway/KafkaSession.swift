@@ -30,6 +30,10 @@ package final class KafkaSession: ClientSession {
     var redirects = RedirectHistory()
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
+    /// The same for a FindCoordinator response.
+    var hasReportedNoCoordinator = false
+    /// Whether the next frame is a SASL message without a request header, as after version 0 of SaslHandshake.
+    var expectsBareSasl = false
     /// Last group whose offsets this connection has set without being a member, and when that was logged.
     var auditedCommit = (group: ByteString(), time: Instant.zero)
     /// Parts of the state that a held request needs, and that earlier requests may still change. Empty if none is held.
@@ -71,6 +75,7 @@ package final class KafkaSession: ClientSession {
     }
 
     package func receive(_ frame: ByteSlice) {
+        if expectsBareSasl { return authenticate(bare: frame) }
         var body = exchange(&gateway.spareProduce, with: ProduceRequest())
         do {
             if let header = try KafkaRequest.decodeProduce(frame: frame, into: &body) {

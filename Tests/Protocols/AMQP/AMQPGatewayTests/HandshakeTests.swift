@@ -113,6 +113,12 @@ struct HandshakeTests {
         #expect(slow.socket.closeReason?.contains("handshake") == true && quick.socket.closeReason == nil)
     }
 
+    @Test func theHeaderOfVersion09IsServed() throws {
+        let header = ByteSlice(Array("AMQP".utf8) + [1, 1, 0, 9])
+        let replies = try AMQPCluster().dial().call(header, ByteSlice.login().dropFirst(header.count), .opening())
+        #expect(replies.last?.method == .channelOpenOk)
+    }
+
     @Test func aClientOfAnotherProtocolGetsOurHeader() throws {
         let client = try AMQPCluster().dial()
         client.send(ByteSlice(utf8: "GET / HTTP/1.1\r\n"))

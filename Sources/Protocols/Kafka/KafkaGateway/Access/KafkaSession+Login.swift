@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
+import HoldfastNode
 
 /// SASL login (KIP-43, KIP-152): SaslHandshake chooses the mechanism, and SaslAuthenticate carries each SASL message.
 extension KafkaSession {
@@ -15,11 +16,29 @@ extension KafkaSession {
             return
         }
         var response = SaslHandshakeResponse.with { $0.mechanisms = LoginMechanism.names }
-        // In version 0, SASL messages follow without request headers. No recent client uses it, so it is refused.
-        if isKnown, header.apiVersion >= 1 { return respond(header, response) }
-        response.errorCode = header.apiVersion >= 1 ? .unsupportedSaslMechanism : .unsupportedVersion
+        expectsBareSasl = isKnown && header.apiVersion == 0
+        if isKnown { return respond(header, response) }
+        response.errorCode = .unsupportedSaslMechanism
         respond(header, response)
-        link.close(reason: "SASL mechanism \(request.mechanism) is not served in version \(header.apiVersion)")
+        link.close(reason: "SASL mechanism \(request.mechanism) is not served")
+    }
+
+    /// Handles a SASL message after version 0 of the handshake. That form has no error codes, so a refused client only
+    /// sees its connection close.
+    func authenticate(bare message: ByteSlice) {
+        let ticket = reserve(holding: 0)
+        link.authenticate(message) { [self] result in
+            switch result {
+            case .challenge(let reply), .accepted(let reply):
+                expectsBareSasl = link.mustLogIn
+                var writer = ByteWriter()
+                writer.uint32(UInt32(reply.count))
+                writer.bytes(reply)
+                fill(ticket, [.memory(writer.finish())])
+            case .refused: break
+            case .illegalState: link.close(reason: "the client has sent a SASL message out of turn")
+            }
+        }
     }
 
     func saslAuthenticate(_ header: KafkaRequestHeader, _ request: SaslAuthenticateRequest) {

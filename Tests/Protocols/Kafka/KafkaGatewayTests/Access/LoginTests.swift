@@ -117,6 +117,26 @@ struct LoginTests {
         }
     }
 
+    @Test func afterHandshakeVersion0SaslMessagesHaveNoHeaders() throws {
+        let cluster = try TestCluster.ready()
+        #expect(try setPassword(try cluster.connect(), "alice", "secret") == .none)
+        func begin(_ mechanism: ByteString, _ message: String) throws -> TestClient {
+            let client = try cluster.connect(by: Self.door)
+            try client.send(SaslHandshakeRequest.with { $0.mechanism = mechanism }, version: 0)
+            cluster.settle()
+            #expect(try client.receive(SaslHandshakeResponse.self).errorCode == .none)
+            client.connection.deliver(ByteSlice(utf8: message))
+            cluster.run(milliseconds: 200)
+            return client
+        }
+        let client = try begin("PLAIN", "\0alice\0secret")
+        #expect(client.connection.takeFrame()?.isEmpty == true)
+        #expect(try client.call(MetadataRequest(topics: []), as: MetadataResponse.self).brokers.count == 1)
+        let refused = try begin("PLAIN", "\0alice\0guess").connection
+        #expect(refused.isSilent && refused.closeReason == "the login was refused")
+        #expect(try begin("SCRAM-SHA-512", "n,,n=alice,r=abc").connection.takeFrame()?.text.hasPrefix("r=abc") == true)
+    }
+
     @Test func anUnknownUserGetsAChallengeLikeAKnownOne() throws {
         func salts(secret: String) throws -> [String] {
             let cluster = try TestCluster.ready(clients: { $0.access.mockSaltSecret = ByteSlice(utf8: secret) })

@@ -25,6 +25,9 @@ final class TestConnection: ClientConnection {
     func send(_ pieces: [StoredBytes]) {
         for piece in pieces {
             switch piece {
+            // A bare SASL message may be empty, which the assembler refuses.
+            case .memory(let slice) where assembler.bufferedBytes == 0 && slice == ByteSlice([0, 0, 0, 0]):
+                frames.append(.empty)
             case .memory(let slice): assembler.append(slice)
             case .file(let file, let offset, let length):
                 do {
