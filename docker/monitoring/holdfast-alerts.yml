@@ -173,6 +173,14 @@ groups:
           description: "Publishers without confirms may have lost messages: no leader, low disks or a quota."
           runbook: "Run/Trouble.md#other-alerts"
 
+      - alert: HoldfastMessagesDiscarded
+        expr: increase(holdfast_discarded_messages_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has discarded {{ $labels.kind }} messages"
+          description: "Their producers do not know. Use publisher confirms, acks=all or synchronous sends."
+          runbook: "Run/Trouble.md#other-alerts"
+
       - alert: HoldfastGroupMakesDeadLetters
         expr: max by (job, group) (delta(holdfast_group_dead_letters[15m])) > 0
         labels: {severity: info}

@@ -39,8 +39,10 @@ extension QueueManager {
 
     /// Removes a session from the replicated state. `release` must give up the session's messages and consumers. It
     /// is called after the commit, because until then the session could still claim them at the next leader.
-    package func endSession(_ client: QueueClient, absentSince: Instant?, release: @escaping () -> Void) {
-        change(client, .end)
+    package func endSession(
+        _ client: QueueClient, absentSince: Instant?, keepsFinalState: Bool = false, release: @escaping () -> Void
+    ) {
+        change(client, keepsFinalState ? .expire : .end)
         log.whenStored { [self] _ in
             guard isOpen else { return }
             release()

@@ -106,9 +106,12 @@ package final class GatewayConnection: ConnectionHandler, ClientConnection, Rece
         connection.closeAfterFlush()
     }
 
+    package func takeBufferedFrames() -> [ByteSlice] { connection.takeBufferedFrames() }
+
     package func abort(reason: String) { connection.close(.closedLocally(reason)) }
 
     package var queuedBytes: Int { connection.queuedBytes }
+    package var writtenBytes: Int? { Int(connection.bytesSent) }
     package var hasUnreadInput: Bool { connection.hasUnreadInput }
     package var hasClientClosed: Bool { connection.isOpen && connection.hasPeerClosed }
 

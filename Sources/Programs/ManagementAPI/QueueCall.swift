@@ -192,6 +192,9 @@ final class QueueCall: QueueSessionDelegate, QueueChannelDelegate {
 
     func onFailed(_ refusal: QueueRefusal, inCommit: Bool) { run { _ throws(AMQPError) in throw AMQPError(refusal) } }
 
+    // Each publish has a confirm.
+    func onDiscarded(_ count: Int) {}
+
     // The channel has no consumers, and holds its messages no longer than the request may take.
     func onDelivery(_ delivery: ChannelDelivery, for subscription: ChannelConsumer) {}
     func onCancelled(_ subscription: ChannelConsumer) {}

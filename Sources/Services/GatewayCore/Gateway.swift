@@ -81,8 +81,14 @@ package protocol ClientSession: AnyObject {
     func onEnd()
     /// Called before the link closes because the node stops or a login is revoked. The session may tell its client.
     func onDismissed(reason: String)
+    /// Whether a dismissed session still stores input or follows its output. A stopping node gives it a moment.
+    var isDraining: Bool { get }
+    /// Called for each frame that was read, but that `receive` will not get because the link closes.
+    func onDropped(_ frame: ByteSlice)
 }
 
 extension ClientSession {
     package func onDismissed(reason: String) {}
+    package var isDraining: Bool { false }
+    package func onDropped(_ frame: ByteSlice) {}
 }

@@ -224,7 +224,14 @@ package final class GatewayHub {
 
     /// Closes the sessions of the gateway's clients, because this node stops.
     package func dismissClients(of gateway: any Gateway) {
-        for link in clients(where: { $0.protocolID == gateway.protocolID }) { link.dismiss(reason: "the node stops") }
+        for link in clients(where: { $0.protocolID == gateway.protocolID }) {
+            link.dismiss(reason: "the node stops", mayDrain: true)
+        }
+    }
+
+    /// Closes the connections that `dismissClients` has left open.
+    package func closeDrainingClients() {
+        for link in clients(where: \.isDraining) { link.abort(reason: "the node stops") }
     }
 
     /// Called when a simulated process has ended. Clients get no more responses, and reference cycles are broken.

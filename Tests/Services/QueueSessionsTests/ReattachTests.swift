@@ -15,6 +15,7 @@ private final class Surroundings: SessionHost, SessionPipe, Entropy, QueueSessio
     var batches: [Int] = []
     var results: [PublishResult] = []
     var failure: String?
+    var discarded = 0
 
     let isStopping = false
     let hasStoredSessions = false
@@ -44,6 +45,7 @@ private final class Surroundings: SessionHost, SessionPipe, Entropy, QueueSessio
     func onProgress() {}
     func onEnded(failure: String?, abandoned: Int) { self.failure = failure }
     func onPublished(_ count: Int, _ result: PublishResult) { results += repeatElement(result, count: count) }
+    func onDiscarded(_ count: Int) { discarded += count }
     func onUnrouted(_ publish: (message: RoutableMessage, options: PublishOptions)) {}
     func onFailed(_ refusal: QueueRefusal, inCommit: Bool) {}
     func onDelivery(_ delivery: ChannelDelivery, for subscription: ChannelConsumer) {}
@@ -101,6 +103,23 @@ private final class Surroundings: SessionHost, SessionPipe, Entropy, QueueSessio
         #expect(world.failure == nil)
         sessions.tick(elapsed: timeouts.close - timeouts.block)
         #expect(world.failure == "this node has had no leader for 15 s")
+        session.close()
         #expect(sessions.count == 0)
+    }
+
+    @Test func withoutAFinalStateOnlyUnsentPublishesAreKept() {
+        defer { withExtendedLifetime(self) { sessions.abandon() } }
+        attach(lastOperation: 3)
+        let channel = session.addChannel()
+        channel.delegate = world
+        channel.isUnconfirmed = true
+        channel.publish(RoutableMessage(.empty), [])
+        sessions.send(over: world)
+        sessions.onDisconnected()
+        for _ in 0..<2 { channel.publish(RoutableMessage(.empty), []) }
+        sessions.send(over: world)
+        sessions.receive([.expired], for: session.id)
+        session.close()
+        #expect(world.discarded == 1 && sessions.unconfirmedCount == 2)
     }
 }

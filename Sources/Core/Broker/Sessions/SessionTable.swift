@@ -33,7 +33,10 @@ package struct SessionChange: Equatable, Sendable {
         case progress(UInt64, [OperationOutcome])
         /// Removes the outcomes of the operations up to this number.
         case forget(through: UInt64)
+        /// Removes the session, or its final state.
         case end
+        /// Ends the session of an unreachable node, and keeps its final state for that node.
+        case expire
     }
 
     package let client: QueueClient
@@ -47,7 +50,13 @@ package struct SessionChange: Equatable, Sendable {
 
 /// Sessions of all nodes.
 package struct SessionTable: Sendable {
+    /// Number of final states at which all are dropped. Only those of nodes that never return pile up.
+    private static var maximumExpired: Int { 50_000 }
+
     private var states: [QueueClient: SessionState] = [:]
+    /// Final states of expired sessions. They tell a returning node which of its publishes are stored.
+    private var expired: [QueueClient: SessionState] = [:]
+    /// Number of sessions and final states of each node.
     private var countByNode: [UInt32: Int] = [:]
 
     package var count: Int { states.count }
@@ -57,8 +66,28 @@ package struct SessionTable: Sendable {
 
     package func hasAny(on node: UInt32) -> Bool { countByNode[node] ?? 0 > 0 }
 
+    package func finalState(of client: QueueClient) -> SessionState? { expired[client] }
+
+    /// Ids of a node's expired sessions, ascending.
+    package func expiredClients(on node: UInt32) -> [QueueClient] {
+        expired.keys.sorted().filter { expired[$0]?.node == node }
+    }
+
+    private mutating func remove(_ client: QueueClient) {
+        guard let state = states.removeValue(forKey: client) ?? expired.removeValue(forKey: client) else { return }
+        countByNode[state.node]? -= 1
+    }
+
+    private mutating func expire(_ client: QueueClient) {
+        guard var state = states.removeValue(forKey: client) else { return }
+        if expired.count >= Self.maximumExpired { for old in expired.keys.sorted() { remove(old) } }
+        state.hasClaims = false
+        expired[client] = state
+    }
+
     private mutating func insert(_ state: SessionState, for client: QueueClient) {
         guard states[client] == nil else { return }
+        remove(client)
         states[client] = state
         countByNode[state.node, default: 0] += 1
     }
@@ -72,7 +101,8 @@ package struct SessionTable: Sendable {
             // An index changes the state in its place. An optional chain would move it out and back.
             if let index = states.index(forKey: client) { states.values[index].advance(to: number, outcomes) }
         case .forget(let number): states[client]?.outcomes.removeAll { $0.numbers.upperBound <= number }
-        case .end: if let state = states.removeValue(forKey: client) { countByNode[state.node]? -= 1 }
+        case .end: remove(client)
+        case .expire: expire(client)
         }
     }
 }
@@ -82,11 +112,16 @@ extension Broker {
 }
 
 extension SessionTable {
+    private enum Status: UInt8, BinaryCodable {
+        case withoutClaims, withClaims, expired
+    }
+
     func encode(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.write(UInt32(count))
-        for client in clients {
-            guard let state = states[client] else { continue }
-            snapshot.writer.write(client, state.node, state.hasClaims, state.lastOperation)
+        snapshot.writer.write(UInt32(count + expired.count))
+        for client in clients + expired.keys.sorted() {
+            guard let state = states[client] ?? expired[client] else { continue }
+            let status: Status = states[client] == nil ? .expired : state.hasClaims ? .withClaims : .withoutClaims
+            snapshot.writer.write(client, state.node, status, state.lastOperation)
             snapshot.list(state.outcomes)
         }
     }
@@ -94,10 +129,13 @@ extension SessionTable {
     init(from reader: inout ByteReader) throws(DecodeError) {
         for _ in 0..<(try reader.uint32()) {
             let client: QueueClient = try reader.read()
+            let node = try reader.uint32()
+            let status = try Status(from: &reader)
             let state = SessionState(
-                node: try reader.read(), hasClaims: try reader.read(), lastOperation: try reader.read(),
+                node: node, hasClaims: status == .withClaims, lastOperation: try reader.read(),
                 outcomes: try reader.read())
             insert(state, for: client)
+            if status == .expired { expire(client) }
         }
     }
 }
@@ -105,7 +143,7 @@ extension SessionTable {
 extension SessionChange: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
         case open = 1
-        case claim, progress, forget, end
+        case claim, progress, forget, end, expire
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -119,6 +157,7 @@ extension SessionChange: BinaryCodable {
             outcomes.encode(into: &writer)
         case .forget(let number): writer.write(Tag.forget, number)
         case .end: writer.write(Tag.end)
+        case .expire: writer.write(Tag.expire)
         }
     }
 
@@ -130,6 +169,7 @@ extension SessionChange: BinaryCodable {
         case .progress: kind = .progress(try reader.read(), try reader.read())
         case .forget: kind = .forget(through: try reader.read())
         case .end: kind = .end
+        case .expire: kind = .expire
         }
     }
 }

@@ -17,6 +17,8 @@ final class GracefulShutdown {
     /// Time to keep connections open after leadership has moved. A producer sends its next request within this time,
     /// and the response names the new leader. Otherwise, librdkafka may pause for one or two seconds.
     private static let gracePeriod = Duration.milliseconds(300)
+    /// Maximum time to wait for the commit of the closed sessions' publishes and acks.
+    private static let commitTimeout = Duration.seconds(3)
     /// Maximum time to wait for the bucket.
     private static let uploadTimeout = Duration.seconds(5)
 
@@ -25,6 +27,7 @@ final class GracefulShutdown {
     private let gateways: [any Gateway]
     private let drainTime: () -> Duration
     private let dismissClients: (any Gateway) -> Void
+    private let closeDrainingClients: () -> Void
     private let listeners: ClientListeners
     private let loop: EventLoop
     private let queue: SystemDiskQueue
@@ -42,6 +45,8 @@ final class GracefulShutdown {
     private var closeDeadline: Instant?
     /// Whether clients and peers are disconnected, so that the log receives nothing more.
     private var isDisconnected = false
+    /// Time at which the node gives up the closed sessions. It counts from the first use.
+    private lazy var commitDeadline = loop.now + Self.commitTimeout
     /// Time at which the node gives up its last upload. It counts from the first use.
     private lazy var uploadDeadline = loop.now + Self.uploadTimeout
 
@@ -55,6 +60,7 @@ final class GracefulShutdown {
         gateways = hub.gateways
         drainTime = { hub.drainTime }
         dismissClients = hub.dismissClients
+        closeDrainingClients = hub.closeDrainingClients
         self.listeners = listeners
         self.loop = loop
         self.queue = queue
@@ -106,11 +112,15 @@ final class GracefulShutdown {
             // Requests on their way to the leader get their responses first. Otherwise clients would repeat them.
             if closeDeadline == nil, proxy.pendingBytes > 0, replica.leaderID != nil, !isTimedOut { return }
             guard closeSessions() else { return }
+            closeDrainingClients()
             // Publishes and acks of the closed sessions still reach the leader.
-            if proxy.queues.count > 0, !isTimedOut { return }
+            if proxy.queues.count > 0, loop.now < commitDeadline, replica.leaderID != nil || !isTimedOut { return }
             if replica.continuousBackup?.awaitsFirstUpload == true {
                 if replica.leaderID != nil, loop.now - startedAt < Self.uploadTimeout { return }
                 logger.warning("the backup may lack the newest entries until a leader uploads them")
+            }
+            if case let count = proxy.queues.unconfirmedCount, count > 0 {
+                logger.warning("messages without confirms may be lost: no leader has stored them", ["messages": count])
             }
             isDisconnected = true
             listeners.closeConnections("shutting down")

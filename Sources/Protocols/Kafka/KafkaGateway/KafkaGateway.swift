@@ -39,6 +39,7 @@ package final class KafkaGateway: Gateway {
 
     /// Empty request whose memory the next Produce request uses.
     var spareProduce = ProduceRequest()
+    var unacknowledged = UnacknowledgedWrites()
     package internal(set) var metrics = KafkaMetrics()
     package let traffic = TopicTraffic()
 
@@ -86,6 +87,7 @@ package final class KafkaGateway: Gateway {
 
     package func tick() {
         let now = hub.now
+        hub.metrics.discardedAcksZero += unacknowledged.takeLost(on: replica)
         traffic.removeDeleted(in: hub)
         checkTransfers()
         coordinator.tick()

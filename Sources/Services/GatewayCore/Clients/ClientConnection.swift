@@ -12,8 +12,12 @@ package protocol ClientConnection: AnyObject {
     func close(reason: String)
     /// Closes the connection now, and drops the queued bytes.
     func abort(reason: String)
+    /// Takes the frames that are read from the socket, but that the link has not got yet.
+    func takeBufferedFrames() -> [ByteSlice]
     /// Number of bytes that are queued and not yet taken by the operating system.
     var queuedBytes: Int { get }
+    /// Number of bytes that the operating system has taken so far; nil if the connection never drops queued bytes.
+    var writtenBytes: Int? { get }
     /// Whether input has arrived that the link has not got yet. This may take a system call.
     var hasUnreadInput: Bool { get }
     /// Whether the client has closed its end, also if unread input comes first. This may take a system call.
@@ -28,7 +32,9 @@ package protocol ClientConnection: AnyObject {
 
 extension ClientConnection {
     package func abort(reason: String) { close(reason: reason) }
+    package func takeBufferedFrames() -> [ByteSlice] { [] }
     package func loginSucceeded() {}
+    package var writtenBytes: Int? { nil }
     package var hasUnreadInput: Bool { false }
     package var hasClientClosed: Bool { false }
     package var clientAddress: String? { nil }

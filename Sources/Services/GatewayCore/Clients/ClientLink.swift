@@ -88,6 +88,9 @@ package final class ClientLink {
     package var mustLogIn: Bool { login != nil }
     package var isMuted: Bool { mutedUntil > .zero }
     package var queuedBytes: Int { connection?.queuedBytes ?? 0 }
+    /// Part of `summary.sentBytes` that the operating system has taken.
+    package var writtenBytes: Int { connection.map { $0.writtenBytes ?? summary.sentBytes - $0.queuedBytes } ?? 0 }
+    var isDraining: Bool { session?.isDraining == true }
     package var clientAddress: String? { connection?.clientAddress }
 
     func begin(_ session: any ClientSession) { self.session = session }
@@ -119,14 +122,19 @@ package final class ClientLink {
 
     func end() {
         isClosed = true
-        held = []
+        dropUnhandled()
         offloadedBytes = 0
         arrivingBytes = 0
-        connection = nil
         rights.link = nil
         session?.onEnd()
+        connection = nil
         session = nil
         count(unread: 0)
+    }
+
+    private func dropUnhandled() {
+        let frames = exchange(&held, with: []) + (connection?.takeBufferedFrames() ?? [])
+        for frame in frames { session?.onDropped(frame) }
     }
 
     /// Called once, when the connection is gone, even if this node has closed it.
@@ -148,17 +156,19 @@ package final class ClientLink {
         guard isOpen else { return }
         session?.sendReady()
         isClosing = true
+        dropUnhandled()
         connection?.close(reason: reason)
     }
 
-    /// Closes the connection for a reason on the node's side. The client should connect again.
-    func dismiss(reason: String) {
+    /// Closes the connection for a reason on the node's side. The client should connect again. With `mayDrain`, a
+    /// session that `isDraining` closes the connection itself.
+    func dismiss(reason: String, mayDrain: Bool = false) {
         if isOpen { session?.onDismissed(reason: reason) }
-        close(reason: reason)
+        if !mayDrain || !isDraining { close(reason: reason) }
     }
 
     /// Closes the connection now, without the responses that are not sent yet.
-    func abort(reason: String) {
+    package func abort(reason: String) {
         connection?.abort(reason: reason)
         hub.close(self)
     }
@@ -172,23 +182,32 @@ package final class ClientLink {
     // MARK: Requests
 
     package func receive(_ frame: ByteSlice) {
-        guard isOpen else { return }
+        guard isOpen else {
+            session?.onDropped(frame)
+            return
+        }
         activity.isRecent = true
         activity.hasSentRequest = true
         summary.receivedBytes += frame.count
-        if replica.lacksState { return close(reason: "this node does not have the cluster's state yet") }
+        if replica.lacksState { return refuse(frame, "this node does not have the cluster's state yet") }
         if !held.isEmpty { return hold(frame) }
         if hub.awaitsImport, !isForwarded {
             let mayWait = (hub.now - openedAt).wholeMilliseconds < hub.settings.importWaitMilliseconds
-            return mayWait ? holdForLeader(frame) : close(reason: GatewayHub.importReason)
+            return mayWait ? holdForLeader(frame) : refuse(frame, GatewayHub.importReason)
         }
         if hub.users.areStale, !isForwarded, mustLogIn || !rights.areUnlimited {
             let mayWait = (hub.now - openedAt).wholeMilliseconds < UserOperations.staleWaitMilliseconds
-            return mayWait ? holdForLeader(frame) : close(reason: UserOperations.staleReason)
+            return mayWait ? holdForLeader(frame) : refuse(frame, UserOperations.staleReason)
         }
         if replica.isTransferringLeadership, !isForwarded { return holdForLeader(frame) }
         session?.receive(frame)
         pauseIfFull()
+    }
+
+    /// Closes the connection instead of handling `frame`.
+    package func refuse(_ frame: ByteSlice, _ reason: String) {
+        session?.onDropped(frame)
+        close(reason: reason)
     }
 
     /// Keeps a frame until `release`. All later frames wait, too.

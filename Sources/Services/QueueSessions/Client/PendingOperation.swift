@@ -20,6 +20,18 @@ final class PendingOperation {
         self.channel = channel
     }
 
+    /// Number of the operation's messages that no client will send again.
+    var unconfirmedCount: Int {
+        guard channel.isUnconfirmed, case .publish(let batch) = operation else { return 0 }
+        return batch.count
+    }
+
+    /// Whether the operation has no effect, because its channel has failed.
+    var followsFailure: Bool { number >= channel.failedAt ?? .max }
+
+    /// Reports the messages of an operation that is dropped without an outcome.
+    func countAsDiscarded() { channel.delegate?.onDiscarded(unconfirmedCount) }
+
     /// Tells the channel the outcomes of the messages or of the transaction, up to the number `last`. `outcomes` loses
     /// the elements before this operation. Returns false if the outcome of some messages is still unknown.
     func finish(through last: UInt64, _ outcomes: inout ArraySlice<OperationOutcome>) -> Bool {
@@ -70,7 +82,10 @@ final class PendingOperation {
         if channel.failedAt != nil, channel.delegate?.reachesClient == false {
             channel.delegate?.onPublished(count, .unknown)
         }
-        guard channel.failedAt == nil, let delegate = channel.delegate else { return batch.removeFirst(count) }
+        guard channel.failedAt == nil, let delegate = channel.delegate else {
+            if channel.isUnconfirmed { channel.delegate?.onDiscarded(count) }
+            return batch.removeFirst(count)
+        }
         if case .unrouted = kind {
             for _ in 0..<count { delegate.onUnrouted(batch.removeFirst()) }
         } else {

@@ -20,6 +20,8 @@ package protocol QueueChannelDelegate: AnyObject {
     var reachesClient: Bool { get }
     /// Called with the result of the next `count` publishes outside a transaction, in their order.
     func onPublished(_ count: Int, _ result: PublishResult)
+    /// Called when `count` messages of a channel that `isUnconfirmed` are dropped. `count` may be 0.
+    func onDiscarded(_ count: Int)
     /// Called for a message that has reached no queue, before its result or the end of its transaction.
     func onUnrouted(_ publish: (message: RoutableMessage, options: PublishOptions))
     /// Called when a publish or a commit has failed. Later operations have no effect, so the channel must be closed.
@@ -71,6 +73,8 @@ package final class QueueChannel {
     package var delegate: (any QueueChannelDelegate)?
     /// Whether publishes and settlements wait for `commit`.
     package var isTransactional = false
+    /// Whether the client publishes without confirms or transactions. Its messages then outlive a lost session.
+    package var isUnconfirmed = false
     private(set) var isClosed = false
     /// Number of the operation that has failed; nil if none has.
     private(set) var failedAt: UInt64?
@@ -82,6 +86,8 @@ package final class QueueChannel {
     var staged: [MessageBatch] = []
     private var stagedSettlements: [(claim: Claim, disposition: Disposition)] = []
     private var unacked = UnackedDeliveries<Claim>()
+    /// Deliveries without acks that wait for `onWritten`.
+    private var unwritten = Deque<Claim>()
     private var lastTag: UInt64 = 0
     package private(set) var sharedPrefetch: UInt16 = 0
     private var subscriptions: [UInt64: ChannelConsumer] = [:]
@@ -96,6 +102,7 @@ package final class QueueChannel {
     /// Number of deliveries that the client has not settled, or only in its open transaction.
     package var unackedCount: Int { unacked.count + stagedSettlements.count }
     package var uncommittedAckCount: Int { stagedSettlements.count }
+    package var hasUnwritten: Bool { !unwritten.isEmpty }
 
     // MARK: Operations
 
@@ -117,6 +124,11 @@ package final class QueueChannel {
             stagedSettlements.append(($0, disposition))
         }
         return true
+    }
+
+    /// Settles the deliveries without acks up to `tag`, because the client's socket has taken them.
+    package func onWritten(through tag: UInt64) {
+        while let first = unwritten.first, first.tag <= tag { session.add(unwritten.removeFirst(), .ack, of: self) }
     }
 
     /// Requeues the unacked deliveries at once, even in a transaction.
@@ -160,6 +172,7 @@ package final class QueueChannel {
     /// their results. The deliveries count as failed, unless the node stops: that is not the consumer's fault.
     package func close() {
         guard !isClosed else { return }
+        while let claim = unwritten.popFirst() { session.add(claim, .requeue, of: self) }
         let lastTag = session.isNodeStopping ? 0 : lastTag
         submit(.close(lastTag: lastTag, hasFailed: failedAt != nil))
         isClosed = true
@@ -210,7 +223,7 @@ package final class QueueChannel {
         guard !isClosed, delivery.tag > lastTag, delegate?.reachesClient == true else { return false }
         lastTag = delivery.tag
         let claim = Claim(tag: delivery.tag, consumer: delivery.consumer, receipt: delivery.content.receipt)
-        if claim.receipt.needsAck { unacked.append(claim) } else { session.add(claim, .ack, of: self) }
+        if claim.receipt.needsAck { unacked.append(claim) } else { unwritten.append(claim) }
         return true
     }
 
@@ -267,7 +280,8 @@ package final class QueueChannel {
                 description: own.description, queue: own.queue, wasActive: own.wasActive,
                 isLeaving: own.isLeaving || isClosed)
         }
-        let claims = (pending + stagedSettlements.map(\.claim) + unacked.all).sorted { $0.tag < $1.tag }
+        let held: [Claim] = unacked.all + Array(unwritten)
+        let claims = (pending + stagedSettlements.map(\.claim) + held).sorted { $0.tag < $1.tag }
         return Attachment.Channel(
             id: id, lastTag: lastTag, sharedPrefetch: sharedPrefetch, consumers: consumers, claims: claims)
     }

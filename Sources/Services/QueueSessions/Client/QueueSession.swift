@@ -17,7 +17,8 @@ package protocol QueueSessionDelegate: AnyObject {
     /// Called when `hasCapacity`, `awaitsOutcomes` or `blockReason` may have changed.
     func onProgress()
     /// Called once, last. `failure` is nil if `close` has committed everything. Otherwise it says why the session is
-    /// lost, and `abandoned` is the number of published messages with an unknown outcome.
+    /// lost, and `abandoned` is the number of messages whose confirm will not come. A lost session still takes the
+    /// publishes of channels that are `isUnconfirmed`, until `close` is called.
     func onEnded(failure: String?, abandoned: Int)
 }
 
@@ -29,6 +30,14 @@ package protocol QueueSessionDelegate: AnyObject {
 package final class QueueSession {
     private enum State {
         case detached, attaching, attached, ended
+    }
+
+    /// Progress of a lost session, which has only unconfirmed publishes left.
+    private enum Loss {
+        /// Some pending publishes may be stored. The response to the next attachment tells which.
+        case inDoubt
+        /// No pending publish is stored, so a new session can take them over.
+        case resolved
     }
 
     private struct Request {
@@ -55,6 +64,9 @@ package final class QueueSession {
     private var delegate: (any QueueSessionDelegate)?
     private var identity: Attachment
     private var state = State.detached
+    private var loss: Loss?
+    /// Number from which no operation was sent to a leader. It is valid while the session is not attached.
+    private var firstUnsent: UInt64 = 0
     /// Time since the session was last attached, without the pauses of this process.
     private var detachedTime = Duration.zero
     /// Reason why the session's own pending publishes wait.
@@ -85,7 +97,7 @@ package final class QueueSession {
 
     init(
         id: QueueClient, _ identity: Attachment, _ usage: UserUsage, _ owner: QueueSessions,
-        _ delegate: any QueueSessionDelegate
+        _ delegate: (any QueueSessionDelegate)?
     ) {
         self.id = id
         self.usage = usage
@@ -100,6 +112,7 @@ package final class QueueSession {
     var isDetached: Bool { state == .detached }
     var isAttached: Bool { state == .attached }
     var hasUnsent: Bool { !unsent.isEmpty }
+    var unconfirmedCount: Int { pending.reduce(0) { $0 + $1.unconfirmedCount } }
 
     // MARK: For the protocol
 
@@ -108,6 +121,9 @@ package final class QueueSession {
         guard pendingBytes < Self.window else { return false }
         return openMessages.count > 0 || owner.hasMemory(for: self, isIdle: pendingBytes == 0)
     }
+
+    /// Whether the node has memory for a publish that cannot wait for `hasCapacity`, because its connection ends.
+    package var hasReserve: Bool { owner.hasMemory(for: self, isIdle: true) }
 
     package var blockReason: BlockReason? { ownBlockReason ?? (isBlockedByOthers ? .lowDisk : nil) }
     /// Whether a publish or a transaction has no outcome yet.
@@ -124,9 +140,12 @@ package final class QueueSession {
     /// Ends the session after its pending operations. Close the channels first.
     package func close() {
         identity.isClosing = true
+        guard loss == nil else { return handOverIfDue() }
         submit(.close, of: nil) { [self] _ in
             send(.end)
-            end(failure: nil)
+            let delegate = delegate
+            end()
+            delegate?.onEnded(failure: nil, abandoned: 0)
         }
     }
 
@@ -183,7 +202,7 @@ package final class QueueSession {
 
     func submit(_ operation: PendingOperation) {
         finishOpenOperation()
-        guard state != .ended else { return }
+        guard state != .ended, loss == nil || operation.unconfirmedCount > 0 else { return }
         let batch = operation.operation.batch
         operation.number = nextNumber
         nextNumber += UInt64(batch?.count ?? 1)
@@ -202,7 +221,7 @@ package final class QueueSession {
         _ completion: @escaping QueueChannel.Completion<QueueResponse>
     ) {
         finishOpenOperation()
-        guard state != .ended else { return }
+        guard state != .ended, loss == nil else { return }
         requests.append(Request(number: nextNumber, request: request, channel: channel, completion: completion))
         send(.operation(number: nextNumber, channel: channel?.id ?? 0, .request(request)))
         nextNumber += 1
@@ -276,7 +295,7 @@ package final class QueueSession {
         finishOpenOperation()
         state = .attaching
         var claims: [UInt64: [Claim]] = [:]
-        for operation in pending where operation.number < operation.channel.failedAt ?? .max {
+        for operation in pending where !operation.followsFailure {
             claims[operation.channel.id, default: []] += operation.claims
         }
         var attachment = identity
@@ -289,6 +308,7 @@ package final class QueueSession {
 
     func onDisconnected() {
         unsent = []
+        if state == .attached { firstUnsent = nextNumber }
         if state != .ended { state = .detached }
         if credit != nil { credit = 0 }
     }
@@ -297,8 +317,10 @@ package final class QueueSession {
 
     func handle(_ event: SessionEvent) {
         switch (state, event) {
+        case (.attaching, .attached(let last, let outcomes, _)) where loss != nil: resolve(through: last, outcomes)
         case (.attaching, .attached(let last, let outcomes, let index)): onAttached(last, outcomes, accessIndex: index)
-        case (.attaching, .expired): end(failure: "this node was out of the leader's reach for too long")
+        case (.attaching, .expired): resolve(through: nil, [])
+        case (.attaching, .expiredAfter(let last, let outcomes)): resolve(through: last, outcomes)
         case (.attached, .committed(let last, let outcomes)): onCommitted(through: last, outcomes)
         case (.attached, .settled(let number)):
             drop { if case .settle = $0.operation { $0.number == number } else { false } }
@@ -358,9 +380,13 @@ package final class QueueSession {
 
     // MARK: A new leader
 
-    private func onAttached(_ last: UInt64, _ outcomes: [OperationOutcome], accessIndex: UInt64) {
+    private func finishStored(through last: UInt64, _ outcomes: [OperationOutcome]) {
         var rest = outcomes.sorted { $0.numbers.lowerBound < $1.numbers.lowerBound }[...]
         for operation in Array(pending) where operation.number <= last { _ = operation.finish(through: last, &rest) }
+    }
+
+    private func onAttached(_ last: UInt64, _ outcomes: [OperationOutcome], accessIndex: UInt64) {
+        finishStored(through: last, outcomes)
         finishOpenOperation()
         state = .attached
         detachedTime = .zero
@@ -390,7 +416,10 @@ package final class QueueSession {
             release(operation)
             switch operation.operation {
             case .close: break
-            case _ where operation.number >= operation.channel.failedAt ?? .max, .stage, .rollBack: continue
+            case _ where operation.followsFailure:
+                operation.countAsDiscarded()
+                continue
+            case .stage, .rollBack: continue
             case .publish(let batch) where batch.count == 0: continue
             default: stage(operation.staged, of: operation.channel)
             }
@@ -417,13 +446,13 @@ package final class QueueSession {
 
     /// Blocks, and at last ends, a session without a leader. `elapsed` is the time since the last call.
     func tick(elapsed: Duration, _ timeouts: SessionTimeouts) {
-        guard state == .detached || state == .attaching else { return }
+        guard state == .detached || state == .attaching, delegate != nil else { return }
         detachedTime = detachedTime + elapsed
         guard detachedTime >= timeouts.block else { return }
         if identity.isNew || detachedTime >= timeouts.close {
             // On a slow link, a leader may need this long for the entries before the session's.
             let cause = state == .attaching ? "the leader has not stored this session" : "this node has had no leader"
-            return end(failure: "\(cause) for \(detachedTime.wholeSeconds) s")
+            return lose("\(cause) for \(detachedTime.wholeSeconds) s")
         }
         finishOpenOperation()
         var givenUp: [PendingOperation] = []
@@ -440,22 +469,59 @@ package final class QueueSession {
         wake()
     }
 
-    func end(failure: String?) {
+    /// Gives up everything that the client will repeat, and tells the protocol to close the connection.
+    func lose(_ failure: String) {
+        guard loss == nil else { return }
         finishOpenOperation()
-        // An attachment may be on its way, and the leader would then keep the session.
-        if state == .attaching { unsent.append(.end) }
+        loss = .inDoubt
+        ownBlockReason = nil
+        requests = []
         var abandoned = 0
         drop {
+            guard $0.unconfirmedCount == 0 else { return false }
             if case .publish(let batch) = $0.operation { abandoned += batch.count }
             return true
         }
+        for channel in sortedChannels { channel.close() }
+        guard let delegate = delegate.take() else { return close() }
+        delegate.onEnded(failure: failure, abandoned: abandoned)
+        handOverIfDue()
+    }
+
+    /// Removes the publishes that must not be sent again. `last` is the last operation that has taken effect. If it is
+    /// nil, each publish that was ever sent may be stored.
+    private func resolve(through last: UInt64?, _ outcomes: [OperationOutcome]) {
+        lose("this node was out of the leader's reach for too long")
+        if let last { finishStored(through: last, outcomes) }
+        drop { publish in
+            let isDiscarded = publish.followsFailure || last == nil && publish.number < firstUnsent
+            if isDiscarded { publish.countAsDiscarded() }
+            return isDiscarded || publish.unconfirmedCount == 0
+        }
+        firstUnsent = 0
+        loss = .resolved
+        handOverIfDue()
+    }
+
+    /// Ends a lost session once its connection has ended and no publish is in doubt.
+    private func handOverIfDue() {
+        finishOpenOperation()
+        guard state != .ended, identity.isClosing, pending.isEmpty || loss == .resolved else { return }
+        let publishes = pending.map { (operation: $0, delegate: $0.channel.delegate) }
+        end()
+        if !publishes.isEmpty { owner.adopt(publishes, of: identity) }
+    }
+
+    private func end() {
+        finishOpenOperation()
+        // An attachment may be on its way, and the leader would then keep the session.
+        if state == .attaching { unsent.append(.end) }
+        drop { _ in true }
         guard pendingBytes == 0, pendingClaims == 0 else {
             fatalError("session \(id) ends with \(pendingBytes) bytes and \(pendingClaims) claims of no operation")
         }
-        let delegate = delegate
         abandon()
         owner.onEnded(self)
-        delegate?.onEnded(failure: failure, abandoned: abandoned)
     }
 
     /// Drops all state, and breaks the reference cycles.

@@ -61,6 +61,8 @@ package final class QueueSessions {
     package var detachedCount: Int { detached.count { !$0.isAttached && !$0.hasEnded } }
     /// Memory of the messages that have no outcome yet, in bytes.
     package private(set) var pendingBytes = 0
+    /// Number of the messages without an outcome that no client will send again.
+    package var unconfirmedCount: Int { byID.values.reduce(0) { $0 + $1.unconfirmedCount } }
 
     var isNodeStopping: Bool { host.isStopping }
 
@@ -70,7 +72,28 @@ package final class QueueSessions {
         for client: ClientIdentity, named name: ByteString, host: ByteString, outbox: QueueName?,
         delegate: any QueueSessionDelegate
     ) -> QueueSession {
-        let identity = Attachment(client: client, clientName: name, host: host, outbox: outbox)
+        open(Attachment(client: client, clientName: name, host: host, outbox: outbox), delegate: delegate)
+    }
+
+    /// Stores the publishes of a lost session through a new one, which ends after them. It holds no deliveries, so it
+    /// may wait for a leader, for disk space or for a quota without a timeout.
+    func adopt(_ publishes: [(operation: PendingOperation, delegate: (any QueueChannelDelegate)?)], of old: Attachment)
+    {
+        let identity = Attachment(client: old.client, clientName: old.clientName, host: old.host, outbox: old.outbox)
+        let session = open(identity, delegate: nil)
+        var channels: [UInt64: QueueChannel] = [:]
+        for (publish, delegate) in publishes {
+            let channel = channels[publish.channel.id] ?? session.addChannel()
+            channels[publish.channel.id] = channel
+            channel.isUnconfirmed = true
+            channel.delegate = delegate
+            session.submit(PendingOperation(publish.operation, of: channel))
+        }
+        session.submit(.sync, of: nil) { _ in session.close() }
+    }
+
+    private func open(_ identity: Attachment, delegate: (any QueueSessionDelegate)?) -> QueueSession {
+        let client = identity.client
         let usage = usageOfUser[client.principal] ?? UserUsage()
         usageOfUser[client.principal] = usage
         usage.sessionCount += 1
@@ -174,7 +197,7 @@ package final class QueueSessions {
     /// delivery's ack could settle a message that nobody has received.
     package func onEntriesLost() {
         for session in detached where session.isDetached {
-            session.end(failure: "an operator has accepted the loss of recent messages")
+            session.lose("an operator has accepted the loss of recent messages")
         }
     }
 

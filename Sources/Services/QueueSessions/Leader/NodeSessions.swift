@@ -12,6 +12,8 @@ final class NodeSessions {
     unowned let server: SessionServer
     /// Sessions whose attachment has arrived over this pipe, and that have not ended.
     var sessions: [QueueClient: LeaderSession] = [:]
+    /// Whether the node has attached all sessions that it had when the pipe began.
+    var hasAttachedAll = false
     /// Number of deliveries so far.
     var deliveries: UInt64 = 0
     /// Size of the events that wait in the sessions or in the pipe, in bytes.

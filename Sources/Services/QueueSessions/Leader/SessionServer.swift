@@ -155,6 +155,10 @@ package final class SessionServer {
                 // The node's other sessions have ended, for example with a restart.
                 let peer = origin.pipe.peer.rawValue
                 for client in absent.keys where broker.sessions[client]?.node == peer { absent[client] = clock }
+                for client in broker.sessions.expiredClients(on: peer) where origin.sessions[client] == nil {
+                    manager.change(client, .end)
+                }
+                origin.hasAttachedAll = true
                 endAbsentSessions(manager)
             case .events: origin.pipe.close()
             }
@@ -171,6 +175,9 @@ package final class SessionServer {
         switch command {
         case .end:
             origin.sessions.removeValue(forKey: client)?.detach()
+            guard broker.sessions.finalState(of: client) == nil || session.identity.isNew else {
+                return manager.change(client, .end)
+            }
             end(client, manager)
         case _ where !session.isAttached, .attach: origin.pipe.close()
         case .operation(let number, let channel, let operation):
@@ -198,6 +205,11 @@ package final class SessionServer {
         if attachment.isNew { manager.change(client, .open(node: peer)) }
         let restore = { [unowned self] (copies: Int?) in
             guard manager.isOpen, origin.sessions[client] === session else { return }
+            if let state = broker.sessions.finalState(of: client) {
+                // The final state stays until the node sends `end`, because this response may be lost.
+                let event = SessionEvent.expiredAfter(lastOperation: state.lastOperation, state.outcomes)
+                return origin.pipe.send(.events(client, [event], size: 0))
+            }
             guard let state = broker.sessions[client] else {
                 origin.sessions[client] = nil
                 return origin.pipe.send(expired)
@@ -233,14 +245,16 @@ package final class SessionServer {
             absent[client] = nil
             metrics.expiredSessions += 1
             sessions[client]?.hasExpired = true
-            end(client, manager)
+            let peer = broker.sessions[client]?.node
+            let isForgotten = origins.contains { $0.hasAttachedAll && $0.pipe.peer.rawValue == peer }
+            end(client, manager, keepsFinalState: !isForgotten)
         }
     }
 
-    private func end(_ client: QueueClient, _ manager: QueueManager) {
+    private func end(_ client: QueueClient, _ manager: QueueManager, keepsFinalState: Bool = false) {
         // A session that this leader has never seen is absent since an earlier term.
         let absentSince: Instant? = if let session = sessions[client] { session.absentSince } else { .zero }
-        manager.endSession(client, absentSince: absentSince) { [unowned self] in
+        manager.endSession(client, absentSince: absentSince, keepsFinalState: keepsFinalState) { [unowned self] in
             sessions.removeValue(forKey: client)?.end { $0.close(lastSeenTag: 0) }
         }
     }

@@ -24,8 +24,10 @@ package enum SessionEvent: Equatable {
     /// never will. A node that has applied `accessIndex` knows the current users, rights and virtual hosts. A node
     /// that copies old entries thus need not wait for those that hold messages.
     case attached(lastOperation: UInt64, [OperationOutcome], accessIndex: UInt64)
-    /// A leader has ended the session, because its node was silent.
+    /// A leader has ended the session, because its node was silent. Its final state is unknown.
     case expired
+    /// Like `expired`, with the final state. The values mean the same as in `attached`.
+    case expiredAfter(lastOperation: UInt64, [OperationOutcome])
     /// The operations up to this number are committed, except for the requests among them.
     case committed(through: UInt64, [OperationOutcome])
     /// The settlement with this number is committed, although earlier publishes of other channels wait for disk space.
@@ -76,7 +78,7 @@ extension ChannelDelivery: BinaryCodable {
 extension SessionEvent: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
         case attached = 1
-        case expired, committed, settled, blocked, response, refusal, deliveries, cancelled, timedOut
+        case expired, committed, settled, blocked, response, refusal, deliveries, cancelled, timedOut, expiredAfter
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -84,6 +86,7 @@ extension SessionEvent: BinaryCodable {
         case .attached(let lastOperation, let outcomes, let accessIndex):
             writer.write(Tag.attached, lastOperation, outcomes, accessIndex)
         case .expired: writer.write(Tag.expired)
+        case .expiredAfter(let lastOperation, let outcomes): writer.write(Tag.expiredAfter, lastOperation, outcomes)
         case .committed(let through, let outcomes): writer.write(Tag.committed, through, outcomes)
         case .settled(let number): writer.write(Tag.settled, number)
         case .blocked(let isBlocked): writer.write(Tag.blocked, isBlocked)
@@ -102,6 +105,7 @@ extension SessionEvent: BinaryCodable {
         case .attached:
             self = .attached(lastOperation: try reader.read(), try reader.read(), accessIndex: try reader.read())
         case .expired: self = .expired
+        case .expiredAfter: self = .expiredAfter(lastOperation: try reader.read(), try reader.read())
         case .committed: self = .committed(through: try reader.read(), try reader.read())
         case .settled: self = .settled(number: try reader.read())
         case .blocked: self = .blocked(try reader.read())

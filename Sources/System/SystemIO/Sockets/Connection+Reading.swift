@@ -116,6 +116,17 @@ extension Connection {
         }
     }
 
+    /// Takes the complete frames that are read but not delivered, up to the first malformed one.
+    package func takeBufferedFrames() -> [ByteSlice] {
+        var frames: [ByteSlice] = []
+        do {
+            while assembler.bufferedBytes > 0, let frame = try assembler.next() { frames.append(frame) }
+            return frames
+        } catch {
+            return frames
+        }
+    }
+
     // MARK: Fair scheduling
 
     /// Whether input may be handled now. If not, the loop calls `takeTurn` later.

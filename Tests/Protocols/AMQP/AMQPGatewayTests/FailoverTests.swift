@@ -168,9 +168,11 @@ struct FailoverTests {
         if isHealed {
             try rig.client.expect([.connectionUnblocked, .ack(tag: 2, multiple: false)])
         } else {
-            #expect(try rig.client.ending() == "connection 320" && rig.node.amqp?.metrics.abandoned == 3)
+            #expect(try rig.client.ending() == "connection 320" && rig.node.amqp?.metrics.abandoned == 2)
+            rig.cluster.setLinks(of: rig.node, up: true)
+            rig.cluster.nodes.run(milliseconds: 2_000)
         }
-        #expect(try rig.other.drain() == (isHealed ? ["kept", "late"] : []))
+        #expect(try rig.other.drain() == (isHealed ? ["kept", "late"] : ["kept"]))
         #expect(rig.node.gateways?.proxy.queues.pendingBytes == 0)
     }
 
@@ -223,7 +225,7 @@ struct FailoverTests {
         for member in rig.cluster.nodes.members { rig.cluster.setLinks(of: member, up: true) }
         rig.cluster.nodes.run(milliseconds: 3_000)
         try rig.other.call()
-        #expect(try rig.other.drain() == ["job"] && rig.node.amqp?.metrics.abandoned == 1)
+        #expect(try rig.other.drain() == ["job", "result"] && rig.node.amqp?.metrics.abandoned == 0)
     }
 
     /// Otherwise the session would see the end of the input before it has handled the ack.

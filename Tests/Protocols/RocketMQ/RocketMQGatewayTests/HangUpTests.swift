@@ -1,6 +1,8 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastOperations
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestTiers
@@ -58,6 +60,7 @@ struct HangUpTests {
         client.post(.send("new", to: "f", isOneway: true))
         cluster.settle()
         #expect(try cluster.bodies("f") == ["new"])
+        #expect(cluster.nodes.members.compactMap { $0.gateways?.metrics.discardedOneway }.reduce(0, +) == 1)
     }
 
     @Test(arguments: [false, true]) func deduplicationDropsAFirstCopyThatComesAfterLaterSends(isOn: Bool) throws {

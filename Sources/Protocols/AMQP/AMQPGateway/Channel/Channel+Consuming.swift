@@ -83,7 +83,7 @@ extension Channel {
 
     func onCancelled(_ subscription: ChannelConsumer) {
         remove(subscription)
-        if session.parameters.supportsCancel { notifyCancel(subscription.tag) }
+        if state == .open, session.parameters.supportsCancel { notifyCancel(subscription.tag) }
     }
 
     private func remove(_ subscription: ChannelConsumer) {
@@ -120,7 +120,7 @@ extension Channel {
             .getOk(
                 tag: delivery.tag, isRedelivered: delivery.content.isRedelivered, exchange: message.exchange,
                 key: message.routingKey, messages: response.messages))
-        sendContent(message, failures: delivery.content.failures)
+        sendContent(message, of: delivery)
     }
 
     /// Tells the client that the queue of a consumer is deleted.
@@ -137,13 +137,16 @@ extension Channel {
             .deliver(
                 consumer: subscription.tag, tag: delivery.tag, isRedelivered: delivery.content.isRedelivered,
                 exchange: message.exchange, key: message.routingKey))
-        sendContent(message, failures: delivery.content.failures)
+        sendContent(message, of: delivery)
     }
 
-    private func sendContent(_ message: QueueMessage, failures: Int) {
+    private func sendContent(_ message: QueueMessage, of delivery: ChannelDelivery) {
         updateConsumerBytes()
+        let failures = delivery.content.failures
         let properties = gateway.deliver(message, failures: failures, limit: session.maximumPropertyBytes)
         session.output.content(properties: properties, body: message.body, channel: number)
+        if delivery.content.receipt.needsAck { return }
+        session.unwritten.add(tag: delivery.tag, of: queues, end: session.link.summary.sentBytes + session.output.count)
     }
 
     /// Returns the properties with a header added, or unchanged if they cannot be decoded.

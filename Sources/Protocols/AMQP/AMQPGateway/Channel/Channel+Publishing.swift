@@ -4,6 +4,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastOperations
 import HoldfastQueueSessions
 import HoldfastQueues
 import HoldfastRecords
@@ -24,7 +25,7 @@ struct IncomingMessage {
 
 extension Channel {
     static let replyQueue = QueueName.replyPrefix
-    private static let publishID = AMQPMethod.publish(exchange: "", key: "").id
+    static let publishID = AMQPMethod.publish(exchange: "", key: "").id
 
     /// Handles a frame that follows `basic.publish`.
     func continueMessage(_ frame: AMQPFrame) throws(AMQPError) {
@@ -92,7 +93,7 @@ extension Channel {
     private func beginPublish(isMandatory: Bool) -> PublishOptions {
         var options: PublishOptions = isMandatory ? .mandatory : []
         if confirmed != nil { options.insert(.confirmed) }
-        if confirmed != nil || transaction != nil { openPublishes += 1 }
+        if isUnconfirmed { queues.isUnconfirmed = true } else { openPublishes += 1 }
         return options
     }
 
@@ -148,7 +149,11 @@ extension Channel {
 
 extension Channel: QueueChannelDelegate {
     var isConfirming: Bool { confirmed != nil && state != .closed }
-    var reachesClient: Bool { session.link.isOpen }
+    var reachesClient: Bool { takesDeliveries && session.link.isOpen }
+
+    func onDiscarded(_ count: Int) {
+        if isUnconfirmed { session.link.hub.metrics.discardedUnconfirmed += UInt64(count) }
+    }
 
     func onPublished(_ count: Int, _ result: PublishResult) {
         gateway.count(count, with: result)

@@ -20,6 +20,8 @@ final class Channel {
 
     /// Memory charged to the connection for each channel, in bytes.
     static let cost = 1024
+    /// Time after the server's `channel.close` from which a further publish closes the connection.
+    private static let closeTimeout = Duration.seconds(5)
 
     let number: UInt16
     let session: AMQPSession
@@ -28,6 +30,13 @@ final class Channel {
     let queues: QueueChannel
     let host: ByteString
     private(set) var state = State.open
+    /// Time at which the server has sent `channel.close`.
+    private var closedAt = Instant.zero
+    /// Number of requests that wait for the leader.
+    private var openRequests = 0
+    /// Whether the channel still stores publishes while its connection closes.
+    var isDraining = false
+    var takesDeliveries = true
     /// Last queue declared on this channel. An empty queue name in a method refers to this queue.
     var lastQueue: ByteString?
 
@@ -62,6 +71,8 @@ final class Channel {
     var gateway: AMQPGateway { session.gateway }
     /// User who owns what this channel declares.
     var owner: ByteString { ByteString(session.link.client.user) }
+    /// Whether the client does not learn the outcome of its publishes, and so never repeats them.
+    var isUnconfirmed: Bool { confirmed == nil && transaction == nil }
     var allowsAcksToOvertake: Bool { state == .open && transaction == nil && incoming == nil }
 
     func send(_ method: AMQPMethod) { session.send(method, on: number) }
@@ -89,6 +100,7 @@ final class Channel {
             guard session.mayRespond(to: frame) else { return }
             switch method {
             case .get, .consume: if session.link.mustAwaitQuota(.consumerByteRate) { return session.postpone(frame) }
+            case .channelClose: guard session.mayClose([self], by: frame) else { return }
             default: break
             }
             let method = method.withoutLineEnds
@@ -120,11 +132,13 @@ final class Channel {
         case .confirmSelect(let noWait):
             if transaction != nil { throw AMQPError(.preconditionFailed, "cannot switch from tx to confirm mode") }
             confirmed = confirmed ?? 0
+            queues.isUnconfirmed = false
             if !noWait { send(.confirmSelectOk) }
         case .txSelect:
             if isConfirming { throw AMQPError(.preconditionFailed, "cannot switch from confirm to tx mode") }
             transaction = transaction ?? Transaction()
             queues.isTransactional = true
+            queues.isUnconfirmed = false
             send(.txSelectOk)
         case .txRollback:
             guard transaction != nil else { throw .notTransactional }
@@ -144,7 +158,9 @@ final class Channel {
     ) -> QueueChannel.Completion<Value> {
         let method = session.currentMethod
         session.beginWait()
+        openRequests += 1
         return { [self] result in
+            openRequests -= 1
             session.endWait()
             guard state == .open else { return }
             session.currentMethod = method
@@ -174,6 +190,7 @@ final class Channel {
     /// Ends the channel, and sends `last` only after a Raft commit. By then earlier publishes are confirmed and acks
     /// are final. The commit also keeps a deposed leader from reporting an error based on stale state.
     private func close(with last: AMQPMethod) {
+        session.settleDeliveries()
         end()
         state = .ending
         session.beginWait()
@@ -181,20 +198,37 @@ final class Channel {
             session.endWait()
             guard state == .ending else { return }
             state = .closed
+            closedAt = gateway.hub.now
             send(last)
             if case .channelCloseOk = last { session.remove(self) }
         }
     }
 
-    /// Handles a method after the server's `channel.close`. Ignores everything except `close` and `close-ok`.
+    /// Handles a method after the server's `channel.close`. Only `close` and `close-ok` take effect.
     private func handleWhileClosed(_ method: AMQPMethod) {
         switch method {
         case .channelClose:
             send(.channelCloseOk)
             session.remove(self)
         case .channelCloseOk: session.remove(self)
+        case .publish:
+            onDiscarded(1)
+            // A client that never reads its socket learns of the error only when a write fails.
+            guard state == .closed, gateway.hub.now - closedAt >= Self.closeTimeout + session.link.delay else { return }
+            let error = AMQPError(
+                .connectionForced, "channel \(number) is closed, but the client still publishes on it")
+            gateway.onWarning?(session.link.client.host, error.description)
+            session.fail(error)
         default: break
         }
+    }
+
+    /// Stops all output, because the connection closes. Publishes cannot pass an open request, so such a channel does
+    /// not drain.
+    func beginDrain(keepsPublishes: Bool) {
+        isDraining = keepsPublishes && state == .open && isUnconfirmed && openRequests == 0
+        takesDeliveries = false
+        state = .closed
     }
 
     /// Releases all resources of the channel. Unacked messages are requeued.
@@ -202,7 +236,7 @@ final class Channel {
         state = .closed
         queues.close()
         consumers = [:]
-        dropIncoming()
+        if dropIncoming() != nil, session.link.isOpen { onDiscarded(1) }
         restartTransaction()
         updateConsumerBytes()
     }

@@ -74,7 +74,8 @@ extension AMQPSession {
             throw AMQPError(.channelError, "channel \(frame.channel) is used before the connection is open")
         }
         switch (phase, method) {
-        case (_, .connectionClose): if mayRespond(to: frame) { closeForClient() }
+        case (_, .connectionClose):
+            if mayRespond(to: frame), mayClose(Array(channels.values), by: frame) { closeForClient() }
         case (.awaitsStartOk, .connectionStartOk(let properties, let mechanism, let response, _)):
             let capabilities = properties["capabilities"]?.table
             parameters.supportsCancel = capabilities?["consumer_cancel_notify"] == .bool(true)
@@ -98,10 +99,13 @@ extension AMQPSession {
 
     /// Waits for the end of a connection that the server has closed.
     func handleWhileClosing(_ frame: AMQPFrame) {
-        guard frame.kind == .method, frame.channel == 0, frame.payload.count >= 4 else { return }
+        guard frame.channel == 0 else { return drain(frame) }
+        guard frame.kind == .method, frame.payload.count >= 4 else { return }
         let id = frame.payload.uint32(at: 0)
         // Do not reply with `close-ok`: the client would conclude that its acks are committed.
-        if id == AMQPMethod.connectionCloseOk.id || id == AMQPMethod.connectionClose(CloseReply()).id { closeLink() }
+        guard id == AMQPMethod.connectionCloseOk.id || id == AMQPMethod.connectionClose(CloseReply()).id else { return }
+        transition(to: .closed, reason: closeReason)
+        closeLink()
     }
 
     // MARK: Login

@@ -32,7 +32,6 @@ struct InputState {
     private(set) var orderedCounts: [UInt16: Int] = [:]
 
     var isWaiting: Bool { (awaitedResults > 0 || awaitsCommit) && !isBlocked }
-    var deferredMessages: Int { deferred.count { $0.kind == .header } }
 
     mutating func deferFrame(_ frame: AMQPFrame, asFirst: Bool) {
         if asFirst { deferred.prepend(frame) } else { deferred.append(frame) }
@@ -156,6 +155,8 @@ extension AMQPSession {
         do {
             try channel.handle(frame)
         } catch {
+            // The channel's end counts an unfinished message.
+            if currentMethod == Channel.publishID, channel.incoming == nil { channel.onDiscarded(1) }
             channel.fail(error, method: currentMethod)
         }
     }
@@ -229,7 +230,7 @@ extension AMQPSession {
     }
 
     func onProgress() {
-        guard phase == .open else { return }
+        guard phase == .open else { return link.markDirty() }
         // The socket may take seconds to close. Other consumers should get the messages now.
         guard link.isOpen else { return transition(to: .closed, reason: "") }
         let reason = queueSession?.blockReason
@@ -243,7 +244,7 @@ extension AMQPSession {
 
     /// Whether the user has memory for a message of `bytes`. If not, `frame` is deferred until memory is free.
     func mayHold(_ bytes: Int, _ frame: AMQPFrame) -> Bool {
-        guard heldBytes + bytes > Self.guaranteedBytes, isOverShare else { return true }
+        guard heldBytes + bytes > Self.guaranteedBytes, isOverShare, phase == .open else { return true }
         postpone(frame)
         return false
     }
@@ -271,7 +272,7 @@ extension AMQPSession {
 }
 
 extension AMQPFrame {
-    private static let publishID = AMQPMethod.publish(exchange: "", key: "").id
+    private static let selectIDs = [AMQPMethod.confirmSelect(noWait: false), .txSelect].map(\.id)
     private static let settlementIDs = [
         AMQPMethod.ack(tag: 0, multiple: false), .reject(tag: 0, requeue: false),
         .nack(tag: 0, multiple: false, requeue: false),
@@ -279,8 +280,10 @@ extension AMQPFrame {
 
     /// `AMQPMethod.id` of a method frame; 0 for other frames.
     private var methodID: UInt32 { kind == .method && payload.count >= 4 ? payload.uint32(at: 0) : 0 }
-    fileprivate var isPublish: Bool { methodID == Self.publishID }
-    fileprivate var isSettlement: Bool { Self.settlementIDs.contains(methodID) }
+    var isPublish: Bool { methodID == Channel.publishID }
+    /// Whether the frame turns on confirms or transactions.
+    var isSelect: Bool { Self.selectIDs.contains(methodID) }
+    var isSettlement: Bool { Self.settlementIDs.contains(methodID) }
 }
 
 extension AMQPError {

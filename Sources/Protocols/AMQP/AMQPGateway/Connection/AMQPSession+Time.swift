@@ -20,11 +20,15 @@ extension AMQPSession {
     /// Checks deadlines and heartbeats, and polls whether the client can take more deliveries. `milliseconds` is the
     /// time since the last call.
     func tick(milliseconds: Int) {
-        guard link.isOpen else { return }
+        guard link.isOpen else {
+            if isDraining { transition(to: .closed, reason: closeReason) }
+            return
+        }
         if let left = timeLeft {
             timeLeft = left - milliseconds
             if left > 0 { return }
-            if phase == .closing || phase == .closed { return closeLink() }
+            if phase == .closing { return endDrain() }
+            if phase == .closed { return closeLink() }
             return link.close(reason: "the client did not finish the AMQP handshake in time")
         }
         guard phase == .open else { return }

@@ -11,7 +11,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     enum Phase {
         case awaitsHeader, awaitsStartOk, awaitsTuneOk, awaitsOpen
         case open
-        /// The channels have ended. Only `connection.close` and `connection.close-ok` are still handled.
+        /// Only `connection.close`, `connection.close-ok` and publishes without confirms are still handled.
         case closing
         /// Input is dropped. The client has a moment to read the last frames and to close its socket.
         case closed
@@ -38,6 +38,11 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     var input = FrameSplitter(maximumFrame: AMQPSession.bytesBeforeLogin)
     var inputState = InputState()
     var output = FrameWriter()
+    var unwritten = UnwrittenDeliveries()
+    /// Numbers of the channels that had no confirms or transactions when the connection began to close.
+    var unconfirmedChannels: Set<UInt16> = []
+    /// Whether a publish without a confirm has arrived after the connection began to close.
+    var hasLatePublishes = false
     var heartbeats = Heartbeats()
     /// Time until the link is closed, in milliseconds; nil while the connection is open.
     var timeLeft: Int?
@@ -50,7 +55,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
             link.account.add(heldBytes - oldValue, of: .amqpMemory)
         }
     }
-    private var closeReason = ""
+    private(set) var closeReason = ""
 
     init(_ gateway: AMQPGateway, _ link: ClientLink) {
         self.gateway = gateway
@@ -69,9 +74,12 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
             transition(to: .closed, reason: "the client has hung up while its frames waited; they are dropped")
             return closeLink()
         }
+        unwritten.settle(on: link)
         input.append(chunk)
         proceed()
     }
+
+    func onDropped(_ chunk: ByteSlice) { if phase != .closed { input.append(chunk) } }
 
     /// Whether the client learns the outcome of each publish, and so repeats the open ones on its next connection.
     /// Dropping only some channels' frames is not safe: an ack could outlive the publish before it.
@@ -94,7 +102,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     }
 
     var backlog: SessionBacklog {
-        let isFull = (inputState.isWaiting || inputState.isStalled) && hasEnoughInput
+        var isFull = (inputState.isWaiting || inputState.isStalled) && hasEnoughInput
+        if phase == .closing, queueSession?.hasCapacity == false { isFull = true }
         return SessionBacklog(isEmpty: !inputState.isWaiting, isFull: isFull, bytes: output.count)
     }
 
@@ -128,13 +137,16 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     /// Room for deliveries, in bytes. It shrinks when the user's clients together have much unread output. Otherwise
     /// `GatewayHub` would close slow consumers to free memory.
     var deliveryCapacity: Int {
-        guard !link.isMuted, link.isOpen, heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3 else {
+        guard phase == .open, !link.isMuted, link.isOpen,
+            heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3
+        else {
             return 0
         }
         return max((link.isOutputMemoryLow ? 16 << 10 : 1 << 20) - unsentBytes, 0)
     }
 
     func updateCredit() {
+        unwritten.settle(on: link)
         queueSession?.updateCredit()
         link.awaitsDrain = link.queuedBytes > 0
     }
@@ -174,7 +186,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
             }
             let method = isClientError ? currentMethod : 0
             if phase != .awaitsHeader { send(.connectionClose(CloseReply(error, method: method))) }
-            transition(to: .closing, reason: error.description)
+            transition(to: .closing, reason: error.description, keepsPublishes: !isClientError)
         }
         if !canRead { transition(to: .closed, reason: closeReason) }
     }
@@ -182,7 +194,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     /// Replies to `connection.close` once all acks and publishes are committed and the auto-deletions are done.
     func closeForClient() {
         awaitsCloseOk = queueSession != nil
-        transition(to: .closed, reason: "the client did not close its socket after connection.close")
+        transition(
+            to: .closed, reason: "the client did not close its socket after connection.close", keepsPublishes: false)
         if awaitsCloseOk { timeLeft = nil } else { send(.connectionCloseOk) }
     }
 
@@ -203,25 +216,28 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
 
     func closeLink() { link.close(reason: closeReason) }
 
-    /// Begins a closing phase, and releases all resources of the connection. `reason` is for the log, in case the
-    /// server closes the socket.
-    func transition(to next: Phase, reason: String) {
+    /// Begins a closing phase, and releases the resources of the connection. `reason` is for the log, in case the
+    /// server closes the socket. With `keepsPublishes`, unhandled publishes without confirms are still stored, and the
+    /// session may drain until the phase is `closed`.
+    func transition(to next: Phase, reason: String, keepsPublishes: Bool = true) {
         let wasOpen = phase == .open
         phase = next
         closeReason = reason
         timeLeft = Self.closingMilliseconds
-        if case let count = inputState.deferredMessages, count > 0 {
-            gateway.metrics.abandoned += UInt64(count)
-            gateway.onSessionLost?(link.client.host, "the connection has ended while its publishes were blocked", count)
-        }
+        settleDeliveries()
+        if wasOpen { beginDrain(keepsPublishes: keepsPublishes) }
+        if next == .closed { drainInput() }
+        lend(to: nil)
         inputState.reset()
-        if next == .closed { input = FrameSplitter(maximumFrame: 0) }
         link.markDirty()
         for (_, channel) in channels.sorted(by: { $0.key < $1.key }) {
+            if next == .closing, keepsPublishes, channel.needsDrain { continue }
             channel.end()
             remove(channel)
         }
         if wasOpen { gateway.metrics.connections -= 1 }
+        guard channels.isEmpty else { return }
+        unwritten = UnwrittenDeliveries()
         queueSession.take()?.close()
     }
 }

@@ -24,10 +24,7 @@ extension KafkaSession {
         var task = ProduceTask(request, version: header.apiVersion, transaction: transaction?.transaction, self)
         let result = task.run(header, frame: frame, throttleTimeMs: throttle)
         if task.write.isUpgraded { gateway.metrics.upgradedAcks += 1 }
-        if request.acks == 0 {
-            if result.hasError { link.close(reason: "a produce request with acks=0 failed") }
-            return
-        }
+        if request.acks == 0 { return finishWithoutResponse(request, result) }
         let timeout = Duration.milliseconds(max(request.timeoutMs, 1))
         guard let condition = task.write.condition(deadline: link.hub.now + timeout) else {
             if request.transactionalId != nil, result.hasError { return confirm(header, request, result.response) }
@@ -43,8 +40,32 @@ extension KafkaSession {
     }
 
     private func refuse(_ header: KafkaRequestHeader, _ request: ProduceRequest, _ code: KafkaErrorCode) {
-        if request.acks == 0 { return link.close(reason: "a produce request with acks=0 failed: \(code)") }
-        respond(header, failing(request, code))
+        guard request.acks == 0 else { return respond(header, failing(request, code)) }
+        link.hub.metrics.discardedAcksZero += request.recordCount
+        link.close(reason: "a produce request with acks=0 failed: \(code)")
+    }
+
+    private func finishWithoutResponse(_ request: ProduceRequest, _ result: ProduceResult) {
+        guard result.hasError else { return gateway.unacknowledged.add(request.recordCount, on: replica) }
+        for (partition, outcome) in zip(request.partitions, result.response.partitions) {
+            if outcome.errorCode.isError {
+                link.hub.metrics.discardedAcksZero += partition.recordCount
+            } else {
+                gateway.unacknowledged.add(partition.recordCount, on: replica)
+            }
+        }
+        link.close(reason: "a produce request with acks=0 failed")
+    }
+
+    package func onDropped(_ frame: ByteSlice) {
+        guard !link.mustLogIn else { return }
+        var request = ProduceRequest()
+        do {
+            guard try KafkaRequest.decodeProduce(frame: frame, into: &request) != nil, request.acks == 0 else { return }
+            link.hub.metrics.discardedAcksZero += request.recordCount
+        } catch {
+            gateway.metrics.malformedRequests += 1
+        }
     }
 
     /// Confirms leadership before a transactional request is refused: a deposed leader may not know that a partition
@@ -186,6 +207,25 @@ extension KafkaSession: WriteTrackerDelegate {
                 return failure(partition.index, code)
             }
         }
+    }
+}
+
+extension ProduceRequest {
+    fileprivate var recordCount: UInt64 { partitions.reduce(0) { $0 + $1.recordCount } }
+}
+
+extension ProduceRequest.Partition {
+    /// Number of records that the unchecked batches claim to have; at least 1, and at most one for each byte.
+    fileprivate var recordCount: UInt64 {
+        let batches = records ?? .empty
+        var position = 0
+        var count = 0
+        while position + RecordBatchHeader.size <= batches.count {
+            let batch = RecordBatchFields(batches, at: position)
+            count += Int(batch.recordCount)
+            position += max(batch.totalLength, RecordBatchHeader.size)
+        }
+        return UInt64(max(min(count, batches.count), 1))
     }
 }
 

@@ -118,6 +118,7 @@ struct Responder {
 
     let session: RocketMQSession
     let isOneway: Bool
+    private let isOnewaySend: Bool
     let isLongPoll: Bool
     /// Whether an error gets no response. Go takes any response to a send-back for success, but keeps the message after
     /// a timeout.
@@ -136,6 +137,7 @@ struct Responder {
         opaque = command.opaque
         format = command.format
         let code = command.requestCode
+        isOnewaySend = command.isOneway && code?.isSend == true
         let language = command.language
         hidesErrors = language == .go && code == .consumerSendMessageBack
         isLongPoll = code?.isLongPoll == true
@@ -171,6 +173,7 @@ struct Responder {
         let gateway = session.gateway
         gateway.metrics.failedRequests += 1
         if isOneway { gateway.metrics.failedOnewayRequests += 1 }
+        if isOnewaySend { gateway.hub.metrics.discardedOneway += 1 }
         // C++ and Python producers report each refusal as "No route info of this topic", so the log names the reason.
         if isOneway || error.code == .noPermission || error.code == .messageIllegal {
             gateway.onWarning?(

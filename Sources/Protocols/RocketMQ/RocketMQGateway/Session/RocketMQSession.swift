@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastLeaderProxy
 import HoldfastNode
+import HoldfastOperations
 import HoldfastPorts
 import HoldfastQueues
 import HoldfastRocketMQWire
@@ -70,7 +71,7 @@ final class RocketMQSession: ClientSession {
         }
         if command.isResponse { return gateway.admin.relay.onResponse(command, from: self) }
         gateway.metrics.requests += 1
-        if mustChangeNode(for: command) { return link.close(reason: "this node has no leader") }
+        if mustChangeNode(for: command) { return link.refuse(frame, "this node has no leader") }
         if isForOtherShard(command) { return link.close(reason: "the request may be for another shard") }
         let responder = Responder(self, command)
         let request = Request(command: consume command, frame: frame, responder: responder)
@@ -81,6 +82,16 @@ final class RocketMQSession: ClientSession {
         link.beginQuotas(clientID: nil)
         do { try handle(request) } catch { request.fail(error) }
         link.endQuotas()
+    }
+
+    func onDropped(_ frame: ByteSlice) {
+        guard !link.mustLogIn else { return }
+        do {
+            let command = try RemotingCommand(frame: frame)
+            if command.isOneway, command.requestCode?.isSend == true { link.hub.metrics.discardedOneway += 1 }
+        } catch {
+            gateway.metrics.malformedFrames += 1
+        }
     }
 
     /// Whether a producer or a consumer must connect again, so that its load balancer chooses a node that works.
@@ -297,6 +308,8 @@ extension RequestCode {
         default: false
         }
     }
+
+    var isSend: Bool { self == .sendMessage || self == .sendMessageV2 || self == .sendBatchMessage }
 
     var isLongPoll: Bool {
         self == .pullMessage || self == .litePullMessage || self == .popMessage || self == .notification

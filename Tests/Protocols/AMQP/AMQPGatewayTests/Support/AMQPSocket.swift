@@ -10,6 +10,8 @@ final class AMQPSocket: ClientConnection {
     /// Bytes from the gateway that the test has not taken yet.
     var received = FrameSplitter(maximumFrame: 128 << 10)
     var queuedBytes = 0
+    /// Set this to hold back further output, as a full socket does.
+    var writtenBytes: Int?
     var hasClientClosed = false
     private(set) var isReading = true
     private(set) var closeReason: String?

@@ -1,7 +1,9 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
+import HoldfastOperations
 import HoldfastRaft
 import HoldfastRecords
 import HoldfastSimulator
@@ -345,6 +347,22 @@ struct ProduceTests {
         cluster.settle()
         #expect(client.connection.frameCount == 0)
         #expect(try cluster.connect().offset(of: -1, in: "t").offset == 0)
+        #expect(cluster.gateways[0].hub.metrics.discardedAcksZero == 2)
+    }
+
+    @Test func withoutAcksRecordsThatAFailoverRemovesAreCounted() throws {
+        let cluster = try TestCluster.ready(nodes: 3)
+        let (leader, client) = (try cluster.elect(), try cluster.connect())
+        try client.create("t")
+        try client.send(.one(.batch(["stored"]), to: "t", acks: 0), isAnswered: false)
+        cluster.settle()
+        cluster.isolate(leader)
+        try client.send(.one(.batch(["a", "b"]), to: "t", acks: 0), isAnswered: false)
+        cluster.run(milliseconds: 3_000)
+        try client.send(.one(.batch(["refused"]), to: "t", acks: 0), isAnswered: false)
+        cluster.isolate(leader, false)
+        cluster.run(milliseconds: 1_000)
+        #expect(cluster.gateways[leader].hub.metrics.discardedAcksZero == 3)
     }
 
     @Test(arguments: [Int16(2), -2, Int16.min, Int16.max]) func otherAcksAreInvalid(acks: Int16) throws {
