@@ -21,6 +21,7 @@ package final class GatewayHub {
     /// dropped. Without its queues, a client could create a topic with such a name.
     package private(set) var awaitsImport: Bool
     package let metrics = GatewayMetrics()
+    package private(set) var recentRisks = RecentRisks()
     package private(set) var gateways: [any Gateway] = []
     /// The other shards; nil in a cluster with one shard.
     package private(set) var shards: Shards?
@@ -208,6 +209,7 @@ package final class GatewayHub {
     package func close(_ link: ClientLink) {
         link.end()
         links.removeValue(forKey: ObjectIdentifier(link))
+        for client in link.riskyClients { recentRisks.add(client, now: now) }
         forwarder.drop(requestsOf: link)
         waiting.remove(link)
         awaitingLogin.remove(link.number)
@@ -224,7 +226,14 @@ package final class GatewayHub {
 
     /// Closes the sessions of the gateway's clients, because this node stops.
     package func dismissClients(of gateway: any Gateway) {
-        for link in clients(where: { $0.protocolID == gateway.protocolID }) { link.dismiss(reason: "the node stops") }
+        for link in clients(where: { $0.protocolID == gateway.protocolID }) {
+            link.dismiss(reason: "the node stops", mayDrain: true)
+        }
+    }
+
+    /// Closes the connections that `dismissClients` has left open.
+    package func closeDrainingClients() {
+        for link in clients(where: \.isDraining) { link.abort(reason: "the node stops") }
     }
 
     /// Called when a simulated process has ended. Clients get no more responses, and reference cycles are broken.

@@ -4,9 +4,10 @@ import HoldfastBytes
 enum AccountText {
     /// Figures that add up to `stored`, with their fields in the admin API.
     private static let parts = [
-        ("done", "done"), ("waiting", "waiting"), ("in flight", "inFlight"), ("retrying", "retrying"),
+        ("done", "done"), ("auto-acked", "autoAcked"), ("waiting", "waiting"), ("in flight", "inFlight"),
+        ("retrying", "retrying"),
         ("becoming dead letters", "deadPending"), ("waiting for room", "waitingForRoom"), ("dead", "dead"),
-        ("dropped", "dropped"), ("missed", "missed"),
+        ("dropped", "dropped"), ("missed", "missed"), ("skipped", "skipped"), ("unverified", "unverified"),
     ]
 
     /// The state in a few words, for a table.

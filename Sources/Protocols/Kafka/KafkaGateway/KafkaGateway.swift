@@ -24,6 +24,7 @@ package final class KafkaGateway: Gateway {
     private lazy var offsetsPublisher = OffsetsPublisher(gateway: self)
     /// Lookups of records by timestamp. They run one at a time, because each may decompress much data.
     let lookups = FairQueue()
+    var starts = ConsumerStarts()
     /// Earliest time of the next warning about a group that refuses its first member.
     var nextJoinWarning = Instant.zero
 
@@ -39,6 +40,7 @@ package final class KafkaGateway: Gateway {
 
     /// Empty request whose memory the next Produce request uses.
     var spareProduce = ProduceRequest()
+    var unacknowledged = UnacknowledgedWrites()
     package internal(set) var metrics = KafkaMetrics()
     package let traffic = TopicTraffic()
 
@@ -80,12 +82,14 @@ package final class KafkaGateway: Gateway {
 
     package func onRoleChange() {
         followerReads.onRoleChange()
+        starts = ConsumerStarts()
         checkTransfers()
         coordinator.syncWithLeadership()
     }
 
     package func tick() {
         let now = hub.now
+        hub.metrics.discardedAcksZero += unacknowledged.takeLost(on: replica)
         traffic.removeDeleted(in: hub)
         checkTransfers()
         coordinator.tick()

@@ -30,8 +30,14 @@ package final class KafkaSession: ClientSession {
     var redirects = RedirectHistory()
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
+    /// The same for a FindCoordinator response.
+    var hasReportedNoCoordinator = false
+    /// Whether the next frame is a SASL message without a request header, as after version 0 of SaslHandshake.
+    var expectsBareSasl = false
     /// Last group whose offsets this connection has set without being a member, and when that was logged.
     var auditedCommit = (group: ByteString(), time: Instant.zero)
+    /// Identity of the client in `ConsumerStarts`. Read it only after the login.
+    lazy var fingerprint = ConsumerStarts.fingerprint(link.client.user, link.client.host, link.summary.name ?? "")
     /// Parts of the state that a held request needs, and that earlier requests may still change. Empty if none is held.
     private var heldFor: StateParts = []
     private var changes = PendingChanges()
@@ -71,6 +77,7 @@ package final class KafkaSession: ClientSession {
     }
 
     package func receive(_ frame: ByteSlice) {
+        if expectsBareSasl { return authenticate(bare: frame) }
         var body = exchange(&gateway.spareProduce, with: ProduceRequest())
         do {
             if let header = try KafkaRequest.decodeProduce(frame: frame, into: &body) {
@@ -280,6 +287,10 @@ package final class KafkaSession: ClientSession {
             ApiVersionsResponse.unsupportedVersion.encodeFrame(
                 into: &writer, version: 0, correlationId: header.correlationId)
             return respond(writer.finish())
+        }
+        if case .unsupportedVersion(let header) = error {
+            if link.summary.name == nil { link.summary.setName(header.clientIdText) }
+            link.note(.refusedVersion)
         }
         link.close(reason: error.description)
     }

@@ -12,6 +12,7 @@ extension KafkaSession {
     /// allow it, `acks=1` waits only for the leader's disk. With `acks=0` there is no response, but an error closes the
     /// connection.
     func produce(_ header: KafkaRequestHeader, _ request: ProduceRequest, frame: ByteSlice) {
+        if request.acks == 0 { link.note(.acksZero, at: request.firstTarget) }
         if let code = refusal(of: request) { return refuse(header, request, code) }
         var transaction: Grant?
         if let name = request.transactionalId {
@@ -24,15 +25,13 @@ extension KafkaSession {
         var task = ProduceTask(request, version: header.apiVersion, transaction: transaction?.transaction, self)
         let result = task.run(header, frame: frame, throttleTimeMs: throttle)
         if task.write.isUpgraded { gateway.metrics.upgradedAcks += 1 }
-        if request.acks == 0 {
-            if result.hasError { link.close(reason: "a produce request with acks=0 failed") }
-            return
-        }
+        if request.acks == 0 { return finishWithoutResponse(request, result) }
         let timeout = Duration.milliseconds(max(request.timeoutMs, 1))
         guard let condition = task.write.condition(deadline: link.hub.now + timeout) else {
             if request.transactionalId != nil, result.hasError { return confirm(header, request, result.response) }
             return respond(header, result.response)
         }
+        if request.acks == 1, !task.write.isUpgraded { link.note(.leaderAcks, at: request.firstTarget) }
         responses.add(condition, result)
         writes.wait(for: condition)
     }
@@ -43,8 +42,32 @@ extension KafkaSession {
     }
 
     private func refuse(_ header: KafkaRequestHeader, _ request: ProduceRequest, _ code: KafkaErrorCode) {
-        if request.acks == 0 { return link.close(reason: "a produce request with acks=0 failed: \(code)") }
-        respond(header, failing(request, code))
+        guard request.acks == 0 else { return respond(header, failing(request, code)) }
+        link.hub.metrics.discardedAcksZero += request.recordCount
+        link.close(reason: "a produce request with acks=0 failed: \(code)")
+    }
+
+    private func finishWithoutResponse(_ request: ProduceRequest, _ result: ProduceResult) {
+        guard result.hasError else { return gateway.unacknowledged.add(request.recordCount, on: replica) }
+        for (partition, outcome) in zip(request.partitions, result.response.partitions) {
+            if outcome.errorCode.isError {
+                link.hub.metrics.discardedAcksZero += partition.recordCount
+            } else {
+                gateway.unacknowledged.add(partition.recordCount, on: replica)
+            }
+        }
+        link.close(reason: "a produce request with acks=0 failed")
+    }
+
+    package func onDropped(_ frame: ByteSlice) {
+        guard !link.mustLogIn else { return }
+        var request = ProduceRequest()
+        do {
+            guard try KafkaRequest.decodeProduce(frame: frame, into: &request) != nil, request.acks == 0 else { return }
+            link.hub.metrics.discardedAcksZero += request.recordCount
+        } catch {
+            gateway.metrics.malformedRequests += 1
+        }
     }
 
     /// Confirms leadership before a transactional request is refused: a deposed leader may not know that a partition
@@ -103,6 +126,7 @@ extension KafkaSession {
         _ partition: Int32, _ code: KafkaErrorCode, message: String? = nil
     ) -> ProduceResponse.Partition {
         gateway.metrics.produceErrors += 1
+        if code == .unsupportedForMessageFormat { link.note(.refusedVersion) }
         if code == .kafkaStorageError { gateway.metrics.refusedForSpace += 1 }
         // With a message, the code stands for `originalInTransaction`.
         if code == .notEnoughReplicas, message == nil { gateway.metrics.notEnoughReplicas += 1 }
@@ -189,6 +213,25 @@ extension KafkaSession: WriteTrackerDelegate {
     }
 }
 
+extension ProduceRequest {
+    fileprivate var recordCount: UInt64 { partitions.reduce(0) { $0 + $1.recordCount } }
+}
+
+extension ProduceRequest.Partition {
+    /// Number of records that the unchecked batches claim to have; at least 1, and at most one for each byte.
+    fileprivate var recordCount: UInt64 {
+        let batches = records ?? .empty
+        var position = 0
+        var count = 0
+        while position + RecordBatchHeader.size <= batches.count {
+            let batch = RecordBatchFields(batches, at: position)
+            count += Int(batch.recordCount)
+            position += max(batch.totalLength, RecordBatchHeader.size)
+        }
+        return UInt64(max(min(count, batches.count), 1))
+    }
+}
+
 extension BrokerError {
     /// Positions in the batch of the records that have caused this error. The producer reports them (KIP-467).
     fileprivate var badRecords: [Int32] {
@@ -198,6 +241,12 @@ extension BrokerError {
             [Int32(clamping: index)]
         default: []
         }
+    }
+}
+
+extension ProduceRequest {
+    fileprivate var firstTarget: ClientRisk.Target? {
+        topics.first.map { .topic($0.nameText.clipped(to: QueueName.maximumTopicLength)) }
     }
 }
 
