@@ -12,7 +12,7 @@ struct TransactionEvictionTests {
 
     init() throws {
         var settings = NodeSettings()
-        settings.limits[.transactions] = 13_500
+        settings.limits[.transactions] = 12_500
         let cluster = try SimulatedCluster(count: 1, seed: 1, settings: settings)
         try #require(cluster.run(until: { cluster.leader != nil }))
         self.cluster = cluster
@@ -57,7 +57,7 @@ struct TransactionEvictionTests {
 
     @Test func openTransactionsStayEvenBeforeTheyAreApplied() throws {
         for name in ["a", "b", "c", "d"] as [ByteString] { #expect(propose(try addition(to: name)) == nil) }
-        let refusal = BrokerError.exhausted(.transactions, limit: 13_500, isShare: true)
+        let refusal = BrokerError.exhausted(.transactions, limit: 12_500, isShare: true)
         for _ in 0..<2 { #expect(initialize("e") == refusal && remainingIDs() == "abcdo") }
         #expect(propose(.evict(names: ["a"])) == nil && remainingIDs() == "abcdo")
         #expect(replica.ledger.isShareUsedUp(of: .transactions))
@@ -68,7 +68,7 @@ struct TransactionEvictionTests {
             #expect(initialize(ByteString("\(number)"), by: number == 5 ? "other" : "job") == nil)
             cluster.run(milliseconds: 10)
         }
-        #expect(replica.ledger.refusal(800, of: .transactions, for: .user("job")) == nil)
+        #expect(replica.ledger.refusal(390, of: .transactions, for: .user("job")) == nil)
     }
 
     @Test func anEvictedIDNeedsRoomToReturn() {

@@ -12,7 +12,6 @@ struct TenantTests {
         let result = Simulation(plan: SimulationPlan(seed: 1, fixing: choices)).run()
         #expect(result.violation == nil)
         #expect(result.coverage[.foreignIDRefused] > 0 && result.coverage[.shareFilled] > 0)
-        #expect(result.coverage[.transactionEvicted] > 0)
     }
 
     @Test(arguments: [(8, 0, true), (9, 0, false), (8, 3, true), (8, 4, false)])

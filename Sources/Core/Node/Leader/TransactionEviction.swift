@@ -9,7 +9,7 @@ struct TransactionEviction {
     /// Maximum number of idle ids that are examined for one command.
     private static let searchLimit = 4_096
     /// Ratio of the limit to the room that stays free for partitions which join by a batch (KIP-890).
-    private static let limitPerMargin = 16
+    private static let limitPerMargin = 32
 
     /// Ids in the commands that are not applied yet, in log order.
     private var pending = Deque<(index: UInt64, name: ByteString)>()
@@ -35,7 +35,8 @@ struct TransactionEviction {
             }
         }
         // The owner's quota shrinks as other owners grow. Freeing twice as much then restores the margin.
-        let lacksMargin = ledger.refusal(margin, of: .transactions, for: claim.owner) != nil
+        let applied = broker.use(of: .transactions, by: claim.owner)
+        let lacksMargin = ledger.limits.refusal(margin, of: .transactions, for: claim.owner, applied) != nil
         return (lacksMargin ? idleIDs(freeing: 2 * claim.amount) : nil) ?? idleIDs(freeing: claim.amount) ?? []
     }
 

@@ -8,8 +8,6 @@ import HoldfastPorts
 final class Rewriter: CommitWaiter {
     /// Maximum interval between two scans while writes are blocked.
     private static let blockedCheckInterval = Duration.seconds(1)
-    /// Number of rounds (`DiskSpaceMonitor.round`) for which merges and compactions may delay the next move.
-    private static let roundsBeforeMove = 2
 
     private unowned let replica: Replica
     private let leader: Leader
@@ -40,8 +38,10 @@ final class Rewriter: CommitWaiter {
     private var oversizedCleanings: [PartitionKey: Int64] = [:]
     /// Plan of the current task.
     private var currentPlan: Plan?
-    /// `DiskSpaceMonitor.round` when the last scan began, and when it ended.
-    private var scanRound = (start: 0, end: 0)
+    /// `DiskSpaceMonitor.round` when the last scan began.
+    private var scanRound = 0
+    /// Value of `LogAppender.writtenBytes` when the last scan ended.
+    private var writtenAtScan = 0
 
     private enum Plan {
         case merge([PartitionKey])
@@ -61,7 +61,10 @@ final class Rewriter: CommitWaiter {
     /// Whether the current task empties segments.
     private var isEmptying: Bool { currentPlan?.isEmptying == true }
     /// Whether so much was written since the last scan that merges and compactions must yield to a move.
-    private var isMoveOverdue: Bool { !isDiskLow && replica.diskSpace.round > scanRound.end + Self.roundsBeforeMove }
+    private var isMoveOverdue: Bool {
+        let limit = max(replica.diskSpace.headroom / 4, Int64(replica.settings.log.segmentBytes))
+        return !isDiskLow && replica.appender.writtenBytes - writtenAtScan > limit
+    }
 
     init(leader: Leader, replica: Replica, schedule: TaskSchedule) {
         self.leader = leader
@@ -108,13 +111,13 @@ final class Rewriter: CommitWaiter {
     private func scanForWork() {
         let now = replica.context.clock.now
         if scanner == nil {
-            guard isScanAwaited || now >= schedule.rewrite || scanRound.start != replica.diskSpace.round else { return }
-            scanRound.start = replica.diskSpace.round
+            guard isScanAwaited || now >= schedule.rewrite || scanRound != replica.diskSpace.round else { return }
+            scanRound = replica.diskSpace.round
             scanner = RewriteScanner(replica)
         }
         guard scanner?.step(replica) == true, let finished = scanner else { return }
         scanner = nil
-        scanRound.end = replica.diskSpace.round
+        writtenAtScan = replica.appender.writtenBytes
         let interval = replica.settings.rewriteCheckInterval
         schedule.rewrite = now + (isDiskLow ? min(interval, Self.blockedCheckInterval) : interval)
         plan(after: finished)
