@@ -52,7 +52,8 @@ def start_time(pid):
     except (FileNotFoundError, ProcessLookupError):
         return None
     fields = stat[stat.rindex(")") + 2:].split()
-    return None if fields[0] in "ZX" else fields[19]
+    # The main thread becomes a zombie first. The ports stay open until the last thread has exited.
+    return None if fields[0] in "ZX" and int(fields[17]) <= 1 else fields[19]
 
 
 class Node:
