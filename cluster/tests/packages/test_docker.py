@@ -14,7 +14,8 @@ from nodes import REPOSITORY
 
 DOCKER = REPOSITORY / "docker"
 JAIL = Path(__file__).resolve().parent / "jail.py"
-pytestmark = [pytest.mark.optimised, pytest.mark.slow(seconds=30), pytest.mark.xdist_group("packages")]
+pytestmark = [pytest.mark.optimised, pytest.mark.long, pytest.mark.slow(seconds=30),
+              pytest.mark.xdist_group("packages")]
 NODES = ("node1", "node2", "node3")
 
 
@@ -66,7 +67,6 @@ def test_the_image_is_a_static_binary_and_runs_as_a_user(static_binary):
     assert "INTERP" not in kinds and "DYNAMIC" not in kinds
 
 
-@pytest.mark.long
 @pytest.mark.timeout(3600)
 def test_the_program_of_a_package_is_small(scratch):
     """The other tests get their packages from the test build, whose program is larger."""

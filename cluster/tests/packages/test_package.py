@@ -15,7 +15,8 @@ from nodes import REPOSITORY
 
 PAGE = REPOSITORY / "Sources" / "Handbook" / "Run" / "ThreeMachines.md"
 # One worker runs all tests of the packages, so that they are made once.
-pytestmark = [pytest.mark.optimised, pytest.mark.slow(seconds=30), pytest.mark.xdist_group("packages")]
+pytestmark = [pytest.mark.optimised, pytest.mark.long, pytest.mark.slow(seconds=30),
+              pytest.mark.xdist_group("packages")]
 MACHINES = Path(__file__).resolve().parent / "machines.py"
 UNIT = "lib/systemd/system/holdfast.service"
 SETTINGS = "etc/holdfast/holdfast.conf"
@@ -155,7 +156,6 @@ def checks():
     }
 
 
-@pytest.mark.long
 @pytest.mark.timeout(1200)
 def test_every_command_of_three_machines_in_ten_minutes_works(packages, prometheus, scratch):
     """machines.py says what stands in for the machines, for ssh and for systemctl."""
