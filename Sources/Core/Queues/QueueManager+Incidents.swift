@@ -35,9 +35,17 @@ extension QueueManager {
         guard let exchange = settings.deadLetterExchange.map({ name.sibling($0) }) else { return false }
         if settings.isAtLeastOnce { return true }
         let broker = context.broker
-        if exchange.name.isEmpty {
-            return settings.deadLetterKey.map { broker.number(ofQueue: name.sibling($0)) != nil } ?? true
+        if let key = settings.deadLetterKey, broker.routing[exchange]?.type != .headers {
+            // A missing exchange and a route that is too costly both drop the message.
+            guard
+                case .success(let names) = Result(catching: {
+                    try queues(reachedFrom: exchange, key: key, headers: [:])
+                })
+            else { return false }
+            return names.contains { $0 != name.name }
         }
+        // Without a new key, the default exchange returns a message to its queue. That cycle drops it.
+        if exchange.name.isEmpty { return false }
         return broker.routing.bindings.bindings(from: exchange, rows: 0..<1).total > 0
             || broker.routing[exchange]?.arguments["alternate-exchange"] != nil
     }

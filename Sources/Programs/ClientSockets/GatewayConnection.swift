@@ -101,6 +101,8 @@ package final class GatewayConnection: ConnectionHandler, ClientConnection, Rece
         connection.closeAfterFlush()
     }
 
+    package func limitUnsent() { connection.limitUnsent(to: 16 << 10) }
+
     package func takeBufferedFrames() -> [ByteSlice] { connection.takeBufferedFrames() }
 
     package func abort(reason: String) { connection.close(.closedLocally(reason)) }

@@ -101,6 +101,7 @@ def use_amqp(cluster, stack):
     for name, arguments in {
             "safe-jobs": {}, "unsafe-jobs": {}, "unsafe-logs": {}, "unsafe-length": {"x-max-length": 1},
             "safe-length": {"x-max-length": 1, **dead_letters}, "unsafe-ttl": {"x-message-ttl": 10**8},
+            "unsafe-cycle": {"x-max-length": 9, "x-dead-letter-exchange": ""},
             "safe-refusing": {"x-max-length": 9, "x-overflow": "reject-publish"}}.items():
         channel.queue_declare(name, durable=True, arguments=arguments)
         for _ in range(3):
@@ -127,7 +128,7 @@ def test_doctor_names_each_unsafe_example_and_no_safe_one(new_cluster, rocketmq,
     expected = {("acks-0", "unsafe-0"), ("leader-acks", "unsafe-1"), ("async-flush", "unsafe-flush"),
                 ("refused-version", "unsafe-old"), ("near-retention", "unsafe-reader"), ("oneway", "unsafe-oneway"),
                 ("no-confirms", "unsafe-logs"), ("auto-ack", "unsafe-jobs"), ("unroutable", "unsafe-exchange"),
-                ("queue-drops", "unsafe-length"), ("queue-drops", "unsafe-ttl")}
+                ("queue-drops", "unsafe-length"), ("queue-drops", "unsafe-ttl"), ("queue-drops", "unsafe-cycle")}
     with ExitStack() as stack:
         stack.callback(use_kafka(cluster).clear)
         use_amqp(cluster, stack)
@@ -187,14 +188,14 @@ def read_to_end(client, partitions):
 
 @pytest.mark.parametrize("story, reset, read, skipped", [
     ("empty", "latest", 7, 0), ("quiet", "latest", 0, 7), ("quiet", "earliest", 10, 0), ("overtaken", "latest", 0, 5),
-    ("overtaken", "earliest", 5, 0), ("new group", "latest", 0, 0)])
+    ("overtaken", "earliest", 5, 0), ("new group", "latest", 0, 0), ("beyond", "latest", 0, 7)])
 def test_a_group_reads_records_or_counts_them_as_skipped(cluster, api, topic, story, reset, read, skipped):
     """Seven records arrive while the group is stopped. A quiet partition had three before the group's first commit."""
-    name, partition = topic(2), int(story != "overtaken")
+    name, partition = topic(2), int(story not in ("overtaken", "beyond"))
     if story == "quiet":
         produce(cluster, name, 3, partition)
     if story != "new group":
-        commit(cluster, name, 0)
+        commit(cluster, name, 1000 if story == "beyond" else 0)
     produce(cluster, name, 7, partition)
     if story == "overtaken":
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
@@ -228,6 +229,34 @@ def test_records_are_unverified_if_another_leader_saw_the_consumer_begin(cluster
         cluster.change("transfer", "--to", api.node.number)
         client.commit(offsets=[TopicPartition(name, 1, 10)], asynchronous=False)
     assert {"done": 3, "skipped": 0, "unverified": 7}.items() <= api("/group", name=name)["account"].items()
+
+
+def test_records_are_unverified_if_another_consumer_with_the_same_client_id_reads_them(cluster, api, topic):
+    name = topic(2)
+    produce(cluster, name, 3, 1)
+    commit(cluster, name, 0)
+    produce(cluster, name, 7, 1)
+    with consumer(cluster, name) as client, consumer(cluster, "other") as other:
+        client.subscribe([name])
+        assert read_to_end(client, 2) == 0
+        other.assign([TopicPartition(name, 1, 0)])
+        assert read_to_end(other, 1) == 10
+        client.commit(offsets=[TopicPartition(name, 1, 10)], asynchronous=False)
+    assert {"skipped": 0, "unverified": 7}.items() <= api("/group", name=name)["account"].items()
+
+
+def test_an_auto_ack_consumer_that_does_not_read_takes_few_messages(cluster, api):
+    """Linux would otherwise take 4 MB into the node's socket, and discard them at a reset."""
+    with connect(cluster.leader(), "busy") as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.queue_declare("unread")
+        for _ in range(100):
+            channel.basic_publish("", "unread", bytes(50_000))
+        channel.basic_consume("unread", lambda *_: None, auto_ack=True)
+        api.until(lambda queue: queue["account"]["autoAcked"] > 0, "/queue", name="unread")
+        create(cluster, "barrier")  # This commit follows those of the deliveries so far.
+        assert api("/queue", name="unread")["account"]["autoAcked"] < 20
 
 
 @pytest.mark.long

@@ -40,6 +40,8 @@ package struct PartitionNote: Equatable, Sendable {
 
     /// Counts the part of a gap that is not counted yet, and returns its size.
     mutating func add(_ gap: OffsetGap, from start: Int64) -> Int64 {
+        // An aborted transaction may have left an unverified gap, which now turns out to be skipped.
+        if gap.isSkipped, !isLatestSkipped { shortenLatestGap(to: start) }
         let first = max(start, latestGap.upperBound)
         guard first < gap.end else { return 0 }
         latestGap = first..<gap.end
@@ -51,6 +53,10 @@ package struct PartitionNote: Equatable, Sendable {
     /// A commit before the end of the latest gap makes the rest of that gap part of the backlog again.
     mutating func onCommitted(_ offset: Int64) {
         firstDue = nil
+        shortenLatestGap(to: offset)
+    }
+
+    private mutating func shortenLatestGap(to offset: Int64) {
         let end = min(max(offset, latestGap.lowerBound), latestGap.upperBound)
         count(end - latestGap.upperBound)
         latestGap = latestGap.lowerBound..<end
@@ -91,6 +97,13 @@ extension PartitionNote: BinaryCodable {
     }
 }
 
+extension PartitionState {
+    /// Whether a consumer can continue at `commit`. Otherwise its `auto.offset.reset` decides.
+    package func isInRange(_ commit: CommittedOffset?) -> Bool {
+        commit.map { $0.offset >= logStartOffset && $0.offset <= endOffset } ?? false
+    }
+}
+
 extension BrokerState {
     /// Topics in which these offsets are the group's first.
     func newTopics(in committed: [CommittedOffset], of group: ByteString) -> [UInt32] {
@@ -121,12 +134,13 @@ extension BrokerState {
         guard let group = offsets[name], let slot = directory.slot(key.topic), directory.hasPartition(key) else {
             return nil
         }
-        let start = directory.topics[slot].partitions[Int(key.partition)].logStartOffset
-        guard group.offsets.offset(of: key)?.offset ?? -1 < start, group.offsets.contains(topic: key.topic),
+        let state = directory.topics[slot].partitions[Int(key.partition)]
+        let commit = group.offsets.offset(of: key)
+        guard !state.isInRange(commit), group.offsets.contains(topic: key.topic),
             directory.topics[slot].queue?.marks.contains(.isStream) != false,
             subscriptions.id(group: name, topic: key.topic) == nil
         else { return nil }
-        return max(group.note(of: key)?.firstDue ?? 0, start)
+        return max(commit?.finishedEnd ?? group.note(of: key)?.firstDue ?? 0, state.logStartOffset)
     }
 
     mutating func count(_ gaps: [OffsetGap], of name: ByteString, by author: Principal) {

@@ -3,7 +3,11 @@ import HoldfastBytes
 extension Command {
     static let doctor = Command(
         "doctor", "show where messages can get lost, and how to prevent it",
-        flags: [Flag("ignore", "CODE", "accept the findings with this code", need: .repeated), .json] + Flag.cluster,
+        flags: [
+            Flag(
+                "ignore", "CODE", "accept the findings with this code, as printed after RISK or LOSS", need: .repeated),
+            .json,
+        ] + Flag.cluster,
         details: """
             The exit code is 0 if all nodes have answered and nothing was found, otherwise 1.
             A client stays in the list for ten minutes after it has disconnected.

@@ -85,7 +85,7 @@ extension Alarm.Subject {
 
     /// Kind and name for a sentence, such as "queue 'jobs' in vhost 'shop'".
     var label: String {
-        "\(kind.rawValue) '\(name.abbreviated.escaped)'"
+        (kind == .exchange && name.isEmpty ? "default exchange" : "\(kind.rawValue) '\(name.abbreviated.escaped)'")
             + (queueName.host == "/" ? "" : " in vhost '\(queueName.host.escaped)'")
     }
 

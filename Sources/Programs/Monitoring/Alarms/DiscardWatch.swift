@@ -24,7 +24,7 @@ struct DiscardWatch {
             let alarm = Alarm(
                 code: .messagesDiscarded, node: node,
                 text: "Node \(node) has discarded \(kind.name): \(total.count) since its start.",
-                advice: "\(kind.fix) 'holdfast doctor' names the clients that send in this way.")
+                advice: "\(kind.fix) 'holdfast connection list' shows the clients that send in this way.")
             return (alarm, Int64(clamping: total.count))
         }
     }

@@ -100,9 +100,10 @@ package final class Doctor: AdminHandler {
         manager.incidents(limit: FindingList.maximumPerCode).compactMap { incident in
             guard case .unroutable(let name, let count) = incident else { return nil }
             let subject = Alarm.Subject(exchange: name)
+            let remedy = name.name.isEmpty ? "Declare the queue first" : "Bind a queue, set an alternate-exchange"
             return Finding(
                 code: .unroutable, subject: subject, text: "The \(subject.label) drops messages that reach no queue.",
-                fix: "Bind a queue, set an alternate-exchange, or publish with the flag mandatory.", lost: Int64(count))
+                fix: "\(remedy), or publish with the flag mandatory.", lost: Int64(count))
         }
     }
 
@@ -157,7 +158,7 @@ package final class Doctor: AdminHandler {
         let remedy =
             limits == ["expires"]
             ? "Remove expires."
-            : "Set a dead-letter-exchange with a bound queue, or overflow=reject-publish for a length limit."
+            : "Give it a dead-letter-exchange and a routing key that reach another queue."
         return [
             Finding(
                 code: .queueDrops, subject: subject,

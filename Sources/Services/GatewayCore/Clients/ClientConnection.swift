@@ -12,6 +12,8 @@ package protocol ClientConnection: AnyObject {
     func close(reason: String)
     /// Closes the connection now, and drops the queued bytes.
     func abort(reason: String)
+    /// Keeps little unsent output in the operating system, which discards it when a closed connection is reset.
+    func limitUnsent()
     /// Takes the frames that are read from the socket, but that the link has not got yet.
     func takeBufferedFrames() -> [ByteSlice]
     /// Number of bytes that are queued and not yet taken by the operating system.
@@ -34,6 +36,7 @@ extension ClientConnection {
     package func abort(reason: String) { close(reason: reason) }
     package func takeBufferedFrames() -> [ByteSlice] { [] }
     package func loginSucceeded() {}
+    package func limitUnsent() {}
     package var writtenBytes: Int? { nil }
     package var hasUnreadInput: Bool { false }
     package var hasClientClosed: Bool { false }

@@ -93,6 +93,9 @@ package final class ClientLink {
     var isDraining: Bool { session?.isDraining == true }
     package var clientAddress: String? { connection?.clientAddress }
 
+    /// See `ClientConnection.limitUnsent`.
+    package func limitUnsent() { connection?.limitUnsent() }
+
     func begin(_ session: any ClientSession) { self.session = session }
 
     private func makeRights() -> Rights { hub.authorizer.rights(of: client, link: isClosed ? nil : self) }

@@ -61,6 +61,8 @@ package final class QueueSessions {
     package var detachedCount: Int { detached.count { !$0.isAttached && !$0.hasEnded } }
     /// Memory of the messages that have no outcome yet, in bytes.
     package private(set) var pendingBytes = 0
+    /// Number of lost sessions whose publishes a new session has taken over.
+    package private(set) var adoptedCount = 0
     /// Number of the messages without an outcome that no client will send again.
     package var unconfirmedCount: Int { byID.values.reduce(0) { $0 + $1.unconfirmedCount } }
 
@@ -81,6 +83,7 @@ package final class QueueSessions {
     {
         let identity = Attachment(client: old.client, clientName: old.clientName, host: old.host, outbox: old.outbox)
         let session = open(identity, delegate: nil)
+        adoptedCount += 1
         var channels: [UInt64: QueueChannel] = [:]
         for (publish, delegate) in publishes {
             let channel = channels[publish.channel.id] ?? session.addChannel()

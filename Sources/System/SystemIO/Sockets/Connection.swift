@@ -147,6 +147,12 @@ extension Connection {
         loop.soon { if self.claimTurn() { self.deliverFrames() } }
     }
 
+    /// Keeps output in the queue while the kernel has `bytes` that it has not sent yet.
+    package func limitUnsent(to bytes: Int32) {
+        guard isOpen, case let result = holdfast_set_unsent_limit(descriptor, bytes), result < 0 else { return }
+        close(.failed(SystemError("configuring the socket", peer, errno: -result)))
+    }
+
     /// Closes the connection now and drops its output. The handler is called later, from the loop.
     package func close(_ reason: CloseReason = .closedLocally("closed")) {
         guard state != .closed else { return }

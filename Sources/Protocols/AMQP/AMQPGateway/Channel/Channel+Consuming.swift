@@ -38,7 +38,10 @@ extension Channel {
             }
             consumerOptions.priority = priority
         }
-        if !consumerOptions.acknowledges { session.link.note(.autoAck, at: .queue(queue)) }
+        if !consumerOptions.acknowledges {
+            session.link.note(.autoAck, at: .queue(queue))
+            session.link.limitUnsent()
+        }
         subscribe(to: queue, tag, consumerOptions, noWait: noWait)
     }
 

@@ -81,7 +81,7 @@ extension Channel {
         guard let head = dropIncoming(), let bytes = head.properties else { return }
         var routable = RoutableMessage(
             QueueMessage(exchange: head.exchange, routingKey: head.key, properties: bytes, body: body))
-        if confirmed == nil, transaction == nil, !Self.isReply(routable.message) {
+        if isUnconfirmed, !Self.isReply(routable.message) {
             session.link.note(
                 .noConfirms, at: head.exchange.isEmpty ? .queue(named(head.key)) : .exchange(named(head.exchange)))
         }
@@ -161,6 +161,7 @@ extension Channel: QueueChannelDelegate {
 
     func onPublished(_ count: Int, _ result: PublishResult) {
         gateway.count(count, with: result)
+        if result == .refused { onDiscarded(count) }
         guard let before = confirmed, state != .closed else { return }
         let last = before + UInt64(count)
         confirmed = last

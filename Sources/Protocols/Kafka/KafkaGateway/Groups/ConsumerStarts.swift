@@ -7,7 +7,7 @@ import HoldfastOperations
 /// Observes where consumers without a valid offset begin to read. Only the leader's memory has this table.
 ///
 /// Fetch and ListOffsets name no group, and use another connection than commits. So the table matches requests by user,
-/// host and client id. If several consumers share those, the lowest fetch counts, which avoids false alarms.
+/// host and client id. Consumers that share those cannot be told apart, so their gap is only unverified.
 struct ConsumerStarts {
     struct Start {
         /// Fingerprint of the group; nil if the observation began with a fetch below the log start.
@@ -15,11 +15,16 @@ struct ConsumerStarts {
         fileprivate let client: UInt64
         /// Value that changes when the consumer may have chosen its start again.
         fileprivate var round: Int64 = 0
+        /// Whether the client has read records in an earlier round. It may continue there.
+        fileprivate var hasRead = false
         /// End of the partition, as ListOffsets has last reported it to the client.
         fileprivate var listedEnd: Int64?
         fileprivate(set) var lowestFetch: Int64?
-        /// Whether the client has asked for the partition's end, and has then fetched there.
-        fileprivate(set) var hasJumped = false
+        /// First offset at which the client has fetched after it had asked for the partition's end.
+        fileprivate(set) var fetchedEnd: Int64?
+
+        /// Whether the client has certainly begun at the partition's end.
+        var hasJumped: Bool { !hasRead && fetchedEnd != nil && fetchedEnd == lowestFetch }
     }
 
     private static let maximumCount = 50_000
@@ -40,8 +45,11 @@ struct ConsumerStarts {
 
     /// Begins an observation, because OffsetFetch has found no valid offset. A repeated query in one round is ignored.
     mutating func onNoOffset(in key: PartitionKey, group: UInt64, client: UInt64, round: Int64) {
-        remove(in: key) { $0.group == group && $0.client == client && $0.round != round }
-        add(Start(group: group, client: client, round: round), in: key)
+        let old = starts[key]?.last { $0.group == group && $0.client == client }
+        if old?.round == round { return }
+        let hasRead = old.map { $0.hasRead || $0.lowestFetch != nil && !$0.hasJumped } ?? false
+        remove(in: key) { $0.group == group && $0.client == client }
+        add(Start(group: group, client: client, round: round, hasRead: hasRead), in: key)
     }
 
     mutating func onListed(end: Int64, in key: PartitionKey, client: UInt64) {
@@ -55,9 +63,10 @@ struct ConsumerStarts {
             remove(in: key) { $0.client == client && $0.lowestFetch ?? .max < records.start }
             return add(Start(group: nil, client: client), in: key)
         }
+        let position = min(offset, max(records.end, records.start))
         update(in: key, of: client) {
-            $0.lowestFetch = min($0.lowestFetch ?? .max, offset, max(records.end, records.start))
-            if $0.listedEnd == offset { $0.hasJumped = true }
+            $0.lowestFetch = min($0.lowestFetch ?? .max, position)
+            if $0.listedEnd == offset, $0.fetchedEnd == nil { $0.fetchedEnd = position }
         }
     }
 
@@ -68,6 +77,8 @@ struct ConsumerStarts {
         }
         let overtaken = mayBeOvertaken && client != nil ? fitting.last { $0.group == nil } : nil
         guard let found = fitting.last(where: { $0.group == group }) ?? overtaken else { return nil }
+        // A transaction may abort, and its retry needs the observation again.
+        if client == nil, mayBeOvertaken { return found }
         remove(in: commit.key) { $0.group == group || $0.group == nil && $0.client == found.client }
         return found
     }
@@ -107,7 +118,7 @@ extension KafkaSession {
     func startOffset(of name: ByteString, in key: PartitionKey, _ grant: Grant, committed: CommittedOffset?)
         -> CommittedOffset?
     {
-        guard let state = grant.partition(key.partition), committed?.offset ?? -1 < state.logStartOffset,
+        guard let state = grant.partition(key.partition), !state.isInRange(committed),
             let record = view.record(ofGroup: name)
         else { return committed }
         let running = view.group(named: name).flatMap { $0.memberCount > 0 ? $0 : nil }
@@ -123,7 +134,7 @@ extension KafkaSession {
     /// Proposes the gaps that a commit passes. Call it just before the commit is proposed.
     func reportGaps(before commits: [CommittedOffset], of name: ByteString, by committer: Committer) {
         let found = findGaps(before: commits, of: name, by: committer)
-        // The commit fails for the same reasons as this command, and its response tells the client.
+        // Only the outcome of the commit matters to the client.
         if !found.isEmpty { gateway.hub.submit([.offsets(.pass(group: name, gaps: found))], for: rights) { _ in } }
     }
 
@@ -136,9 +147,10 @@ extension KafkaSession {
         return commits.compactMap { commit in
             let expected = record.expectedStart(in: commit.key)
             let start = gateway.starts.take(for: commit, group: group, client: client, mayBeOvertaken: expected != nil)
-            let end = start?.lowestFetch ?? commit.offset
+            let hadChoice = expected != nil && !record.beginsAtOldest(in: commit.key)
+            let end = min((hadChoice ? start?.fetchedEnd : nil) ?? start?.lowestFetch ?? .max, commit.offset)
             guard let expected, end > expected else { return nil }
-            if start == nil, committer == .outsider || record.beginsAtOldest(in: commit.key) { return nil }
+            if start == nil, committer == .outsider || !hadChoice { return nil }
             return OffsetGap(key: commit.key, end: end, isSkipped: start?.hasJumped == true)
         }
     }

@@ -31,7 +31,9 @@ extension KafkaSession {
             if request.transactionalId != nil, result.hasError { return confirm(header, request, result.response) }
             return respond(header, result.response)
         }
-        if request.acks == 1, !task.write.isUpgraded { link.note(.leaderAcks, at: request.firstTarget) }
+        if request.acks == 1, !task.write.isUpgraded {
+            link.note(.leaderAcks, at: request.topics.count == 1 ? request.firstTarget : nil)
+        }
         responses.add(condition, result)
         writes.wait(for: condition)
     }

@@ -16,11 +16,11 @@ extension KafkaSession {
         guard !offsets.isEmpty else {
             return respond(header, request.response { refused[TopicPartition(topic: $0, partition: $1)] ?? .none })
         }
-        reportGaps(before: offsets, of: request.groupId, by: .producer)
         let ticket = reserve(holding: 0)
         let name = request.transactionalId
         let group = request.groupId
         let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
+        if view.transaction(named: name)?.producer == producer { reportGaps(before: offsets, of: group, by: .producer) }
         let joins = header.apiVersion >= TxnOffsetCommitRequest.firstJoining
         var commands = [TransactionCommand.addOffsets(name: name, producer: producer, group: group, offsets: offsets)]
         if joins { commands.insert(.add(name: name, producer: producer, partitions: [], group: group), at: 0) }

@@ -80,6 +80,7 @@ final class SessionWorkload {
         for machine in simulation.machines {
             let number = machine.number
             let runs = machine.isUp && !machine.isPaused
+            if machine.gateways?.proxy.queues.adoptedCount ?? 0 > 0 { simulation.coverage[.publishKept] = 1 }
             if !runs { contacts[number].lastLed = now }
             if leader.map({ follows(machine, $0) }) != true {
                 contacts[number].recordOutage(from: now - min(now, Self.interval), to: now)
