@@ -46,13 +46,12 @@ def wait_until(condition, seconds, what):
 
 
 def start_time(pid):
-    """Start time of a running process as /proc/PID/stat has it (field 22), or None. A zombie does not run."""
+    """Start time of a process as /proc/PID/stat has it (field 22); None once its last thread has exited."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
     except (FileNotFoundError, ProcessLookupError):
         return None
     fields = stat[stat.rindex(")") + 2:].split()
-    # The main thread becomes a zombie first. The ports stay open until the last thread has exited.
     return None if fields[0] in "ZX" and int(fields[17]) <= 1 else fields[19]
 
 

@@ -35,6 +35,11 @@ extension QueueManager {
         guard let exchange = settings.deadLetterExchange.map({ name.sibling($0) }) else { return false }
         if settings.isAtLeastOnce { return true }
         let broker = context.broker
+        if exchange.name.isEmpty {
+            // Without another key, a message returns to its queue. That cycle drops it.
+            let key = settings.deadLetterKey ?? name.name
+            return key != name.name && broker.number(ofQueue: name.sibling(key)) != nil
+        }
         if let key = settings.deadLetterKey, broker.routing[exchange]?.type != .headers {
             // A missing exchange and a route that is too costly both drop the message.
             guard
@@ -44,8 +49,6 @@ extension QueueManager {
             else { return false }
             return names.contains { $0 != name.name }
         }
-        // Without a new key, the default exchange returns a message to its queue. That cycle drops it.
-        if exchange.name.isEmpty { return false }
         return broker.routing.bindings.bindings(from: exchange, rows: 0..<1).total > 0
             || broker.routing[exchange]?.arguments["alternate-exchange"] != nil
     }

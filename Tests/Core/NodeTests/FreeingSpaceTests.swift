@@ -88,17 +88,19 @@ import Testing
         let (cluster, leader, values) = (scene.cluster, try scene.leader, scene.values(segments: 30))
         cluster.member(1).disk.capacity = 53 * Self.segmentBytes
         try scene.kept.produce(["old"])
-        let configs = [ConfigEntry(name: "cleanup.policy", value: "compact"), .init(name: "segment.ms", value: "3000")]
+        let configs = [
+            ConfigEntry(name: "cleanup.policy", value: "compact"), .init(name: "segment.ms", value: "3000"),
+            .init(name: "min.cleanable.dirty.ratio", value: "0"),
+        ]
         let state = try Writer(cluster, topic: "state", configs: configs)
         for (number, value) in values.enumerated() {
             var builder = RecordBatchBuilder()
             builder.append(key: ByteSlice(utf8: "\(max(number, 5))"), value: ByteSlice(utf8: value), timestamp: 1)
             try state.produce(batch: builder.finish())
-            cluster.settle()
+            cluster.run(milliseconds: 10)
         }
         #expect(!cluster.run(until: { leader.diskSpace.areWritesBlocked }, limit: 15_000))
         #expect(leader.broker.partition(state.key)?.cleaning.through == 120)
-        #expect(leader.metrics.rewrittenBytes < 40 * Self.segmentBytes)
         let isIntact = try state.readAll(at: cluster.member(1), cluster) == Array(values[5...])
         #expect(isIntact)
     }

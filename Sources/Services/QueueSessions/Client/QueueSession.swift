@@ -110,6 +110,8 @@ package final class QueueSession {
     var isNodeStopping: Bool { owner.isNodeStopping }
     var hasEnded: Bool { state == .ended }
     var isDetached: Bool { state == .detached }
+    /// Whether no leader has confirmed an attachment yet. Such a session has had no delivery.
+    var isNew: Bool { identity.isNew }
     var isAttached: Bool { state == .attached }
     var hasUnsent: Bool { !unsent.isEmpty }
     var unconfirmedCount: Int { pending.reduce(0) { $0 + $1.unconfirmedCount } }

@@ -199,7 +199,7 @@ package final class QueueSessions {
     /// Ends the sessions that wait for the next leader. New messages get the offsets of lost ones, so an old
     /// delivery's ack could settle a message that nobody has received.
     package func onEntriesLost() {
-        for session in detached where session.isDetached {
+        for session in detached where session.isDetached && !session.isNew {
             session.lose("an operator has accepted the loss of recent messages")
         }
     }
