@@ -128,6 +128,24 @@ import Testing
         #expect(try kept.readAll(at: scene.cluster.member(1), scene.cluster) == ["before", "open", "after"])
     }
 
+    @Test(.slow) func aFollowerThatCatchesUpWaitsForItsSpareFile() throws {
+        let scene = try Scene()
+        let (cluster, follower) = (scene.cluster, try scene.stopFollower())
+        try scene.kept.produce(Array(repeating: String(repeating: "x", count: 400_000), count: 40))
+        try cluster.start(follower)
+        for step in 0..<3_000 {
+            if step % 10 == 0 { cluster.tick() }
+            for member in cluster.members {
+                _ = member.endTurn()
+                _ = member === follower ? member.queue.runNextBatch() : member.queue.runNext()
+            }
+            _ = cluster.network.deliverNext()
+        }
+        #expect((4 << 20..<10 << 20).contains(follower.disk.usedBytes))
+        let last = try scene.leader.log.lastIndex
+        #expect(cluster.run(until: { follower.node?.replica.log.flushedIndex ?? 0 >= last }))
+    }
+
     /// Case 220. With 100 %, every segment looks worth a move.
     @Test(.slow, arguments: [25, 100]) func movesEndWhileAFollowerIsDown(livePercent: Int) throws {
         let scene = try Scene { $0.rewriteLivePercent = livePercent }

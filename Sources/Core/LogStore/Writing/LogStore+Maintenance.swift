@@ -17,6 +17,12 @@ extension LogStore {
     /// Whether the file for the next segment is ready.
     package var hasSpareFile: Bool { !spares.ready.isEmpty }
 
+    /// Whether the active segment has far outgrown its size, while the file for the next one is still being prepared.
+    package var awaitsSpareFile: Bool {
+        guard spares.isPreparing, !hasSpareFile, let active = segments.last else { return false }
+        return active.end > settings.segmentBytes + max(settings.segmentBytes, 4 << 20)
+    }
+
     /// Gives up a spare file, which the caller must close and remove. No other is prepared until `retryMaintenance`.
     package func releaseSpareFile() -> (file: DiskFile, path: String)? {
         spares.release().map { ($0.file, path($0.name)) }

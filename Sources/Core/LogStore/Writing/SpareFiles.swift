@@ -24,7 +24,7 @@ struct SpareFiles {
     private(set) var ready: [SpareFile] = []
     /// Highest number in the name of a spare file so far.
     private var lastNumber: UInt64 = 0
-    private var isPreparing = false
+    private(set) var isPreparing = false
     /// True after preparing a file has failed, probably on a full disk, and after `release`, until `retry` is called.
     private var isPaused = false
 

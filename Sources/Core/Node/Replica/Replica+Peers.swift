@@ -15,6 +15,11 @@ extension Replica {
         case .raft(.preVoteRequest, _) where witnesses.awaitsFirstReports,
             .raft(.voteRequest, _) where witnesses.awaitsFirstReports:
             return
+        // Catching up would make a huge segment, which this node frees much later than the leader frees its own. The
+        // leader sends the entries again after a heartbeat.
+        case .raft(.append(let request), _)
+        where request.previous.index < request.commit && storage.log.awaitsSpareFile:
+            return
         case .raft(let message, let entries): step(message, entries, from: peer)
         case .snapshotOffer(let offer, let chain):
             if let index = witnesses.replacedIndex(by: peer) {
