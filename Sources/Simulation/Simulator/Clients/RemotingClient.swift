@@ -121,8 +121,9 @@ class RemotingClient {
         simulation.after(timeout ?? self.timeout) { [unowned self] in
             guard let position = connection.calls.firstIndex(where: { $0.opaque == opaque }) else { return }
             let completion = connection.calls[position].completion.take()
-            // Real clients close the connection after some kinds of timeouts only.
-            if connection.lastResponse < start, timeout == nil, random.chance(perMille: 700) {
+            // Real clients close the connection after some kinds of timeouts only. A rebooted machine resets it.
+            let isReset = simulation.machines[machine].incarnation != connection.socket.incarnation
+            if connection.lastResponse < start, timeout == nil, random.chance(perMille: 700) || isReset {
                 simulation.clientCloses(connection.socket)
             }
             complete(completion)
