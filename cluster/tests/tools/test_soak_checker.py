@@ -92,4 +92,4 @@ def test_a_writer_waits_for_its_oldest_unread_message():
 
 def test_a_measurement_has_a_default_duration():
     options = ("soak", "full-links", "soak --seconds 3600")
-    assert [parse(["--measure", *words.split()]).seconds for words in options] == [1800, 600, 3600]
+    assert [parse(["--measure", *words.split()]).seconds for words in options] == [1200, 600, 3600]

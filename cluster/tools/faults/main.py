@@ -15,7 +15,7 @@ from faults.order import order_suite
 from nodes import ClusterError, default_root, lock, running_as
 
 MEASUREMENTS = ("full-links", "replace-by-log", "replace-by-snapshot", "soak")
-DEFAULT_SECONDS = {"full-links": 600, "soak": 1800}
+DEFAULT_SECONDS = {"full-links": 600, "soak": 1200}
 # The options that only --measure takes, and those that it takes, too
 SOAK_OPTIONS = {"turnovers", "live_percent"}
 MEASURE_OPTIONS, SHARED_OPTIONS = {"megabits", "seconds", "gigabytes", *SOAK_OPTIONS}, {"measure", "port_offset"}
@@ -87,7 +87,7 @@ def parse(arguments):
                             "of the time; exit code 1 if a message is missing, a producer is refused, or the use of a "
                             "resource does not level off")
     group.add_argument("--megabits", type=positive, default=100, help="speed of each link in Mbit/s (default 100)")
-    group.add_argument("--seconds", type=positive, help="duration of full-links (default 600) or soak (default 1800)")
+    group.add_argument("--seconds", type=positive, help="duration of full-links (default 600) or soak (default 1200)")
     group.add_argument("--turnovers", type=positive_number, default=20,
                        help="soak: bytes to write, as a multiple of the disk (default 20)")
     group.add_argument("--live-percent", type=positive, default=60,
