@@ -146,6 +146,24 @@ import Testing
         #expect(cluster.run(until: { follower.node?.replica.log.flushedIndex ?? 0 >= last }))
     }
 
+    @Test(.slow, arguments: [false, true]) func aFollowerWithAFullDiskWaitsForSpace(deletesTopic: Bool) throws {
+        let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
+        let (cluster, leader) = (scene.cluster, try scene.leader)
+        let member = try #require(cluster.members.first { $0 !== cluster.leader })
+        let follower = try #require(member.node?.replica)
+        member.disk.capacity = 10 * Self.segmentBytes
+        for value in scene.values(segments: 20) {
+            try scene.passing.produce(value)
+            cluster.run(milliseconds: 20)
+        }
+        try scene.kept.produce("kept")
+        #expect(follower.fault == nil && follower.log.lastIndex < leader.log.lastIndex)
+        if deletesTopic { try scene.passing.recreateTopic() } else { member.disk.capacity *= 4 }
+        let last = leader.log.lastIndex
+        #expect(cluster.run(until: { follower.log.flushedIndex >= last && follower.appliedIndex >= last }))
+        #expect(try scene.kept.readAll(at: member, cluster) == ["kept"])
+    }
+
     /// Case 220. With 100 %, every segment looks worth a move.
     @Test(.slow, arguments: [25, 100]) func movesEndWhileAFollowerIsDown(livePercent: Int) throws {
         let scene = try Scene { $0.rewriteLivePercent = livePercent }

@@ -23,6 +23,14 @@ extension LogStore {
         return active.end > settings.segmentBytes + max(settings.segmentBytes, 4 << 20)
     }
 
+    /// Upper bound for the new disk space that appending entries of `bytes` takes, with a spare file in preparation.
+    package func growth(byAppending bytes: UInt64) -> UInt64 {
+        let size = settings.segmentBytes
+        let rest = size - min(size, segments.last?.end ?? size)
+        let preallocated = hasSpareFile ? size - Self.segmentHeaderBytes : rest
+        return bytes <= preallocated ? 0 : bytes - preallocated + (spares.isPreparing ? size : 0)
+    }
+
     /// Gives up a spare file, which the caller must close and remove. No other is prepared until `retryMaintenance`.
     package func releaseSpareFile() -> (file: DiskFile, path: String)? {
         spares.release().map { ($0.file, path($0.name)) }

@@ -29,6 +29,8 @@ package final class DiskSpaceMonitor {
     private var nextTransferTick = 0
     /// Value of `LogAppender.writtenBytes` when the last reading began.
     private var writtenAtReading = 0
+    /// Part of `LogAppender.writtenBytes` that `lastReading` certainly includes.
+    private var measuredBytes = 0
     /// Free space above `floorBytes` at the last tick, in bytes; 0 unless writes were blocked then.
     private var reserveBytes = 0
     /// Size of the entries of the last and of the current interval between two reports. The known free space of the
@@ -132,14 +134,29 @@ package final class DiskSpaceMonitor {
         return own.space.free >= context.settings.log.segmentBytes + snapshotBytes
     }
 
+    /// Whether this follower's disk can take `entries`. While a majority can write without this node, it also leaves
+    /// space for a snapshot, which lets it drop its log when the leader has deleted these entries.
+    func hasSpace(for entries: [LogEntry], after appender: LogAppender) -> Bool {
+        guard let own = capacity.own, own.isLow else { return true }
+        let bytes = LogAppender.size(of: entries.filter { $0.index > storage.log.lastIndex })
+        let growth = storage.log.growth(byAppending: UInt64(bytes))
+        if growth == 0 { return true }
+        let voters = consensus.raft.membership.voters
+        let writers = voters.count { consensus.members.peerIdentities.hellos[$0] != nil && !isLow(NodeID($0)) }
+        let isDispensable = writers >= Quorum.size(voters: voters.count)
+        let reserve = isDispensable ? snapshotBytes + context.settings.log.segmentBytes / 4 : 0
+        return own.space.free >= growth + UInt64(appender.writtenBytes - measuredBytes) + reserve
+    }
+
     /// Reads the free space when that is due, and after each quarter of a segment. Otherwise a burst could use the
-    /// whole reserve between two readings. `writtenBytes` is `LogAppender.writtenBytes`.
-    func tick(writtenBytes: Int) {
+    /// whole reserve between two readings.
+    func tick(after appender: LogAppender) {
+        let writtenBytes = appender.writtenBytes
         let interval = context.settings.spaceInterval
         let isBurst = writtenBytes - writtenAtReading >= context.settings.log.segmentBytes / 4
         if interval > .zero, isBurst || context.isDue(every: interval, atOnce: true), capacity.beginReading() {
             writtenAtReading = writtenBytes
-            readSpace()
+            readSpace(flushedBytes: writtenBytes - appender.unflushedBytes)
             if writtenBytes - writtenAtRound >= max(Int(headroom / 8), Int(context.settings.log.segmentBytes / 2)) {
                 writtenAtRound = writtenBytes
                 round += 1
@@ -172,7 +189,7 @@ package final class DiskSpaceMonitor {
         if !consensus.members.isUnknownPeer(peer) { capacity.record(report, of: peer) }
     }
 
-    private func readSpace() {
+    private func readSpace(flushedBytes: Int) {
         let limit = context.settings.maximumLogBytes
         let reading = { @Sendable (disk: any Disk) throws(DiskError) -> (space: DiskSpace, logBytes: UInt64) in
             let space = try disk.space()
@@ -185,6 +202,7 @@ package final class DiskSpaceMonitor {
             switch result {
             case .success(let found):
                 logBytes = found.logBytes
+                measuredBytes = flushedBytes
                 spaceRead(found.space)
             case .failure(let failure):
                 if let event = capacity.onReadFailed(failure) { context.report(event) }

@@ -109,9 +109,12 @@ final class LogAppender {
         submitFlush(storage.log.sync(), through: Position(index: storage.log.lastIndex, term: storage.log.lastTerm))
     }
 
+    /// Size that `entries` count for, in bytes. They take no more on the disk.
+    static func size(of entries: [LogEntry]) -> Int { entries.reduce(0) { $0 + $1.payloadLength + entryOverhead } }
+
     /// Writes entries to the log. If all of them may be acknowledged before a sync, the sync is left to the next tick.
     private func write(_ entries: [LogEntry], through position: Position) {
-        let bytes = entries.reduce(0) { $0 + $1.payloadLength + Self.entryOverhead }
+        let bytes = Self.size(of: entries)
         unflushedBytes += bytes
         writtenBytes += bytes
         recordCommit()

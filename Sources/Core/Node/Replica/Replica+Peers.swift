@@ -20,6 +20,7 @@ extension Replica {
         case .raft(.append(let request), _)
         where request.previous.index < request.commit && storage.log.awaitsSpareFile:
             return
+        case .raft(.append, let entries) where !diskSpace.hasSpace(for: entries, after: appender): return
         case .raft(let message, let entries): step(message, entries, from: peer)
         case .snapshotOffer(let offer, let chain):
             if let index = witnesses.replacedIndex(by: peer) {

@@ -192,7 +192,7 @@ package final class Replica {
         comparison.tick()
         clusterClock.tick()
         membership.watchVoters()
-        diskSpace.tick(writtenBytes: appender.writtenBytes)
+        diskSpace.tick(after: appender)
         diskShares.tick()
         slowDisk.tick()
         stalls.tick(leader: leader, applied: machine.appliedIndex)

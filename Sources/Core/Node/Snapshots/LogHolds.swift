@@ -86,10 +86,10 @@ final class LogHolds {
     }
 
     /// First entry that a follower holds; nil if it holds none. While space is short, a follower that is behind holds
-    /// none: it must not stop producers.
+    /// none: it must not stop producers. The same holds if its own disk is low, which only a snapshot may free.
     private func firstHeld(by member: MemberID, isShort: Bool, withSilent: Bool, damaged: UInt64) -> UInt64? {
         guard let matched = consensus.raft.progress(of: member)?.matched, matched >= damaged,
-            !isShort || consensus.raft.hasCaughtUp(member)
+            !(isShort || diskSpace.isLow(NodeID(member))) || consensus.raft.hasCaughtUp(member)
         else { return nil }
         let first = storage.log.firstIndex
         if consensus.raft.answers(member) || consensus.raft.awaitsFirstReply(of: member) {
