@@ -284,6 +284,11 @@ extension QueueManager {
         log.ensureCapacity(for: bytes)
         for queue in repeats { log.addRepeat(in: UInt32(queue)) }
         for (publication, ids) in zip(publications, ids) { writer.store(publication, ids: ids) }
+        if publications.count + dispositions.count > 1 || publications.first?.copyCount ?? 0 > 1 {
+            log.markTransaction(
+                in: added.keys.sorted().compactMap { registry.queue(listOfQueue[$0] ?? $0) },
+                delayQueues: Set(publications.compactMap { $0.delayed?.queue }).sorted())
+        }
         for (receipt, disposition) in dispositions { dispatcher.apply(disposition, to: receipt, payer: payer) }
     }
 }

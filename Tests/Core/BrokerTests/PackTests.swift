@@ -150,6 +150,25 @@ struct PackTests {
         #expect(rig.partition.lowestLiveIndex == nil && rig.retired == [1, 2])
     }
 
+    @Test(arguments: [false, true], [false, true])
+    func aRecoveryCannotAbortACommitThatWasCopied(isMoved: Bool, isUploaded: Bool) throws {
+        var rig = try Tiered()
+        let snapshot = rig.leader.broker
+        let move = isMoved ? try rig.leader.move(rig.key, items: 5) : nil
+        try rig.leader.apply()
+        #expect(try rig.pack(isUploaded ? 0..<20 : 0..<10))
+        let producer = ProducerIdentity(id: 7, epoch: 0)
+        var commit = TransactionEnd(name: "payer", producer: producer, commits: true, next: .keep)
+        commit.table.items = [
+            ProduceItem(key: rig.key, baseOffset: 10, recordCount: 1, position: 0, length: 78, maxTimestamp: 0)
+        ]
+        var broken = BrokenTransactions(lost: [:], snapshot: snapshot, at: 0, result: rig.leader.broker)
+        broken.addSkipped(.transactions(.add(name: "payer", producer: producer, partitions: [], group: "g")), at: 1)
+        broken.add(.transactions(.end(commit)), at: 2)
+        if let move, let entry = rig.leader.entry(move) { broken.add(try Command.decode(entry.payload), at: move) }
+        #expect(broken.commits.map(\.canAbort) == [!isMoved && !isUploaded])
+    }
+
     @Test func aPackMustContinueThePartition() throws {
         var rig = try Tiered()
         #expect(try !rig.pack(10..<30))

@@ -17,6 +17,7 @@ extension BrokerState {
                 if step.queue != QueueUpdate.Step.noQueue { changes.insert(PartitionKey(queue: step.queue)) }
                 let formerPacks = packs(of: PartitionKey(queue: step.queue))
                 directory.apply(step, moved: done.map(\.offsets))
+                for move in done { directory.trackAMQPTransactions(through: move, from: step.queue) }
                 retirePacks(formerPacks, of: PartitionKey(queue: step.queue))
                 countLosses(of: step, moves: done)
                 if done.first?.cause == .restore { countRestored(update.table, inQueue: step.queue) }

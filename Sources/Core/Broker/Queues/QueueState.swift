@@ -47,9 +47,9 @@ package struct QueueDeclaration: Equatable, Sendable {
 package struct QueueState: Equatable, Sendable {
     /// Flags that the next leader needs to know. Only `isRedeclared` is ever cleared.
     package struct Marks: OptionSet, Sendable {
-        package let rawValue: UInt8
+        package let rawValue: UInt16
 
-        package init(rawValue: UInt8) { self.rawValue = rawValue }
+        package init(rawValue: UInt16) { self.rawValue = rawValue }
 
         /// The queue has had a consumer, so auto-delete applies.
         package static let wasConsumed = Marks(rawValue: 1)
@@ -67,6 +67,8 @@ package struct QueueState: Equatable, Sendable {
         package static let isRedeclared = Marks(rawValue: 64)
         /// Flag of a `QueueUpdate` that clears `isRedeclared`. No queue has it.
         package static let endsRedeclaration = Marks(rawValue: 128)
+        /// Flag of a `QueueUpdate` that stores a part of an AMQP transaction in the queue. No queue has it.
+        package static let storesAMQPTransaction = Marks(rawValue: 256)
     }
 
     package let declaration: QueueDeclaration
@@ -84,6 +86,8 @@ package struct QueueState: Equatable, Sendable {
     package internal(set) var attempts = AttemptTable()
     package internal(set) var restored = RestoredMessages()
     package internal(set) var transactions = QueueTransactions()
+    /// No message from this offset on came from an AMQP transaction with other parts. Recoveries from damage need this.
+    package internal(set) var amqpTransactionsEnd: Int64 = 0
     package internal(set) var losses = QueueLosses()
     /// Nil until a policy changes the time to live, or a new leader pauses it.
     package internal(set) var timing: QueueTiming?
@@ -117,6 +121,7 @@ package struct QueueState: Equatable, Sendable {
         deliveredLimit = max(deliveredLimit, step.deliveredLimit)
         marks.formUnion(step.marks)
         if marks.contains(.endsRedeclaration) { marks.subtract([.isRedeclared, .endsRedeclaration]) }
+        if marks.remove(.storesAMQPTransaction) != nil { amqpTransactionsEnd = stored.upperBound }
         if let new = step.priorities { priorities = new }
         if let new = step.timing { timing = new }
         for var attempt in step.attempts.ranges {
@@ -139,10 +144,10 @@ package struct QueueState: Equatable, Sendable {
 }
 
 extension QueueState.Marks: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.uint8(rawValue) }
+    package func encode(into writer: inout ByteWriter) { writer.uint16(rawValue) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        self.init(rawValue: try reader.uint8())
+        self.init(rawValue: try reader.uint16())
     }
 }
 
@@ -167,7 +172,7 @@ extension QueueState: BinaryCodable {
         writer.write(declaration, session, deliveredLimit, marks, priorities, attempts)
         writer.write(restored == RestoredMessages() ? nil : restored)
         settled.encodeSpans(into: &writer)
-        writer.write(transactions, timing, policyStart.version, policyStart.offset, losses)
+        writer.write(transactions, timing, policyStart.version, policyStart.offset, losses, amqpTransactionsEnd)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -183,5 +188,6 @@ extension QueueState: BinaryCodable {
         timing = try reader.read()
         policyStart = PolicyStart(version: try reader.read(), offset: try reader.nonNegative())
         losses = try reader.read()
+        amqpTransactionsEnd = try reader.nonNegative()
     }
 }

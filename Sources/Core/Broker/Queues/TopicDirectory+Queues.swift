@@ -97,6 +97,17 @@ extension TopicDirectory {
         dropSettled(of: step.queue)
     }
 
+    /// Raises `QueueState.amqpTransactionsEnd` of the targets of `move`, if its messages may come from a transaction.
+    mutating func trackAMQPTransactions(through move: QueueUpdate.Move, from queue: UInt32) {
+        guard let source = slot(queue), let first = move.offsets.first(from: 0),
+            first < topics[source].queue?.amqpTransactionsEnd ?? 0
+        else { return }
+        for target in move.targets.compactMap({ slot($0) }) {
+            let end = topics[target].partitions[0].endOffset
+            topics[target].queue?.amqpTransactionsEnd = end
+        }
+    }
+
     mutating func add(_ losses: QueueLosses, toQueueAt slot: Int) { topics[slot].queue?.losses.add(losses) }
 
     /// Does nothing for an ordinary topic.

@@ -1,9 +1,9 @@
 import HoldfastBytes
 
-/// Finds the committed Kafka transactions that may lack a part, because log entries are damaged or skipped. No running
+/// Finds the committed transactions that may lack a part, because log entries are damaged or skipped. No running
 /// node uses this type.
 ///
-/// An abort can replace such a commit only while the log entry is its only record. That ends when a snapshot covers
+/// An abort can replace a Kafka commit only while the log entry is its only record. That ends when a snapshot covers
 /// the entry, or when its markers are copied by a move, a compaction or an upload to tiered storage.
 package struct BrokenTransactions {
     package struct Commit {
@@ -102,9 +102,15 @@ package struct BrokenTransactions {
         commits.append(Commit(index: index, end: end, canAbort: index > snapshotIndex && !isUploaded))
     }
 
-    /// Whether a partition has lost records from before the snapshot, whose producer is unknown, and which a marker
-    /// follows. They may belong to a transaction that is not among the `commits`. Call this after the last entry.
+    /// Whether the lost records of a partition may belong to a transaction that is not among the `commits`. Call this
+    /// after the last entry.
     package func hasUnknownTransaction(in key: PartitionKey) -> Bool {
+        let amqpEnd = result.queue(ofTopic: key.topic)?.amqpTransactionsEnd ?? 0
+        return lost[key]?.count(in: 0..<amqpEnd) ?? 0 > 0 || hasMarkerAfterUnattributedLoss(in: key)
+    }
+
+    /// Whether a partition has lost records from before the snapshot, whose producer is unknown, and a later marker.
+    private func hasMarkerAfterUnattributedLoss(in key: PartitionKey) -> Bool {
         guard let first = Array((unattributed[key] ?? OffsetRanges()).ranges).first?.lowerBound,
             let before = snapshot.partition(key), let after = result.partition(key)
         else { return false }

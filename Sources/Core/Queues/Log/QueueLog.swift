@@ -213,6 +213,12 @@ final class QueueLog: CommitWaiter {
         pending.add(mark, to: queue)
     }
 
+    /// Records which queues get a part of an AMQP transaction with the pending entry.
+    func markTransaction(in queues: [LeaderQueue], delayQueues: [PartitionKey]) {
+        for queue in queues { pending.add(.storesAMQPTransaction, to: queue) }
+        for key in delayQueues { update(internal: key) { $0.marks.insert(.storesAMQPTransaction) } }
+    }
+
     func setRedeclared(_ isRedeclared: Bool, of queue: LeaderQueue) {
         guard queue.marks.contains(.isRedeclared) != isRedeclared else { return }
         queue.marks.formSymmetricDifference(.isRedeclared)
