@@ -9,7 +9,7 @@ enum DeadFileRule {
         "borrowing", "consuming", "indirect", "lazy", "unowned", "weak", "override", "class",
     ]
 
-    private static let foundByName = ["conftest.py", "pytest.ini", "__init__.py", "README.md"]
+    private static let foundByName = ["conftest.py", "__init__.py", "README.md"]
 
     /// Declarations of a file that others can use.
     private struct Offer {

@@ -7,9 +7,8 @@ repository="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
 venv="$repository/.venv"
 command_name="cluster/${0##*/}"
 [ ! -f "$repository/cluster/dev/${0##*/}" ] || command_name="cluster/dev/${0##*/}"
-tools="$repository/cluster/tools"
-# Python programs import the shared modules by their names, and the modules of a tool with its folder: faults.stage.
-export PYTHONPATH="$repository/cluster/lib:$tools"
+tools="$repository/cluster/holdfast_cluster"
+export PYTHONPATH="$repository/cluster"
 
 say() { printf '%s\n' "$*" >&2; }
 
@@ -329,7 +328,7 @@ require_clients() {
 }
 
 # build development|release|release-tests PROGRAM: builds a program and prints its path.
-build() { CLUSTER_COMMAND="$command_name" python3 "$repository/cluster/lib/builds.py" "$@"; }
+build() { CLUSTER_COMMAND="$command_name" python3 "$tools/builds.py" "$@"; }
 
 # require_holdfast [ARGUMENT...]: builds the program and exports its path as CLUSTER_HOLDFAST, unless that is set. It is
 # the release build if an argument is --release, and otherwise the development build.
@@ -404,7 +403,7 @@ require_test_tools() {
 
 # check_arguments PROGRAM COMMAND ARGUMENT...: ends the script if the arguments are wrong or ask for help. It runs
 # first, so that nothing is built for a typing error.
-# PROGRAM is the Python file below cluster/tools that parses the arguments; COMMAND is its subcommand, or empty.
+# PROGRAM is the Python file below $tools that parses the arguments; COMMAND is its subcommand, or empty.
 check_arguments() {
     local program="$1" command="$2" argument
     shift 2

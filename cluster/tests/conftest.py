@@ -7,6 +7,7 @@ import signal
 import subprocess
 import tempfile
 import threading
+from contextlib import ExitStack
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -16,14 +17,20 @@ from aiokafka.errors import NotLeaderForPartitionError
 from kafka.cluster import ClusterMetadata
 from kafka.protocol.schemas import StructField
 
-from amqp_client import Client
-from buckets import any_bucket, bucket, moto, program, seaweedfs, signed_bucket  # noqa: F401
-from clusters import delete_checked, fail_if_crashed, follower, kafka_ports
-from commands import run
-from nodes import REPOSITORY, Cluster, default_root, ephemeral_cluster, require_binary
-from port_blocks import SHARED_OFFSET, next_offset
-from rocketmq_clients import QUICK_TIMERS, Clients
-from wire import create_topic
+from holdfast_cluster.certificates import make_certificates
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.nodes import Cluster, ephemeral_cluster
+from holdfast_cluster.paths import REPOSITORY, default_root, require_binary
+from holdfast_cluster.shards import ephemeral_shards
+from holdfast_cluster.testing.amqp_client import Client
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.buckets import any_bucket, bucket, moto, program, seaweedfs, signed_bucket  # noqa: F401
+from holdfast_cluster.testing.clusters import delete_checked, fail_if_crashed, follower, kafka_ports
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.testing.port_blocks import SHARD_BROKERS, SHARED_OFFSET, next_offset
+from holdfast_cluster.testing.rocketmq_clients import QUICK_TIMERS, Clients
+from holdfast_cluster.testing.tiering import tiered  # noqa: F401
+from holdfast_cluster.wire import create_topic
 
 # Members of the consumer protocol get these times from the broker. Classic members have the same in these tests.
 QUICK_MEMBERS = ("--group-consumer-session-ms", "6000", "--group-consumer-heartbeat-ms", "500")
@@ -90,8 +97,8 @@ def pytest_configure(config):
     # interrupted itself, it would kill them before their fixtures have stopped.
     if config.getoption("numprocesses", None):
         signal.signal(signal.SIGTERM, lambda *_: None)
-    # Tests start the programs in cluster/tools, which need this path; needs.sh sets the same.
-    os.environ["PYTHONPATH"] = f"{REPOSITORY}/cluster/lib:{REPOSITORY}/cluster/tools"
+    # Tests start the programs in cluster/holdfast_cluster, which need this path; needs.sh sets the same.
+    os.environ["PYTHONPATH"] = f"{REPOSITORY}/cluster"
     # No test may depend on the file system of its folder.
     os.environ["CLUSTER_VOLATILE_DATA"] = "1"
     if worker := os.environ.get("PYTEST_XDIST_WORKER"):
@@ -205,8 +212,9 @@ def small_disk(scratch):
     def make(megabytes):
         point = scratch / f"disk-{len(mounted)}"
         point.mkdir()
-        done = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={megabytes}m", "none", str(point)],
-                              capture_output=True, text=True)
+        done = subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", f"size={megabytes}m", "none", str(point)], capture_output=True, text=True
+        )
         if done.returncode != 0:
             pytest.skip(f"cannot mount a small file system here: {done.stderr.strip()}")
         mounted.append(point)
@@ -221,6 +229,7 @@ def small_disk(scratch):
 @pytest.fixture
 def topic(cluster):
     """Function that creates a topic with a name of its own and returns the name."""
+
     def make(partitions=1):
         name = f"topic-{next(_numbers)}"
         create_topic(kafka_ports(cluster), name, partitions)
@@ -232,6 +241,7 @@ def topic(cluster):
 @pytest.fixture
 def cli(cluster):
     """Function that runs a command and checks its exit code. Returns the output; after a failure, also the errors."""
+
     def call(*words, code=0, stdin="", **variables):
         got, out, err = run(*words, "--bootstrap", cluster.bootstrap, stdin=stdin, **variables)
         assert got == code, out + err
@@ -260,3 +270,39 @@ def rocketmq(scratch):
     """Starts producers and consumers of RocketMQ's Python packages. They end with the test."""
     with Clients(scratch) as clients:
         yield clients
+
+
+@pytest.fixture
+def new_shards():
+    """Function that starts shards of these sizes for this test. It takes the options of `ephemeral_shards`."""
+    with ExitStack() as stack:
+
+        def make(*sizes, **options):
+            shards = stack.enter_context(
+                ephemeral_shards(
+                    "test-shard",
+                    [next_offset() for _ in sizes],
+                    require_binary(),
+                    sizes,
+                    serve_options=QUICK_TIMERS,
+                    brokers=SHARD_BROKERS,
+                    **options,
+                )
+            )
+            for cluster in shards:
+                stack.callback(fail_if_crashed, cluster)
+            return shards
+
+        yield make
+
+
+@pytest.fixture(scope="module")
+def certificates(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("certificates")
+    make_certificates(folder)
+    return folder
+
+
+@pytest.fixture
+def api(cluster):
+    return Api(follower(cluster), admin_token(cluster))

@@ -1,6 +1,6 @@
 // Rejoining: a member may lack entries that it has acknowledged, after damage, a rollback or a crash of the machine.
 // Until it has them again, it never helps elect a leader that may lack them. `LostEntries.md` explains the rule, and
-// `cluster/tools/model/voting.m` checks it.
+// `cluster/holdfast_cluster/model/voting.m` checks it.
 
 extension Membership {
     /// Nodes that may have the entries which a voter has lost, ascending. A lost entry may have promoted a learner.

@@ -7,17 +7,19 @@ import pytest
 from confluent_kafka import KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions
 
-from amqp_client import SECONDS, Consumer, bodies, refused
-from clients import CODECS, Kcat, records
-from clusters import kafka_ports
-from nodes import wait_until
-from share_wire import Refused, ShareMember
-from wire import NO_ERROR, batch, leader_port, produce_to_leader
+from holdfast_cluster.share_wire import Refused, ShareMember
+from holdfast_cluster.testing.amqp_client import SECONDS, Consumer, bodies, refused
+from holdfast_cluster.testing.clients import CODECS, Kcat, records
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.topics import read_first
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, batch, leader_port, produce_to_leader
 
 
 @pytest.fixture
 def new_queue(amqp, cluster):
     """Function that declares a queue and waits until every node knows its topic."""
+
     def make(**arguments):
         queue = amqp.queue(**arguments)
         for port in kafka_ports(cluster):
@@ -35,16 +37,6 @@ def write(writer, topic, value, **parts):
     errors = []
     writer.produce(topic, value, on_delivery=lambda error, _: errors.append(error), **parts)
     assert writer.flush(SECONDS) == 0 and errors == [None]
-
-
-def read(cluster, topic, count):
-    reader = confluent_kafka.Consumer({"bootstrap.servers": cluster.leader().bootstrap, "group.id": "reader",
-                                       "check.crcs": True, "enable.auto.commit": False, "fetch.wait.max.ms": 10})
-    reader.assign([TopicPartition(topic, 0, confluent_kafka.OFFSET_BEGINNING)])
-    found = reader.consume(count, SECONDS)
-    reader.close()
-    assert [record.error() for record in found] == [None] * count
-    return found
 
 
 @pytest.mark.slow
@@ -66,7 +58,7 @@ def test_an_amqp_message_is_a_kafka_record(amqp, cluster, new_queue):
     amqp.publish(queue, b"body", headers={"x-record-key": "key", "own": 1}, timestamp=7, content_type="text/plain")
     amqp.publish(queue, b"no key")
     after = time.time()
-    keyed, plain = read(cluster, queue, 2)
+    keyed, plain = read_first(cluster, queue, 2)
     assert [(record.key(), record.value()) for record in (keyed, plain)] == [(b"key", b"body"), (None, b"no key")]
     kind, milliseconds = keyed.timestamp()
     assert kind == confluent_kafka.TIMESTAMP_LOG_APPEND_TIME and before - 1 <= milliseconds / 1000 <= after + 1
@@ -85,11 +77,11 @@ def test_headers_are_headers_for_kafka_also_in_a_dead_letter(amqp, cluster, new_
     queue = new_queue(dead_letter_exchange="", dead_letter_routing_key=dead)
     sent = {"hf.history": "forged", "large": "x" * 20_000, "list": [1], b"\xff": "odd", "traceparent": "00-1", "n": 7}
     amqp.publish(queue, b"order", headers=sent)
-    assert read(cluster, queue, 1)[0].headers()[1:] == [("traceparent", b"00-1"), ("n", b"7")]
+    assert read_first(cluster, queue, 1)[0].headers()[1:] == [("traceparent", b"00-1"), ("n", b"7")]
     message = amqp.take(queue)
     assert list(message.headers.items()) == list(sent.items())
     amqp.channel.basic_reject(message.tag, requeue=False)
-    [letter] = read(cluster, dead, 1)
+    [letter] = read_first(cluster, dead, 1)
     assert [name for name, _ in letter.headers()][:4] == ["hf.amqp", "hf.history", "traceparent", "n"]
 
     # A tracing library replaces the header when its application passes the record on.
@@ -107,15 +99,22 @@ def test_a_stream_filter_selects_the_messages_of_both_protocols(amqp, cluster, n
     amqp.publish(stream, b"-")
     write(producer(cluster), stream, b"c", headers={name: "c"})
     for wanted, others, expected in (("c", False, b"c"), (["a", "c"], False, b"ac"), (["b", "c"], True, b"b-c")):
-        consumer = Consumer(amqp, stream, arguments={
-            "x-stream-offset": "first", "x-stream-filter": wanted, "x-stream-match-unfiltered": others})
+        consumer = Consumer(
+            amqp,
+            stream,
+            arguments={"x-stream-offset": "first", "x-stream-filter": wanted, "x-stream-match-unfiltered": others},
+        )
         assert b"".join(bodies(consumer.wait(len(expected)))) == expected
 
 
 def test_arguments_that_would_not_select_or_protect_are_refused(amqp):
     stream = amqp.queue(queue_type="stream")
-    for queue, name, value in ((amqp.queue(), "x-stream-filter", "a"), (stream, "x-stream-filter", [1]),
-                               (stream, "x-stream-filter", ["a"] * 65), (stream, "x-stream-sql-filter", "a = 1")):
+    for queue, name, value in (
+        (amqp.queue(), "x-stream-filter", "a"),
+        (stream, "x-stream-filter", [1]),
+        (stream, "x-stream-filter", ["a"] * 65),
+        (stream, "x-stream-sql-filter", "a = 1"),
+    ):
         with refused(406, name):
             Consumer(amqp, queue, arguments={name: value})
     for name, value in (("message-deduplication", True), ("min-insync-replicas", 3), ("delayed-retry-type", "all")):
@@ -164,8 +163,9 @@ def test_compressed_batches_are_delivered_record_by_record(amqp, cluster, new_qu
     first.channel.basic_ack(45, multiple=True)
     first.channel.close()
     rest = (pairs * len(CODECS))[45:]
-    assert [(message.headers["x-record-key"].encode(), message.body)
-            for message in Consumer(amqp, queue).wait(len(rest))] == rest
+    assert [
+        (message.headers["x-record-key"].encode(), message.body) for message in Consumer(amqp, queue).wait(len(rest))
+    ] == rest
 
 
 @pytest.mark.slow
@@ -198,11 +198,17 @@ def test_limits_and_expiry_apply_to_kafka_records(amqp, cluster, new_queue):
 
 def test_kafka_cannot_make_a_queue_lose_messages(amqp, cluster, new_queue):
     queue, admin = new_queue(), AdminClient({"bootstrap.servers": cluster.leader().bootstrap})
-    for name, value in (("retention.ms", "1000"), ("retention.bytes", "1"), ("cleanup.policy", "compact"),
-                        ("message.timestamp.type", "CreateTime"), ("retention.ms", None)):
+    for name, value in (
+        ("retention.ms", "1000"),
+        ("retention.bytes", "1"),
+        ("cleanup.policy", "compact"),
+        ("message.timestamp.type", "CreateTime"),
+        ("retention.ms", None),
+    ):
         operation = AlterConfigOpType.SET if value else AlterConfigOpType.DELETE
-        resource = ConfigResource("topic", queue,
-                                  incremental_configs=[ConfigEntry(name, value, incremental_operation=operation)])
+        resource = ConfigResource(
+            "topic", queue, incremental_configs=[ConfigEntry(name, value, incremental_operation=operation)]
+        )
         with pytest.raises(KafkaException, match="queue"):
             admin.incremental_alter_configs([resource])[resource].result(SECONDS)
     # The older request sets all that it does not name to the default.
@@ -254,15 +260,18 @@ def test_both_protocols_read_a_stream_by_the_same_offsets(amqp, cluster, new_que
         assert bodies(consumer.wait(2 - offset)) == values[offset:]
         consumer.channel.basic_ack(multiple=True)
         consumer.channel.close()
-    assert [(record.offset(), record.value()) for record in read(cluster, stream, 2)] == list(enumerate(values))
+    assert [(record.offset(), record.value()) for record in read_first(cluster, stream, 2)] == list(enumerate(values))
 
 
 def test_the_last_message_of_a_stream_may_lie_before_markers_and_aborted_records(amqp, cluster, new_queue):
     stream = new_queue(queue_type="stream")
     writer, consumers = producer(cluster, **{"transactional.id": stream}), []
     writer.init_transactions(SECONDS)
-    for values, end in (([b"x"], writer.abort_transaction), ([b"a", b"b"], writer.commit_transaction),
-                        ([b"x"] * 20, writer.abort_transaction)):
+    for values, end in (
+        ([b"x"], writer.abort_transaction),
+        ([b"a", b"b"], writer.commit_transaction),
+        ([b"x"] * 20, writer.abort_transaction),
+    ):
         writer.begin_transaction()
         for value in values:
             write(writer, stream, value)

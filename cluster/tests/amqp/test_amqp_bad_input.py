@@ -7,16 +7,34 @@ import pytest
 from pamqp.commands import Basic, Channel, Confirm, Connection, Exchange, Queue, Tx
 from pamqp.heartbeat import Heartbeat
 
-from amqp_client import bodies
-from amqp_wire import (BODY, CHANNELS, FRAME_BYTES, GREETING, HANG_UP, HEARTBEAT, METHOD, RawConnection, frame, header,
-                       method, sized)
+from holdfast_cluster.testing.amqp_client import bodies
+from holdfast_cluster.testing.amqp_wire import (
+    BODY,
+    CHANNELS,
+    FRAME_BYTES,
+    GREETING,
+    HANG_UP,
+    HEARTBEAT,
+    METHOD,
+    RawConnection,
+    frame,
+    header,
+    method,
+    sized,
+)
 
 QUEUE = "test-bad-input"
 PUBLISH = method(Basic.Publish(routing_key=QUEUE))
 QOS = method(Basic.Qos(prefetch_count=1))
 # A table with a field of each kind whose length varies, and of some whose length is fixed.
-FIELDS = [b"\1aS" + sized(b"text"), b"\1bl" + bytes(8), b"\1cA" + sized(b"t\1V"), b"\1dF" + sized(b"\1eD" + bytes(5)),
-          b"\1fx" + sized(b"\xff"), b"\1gd" + bytes(8)]
+FIELDS = [
+    b"\1aS" + sized(b"text"),
+    b"\1bl" + bytes(8),
+    b"\1cA" + sized(b"t\1V"),
+    b"\1dF" + sized(b"\1eD" + bytes(5)),
+    b"\1fx" + sized(b"\xff"),
+    b"\1gd" + bytes(8),
+]
 
 
 def with_headers(table):
@@ -153,8 +171,16 @@ def test_half_a_message_is_not_stored(raw):
 def test_frames_may_arrive_byte_by_byte_and_channels_may_interleave(raw, amqp):
     raw.open().ask(Channel.Open(), Channel.OpenOk, 2)
     raw.ask(Confirm.Select(), Confirm.SelectOk)
-    for byte in b"".join((PUBLISH, method(Basic.Qos(), 2), header(2), frame(HEARTBEAT, 0, b""), frame(BODY, 1, b"a"),
-                          frame(BODY, 1, b"b"))):
+    for byte in b"".join(
+        (
+            PUBLISH,
+            method(Basic.Qos(), 2),
+            header(2),
+            frame(HEARTBEAT, 0, b""),
+            frame(BODY, 1, b"a"),
+            frame(BODY, 1, b"b"),
+        )
+    ):
         raw.send(bytes([byte]))
     assert {type(raw.receive()), type(raw.receive())} == {Basic.QosOk, Basic.Ack}
     assert bodies(amqp.drain(QUEUE)) == [b"ab"]
@@ -162,9 +188,13 @@ def test_frames_may_arrive_byte_by_byte_and_channels_may_interleave(raw, amqp):
 
 def test_methods_without_answers_take_effect_in_order(raw, amqp):
     name = amqp.name()
-    raw.open().send(method(Exchange.Declare(exchange=name, exchange_type="fanout", nowait=True)),
-                    method(Queue.Declare(queue=name, nowait=True)), method(Queue.Bind(exchange=name, nowait=True)),
-                    method(Basic.Publish(exchange=name)), header(0))
+    raw.open().send(
+        method(Exchange.Declare(exchange=name, exchange_type="fanout", nowait=True)),
+        method(Queue.Declare(queue=name, nowait=True)),
+        method(Queue.Bind(exchange=name, nowait=True)),
+        method(Basic.Publish(exchange=name)),
+        header(0),
+    )
     raw.ask(Basic.Get(), Basic.GetOk)
 
 

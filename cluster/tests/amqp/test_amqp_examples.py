@@ -7,8 +7,9 @@ from contextlib import contextmanager
 
 import pytest
 
-from amqp_client import SECONDS
-from nodes import REPOSITORY, wait_until
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.testing.amqp_client import SECONDS
+from holdfast_cluster.waiting import wait_until
 
 PAGE = REPOSITORY / "Sources" / "Handbook" / "Use" / "ComingFromRabbitMQ.md"
 PUBLISHER, CONSUMER, RETRIES = re.findall(r"^```python\n(.*?)^```", PAGE.read_text(), re.MULTILINE | re.DOTALL)
@@ -32,8 +33,9 @@ def test_publisher_and_consumer_survive_the_death_of_the_leader(amqp, cluster):
     leader = cluster.leader()
     amqp.channel.queue_declare("pizzas", durable=True)
     with running(CONSUMER, cluster) as consumed:
-        wait_until(lambda: amqp.channel.queue_declare("pizzas", passive=True).method.consumer_count, SECONDS,
-                   "the consumer")
+        wait_until(
+            lambda: amqp.channel.queue_declare("pizzas", passive=True).method.consumer_count, SECONDS, "the consumer"
+        )
         start = leader.status()["commit"]
         with running(PUBLISHER, cluster) as published:
             wait_until(lambda: leader.status()["commit"] > start + 10, SECONDS, "the first orders")

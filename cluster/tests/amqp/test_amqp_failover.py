@@ -17,9 +17,10 @@ import pika
 import pytest
 from celery import Celery
 
-from amqp_client import SECONDS, Client
-from clusters import follower
-from nodes import ClusterError, wait_until
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.testing.amqp_client import SECONDS, Client
+from holdfast_cluster.testing.clusters import follower
+from holdfast_cluster.waiting import wait_until
 
 # The worker imports this file.
 app = Celery(set_as_current=False)
@@ -93,6 +94,7 @@ class Calls(Load):
 
 def hand_over(cluster, node):
     """Makes `node` the leader. The command fails while that node still catches up."""
+
     def has_succeeded():
         with suppress(ClusterError):
             cluster.change("transfer", "--to", node.number)
@@ -128,7 +130,9 @@ def test_no_task_and_no_answer_is_lost_or_repeated(new_cluster, scratch, monkeyp
     monkeypatch.setenv("CELERY_BROKER_URL", f"amqp://127.0.0.1:{own.amqp_port}")
     worker = subprocess.Popen(
         [sys.executable, "-m", "celery", "--app", __name__, "worker", "--concurrency", "2", "--logfile", log],
-        env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}, start_new_session=True)
+        env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
+        start_new_session=True,
+    )
     try:
         with Client(own.amqp_port) as first, Client(own.amqp_port) as second, ThreadPoolExecutor(3) as pool:
             loads = [Tasks(stop, scratch / "tasks"), Calls(stop, first, False), Calls(stop, second, True)]

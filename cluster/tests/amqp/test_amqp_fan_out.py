@@ -5,10 +5,10 @@ from contextlib import suppress
 import pytest
 from pika.exceptions import NackError
 
-from amqp_client import bodies, refused
-from clusters import kafka_ports, metric
-from test_amqp_and_kafka import read
-from wire import leader_port
+from holdfast_cluster.testing.amqp_client import bodies, refused
+from holdfast_cluster.testing.clusters import kafka_ports, metric
+from holdfast_cluster.testing.topics import read_first
+from holdfast_cluster.wire import leader_port
 
 
 @pytest.mark.parametrize("count, exclusive, size", [(3, False, 12 << 20), (40, False, 1 << 20), (400, True, 100_000)])
@@ -26,8 +26,10 @@ def test_the_size_limit_is_for_the_message_not_for_its_copies(amqp, cluster, cou
 @pytest.mark.slow(seconds=15)
 def test_byte_limits_count_messages_that_the_queues_have_not_read_yet(amqp):
     exchange = amqp.exchange("fanout")
-    queues = [amqp.bound_queue(exchange, exclusive=True, max_length_bytes=2_500_000, overflow="reject-publish")
-              for _ in range(250)]
+    queues = [
+        amqp.bound_queue(exchange, exclusive=True, max_length_bytes=2_500_000, overflow="reject-publish")
+        for _ in range(250)
+    ]
     for _ in range(8):
         with suppress(NackError):
             amqp.publish("", bytes(1_000_000), exchange=exchange)
@@ -53,4 +55,6 @@ def test_kafka_clients_see_the_offsets_of_each_queue(amqp, cluster):
     for queue, values in ((first, [b"a", b"b"]), (second, [b"own", b"a", b"b"])):
         for port in kafka_ports(cluster):
             leader_port([port], queue)
-        assert [(one.offset(), one.value()) for one in read(cluster, queue, len(values))] == list(enumerate(values))
+        assert [(one.offset(), one.value()) for one in read_first(cluster, queue, len(values))] == list(
+            enumerate(values)
+        )

@@ -8,11 +8,11 @@ import pika
 import pytest
 from pika.exceptions import AMQPConnectionError, ConnectionClosedByBroker
 
-from amqp_client import SECONDS, Client, Consumer, bodies, refused
-from certificates import TLSNode, make_certificates
-from clusters import follower
-from commands import tool
-from nodes import wait_until
+from holdfast_cluster.certificates import TLSNode, make_certificates
+from holdfast_cluster.testing.amqp_client import SECONDS, Client, Consumer, bodies, refused
+from holdfast_cluster.testing.clusters import follower
+from holdfast_cluster.testing.commands import tool
+from holdfast_cluster.waiting import wait_until
 
 
 def wait_closed(client, error=ConnectionClosedByBroker):
@@ -78,9 +78,21 @@ def test_only_an_address_that_was_set_must_be_free(new_cluster):
 @pytest.mark.slow
 def test_tls_logins_and_rights_hold_through_a_follower(new_cluster, scratch):
     make_certificates(scratch)
-    cluster = new_cluster(node_type=TLSNode, serve_options=(
-        "--authorization", "true", "--super-users", "User:ANONYMOUS", "--tls-client-ca", str(scratch / "ca.crt"),
-        "--tls-certificate", str(scratch / "server.crt"), "--tls-key", str(scratch / "server.key")))
+    cluster = new_cluster(
+        node_type=TLSNode,
+        serve_options=(
+            "--authorization",
+            "true",
+            "--super-users",
+            "User:ANONYMOUS",
+            "--tls-client-ca",
+            str(scratch / "ca.crt"),
+            "--tls-certificate",
+            str(scratch / "server.crt"),
+            "--tls-key",
+            str(scratch / "server.key"),
+        ),
+    )
     tool(cluster, "user", "set", "alice", stdin="secret\n")
     for user, operation in (("alice", "create"), ("alice", "write"), ("CN=client", "read")):
         tool(cluster, "acl", "add", "--user", user, "--operation", operation, "--topic", "jobs")

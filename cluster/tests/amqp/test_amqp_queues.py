@@ -6,9 +6,9 @@ import decimal
 import pytest
 from pika.exceptions import NackError, ProbableAccessDeniedError
 
-from amqp_client import SECONDS, Client, Consumer, bodies, refused
-from clusters import follower
-from nodes import wait_until
+from holdfast_cluster.testing.amqp_client import SECONDS, Client, Consumer, bodies, refused
+from holdfast_cluster.testing.clusters import follower
+from holdfast_cluster.waiting import wait_until
 
 # Exclusive queues are in the leader's memory and all others in the log, so much has to work twice.
 both_kinds = pytest.mark.parametrize("exclusive", (False, True), ids=("stored", "exclusive"))
@@ -29,11 +29,31 @@ def wait_deleted(amqp, queue):
 @both_kinds
 def test_messages_arrive_as_they_were_sent(amqp, exclusive):
     queue = amqp.queue(exclusive)
-    headers = {"text": "é", "big": -2**40, "flag": True, "none": None, "bytes": b"\xff\0", "list": [1, "a", {"b": 2}],
-               "price": decimal.Decimal("1.25")}
-    properties = dict(content_type="a/b", content_encoding="c", headers=headers, delivery_mode=2, priority=3,
-                      correlation_id="d", reply_to="e", expiration="600000", message_id="f", timestamp=7, type="g",
-                      user_id="guest", app_id="h", cluster_id="i")
+    headers = {
+        "text": "é",
+        "big": -(2**40),
+        "flag": True,
+        "none": None,
+        "bytes": b"\xff\0",
+        "list": [1, "a", {"b": 2}],
+        "price": decimal.Decimal("1.25"),
+    }
+    properties = dict(
+        content_type="a/b",
+        content_encoding="c",
+        headers=headers,
+        delivery_mode=2,
+        priority=3,
+        correlation_id="d",
+        reply_to="e",
+        expiration="600000",
+        message_id="f",
+        timestamp=7,
+        type="g",
+        user_id="guest",
+        app_id="h",
+        cluster_id="i",
+    )
     contents = [b"", b"x", bytes(range(256)) * 2000, b"y"]
     amqp.publish(queue, *contents, **properties)
     received = Consumer(amqp, queue).wait(4)
@@ -66,10 +86,19 @@ def test_a_second_declaration_must_be_equivalent(amqp):
 
 
 def test_wrong_declarations_are_refused(amqp):
-    for arguments in ({"message_ttl": -1}, {"message_ttl": "soon"}, {"expires": 0}, {"max_length": -1},
-                      {"max_length_bytes": "many"}, {"overflow": "explode"}, {"queue_type": "pile"},
-                      {"dead_letter_exchange": 7}, {"dead_letter_routing_key": "without-exchange"},
-                      {"message_ttl": 2**62}, {"expires": 2**63 - 1}):
+    for arguments in (
+        {"message_ttl": -1},
+        {"message_ttl": "soon"},
+        {"expires": 0},
+        {"max_length": -1},
+        {"max_length_bytes": "many"},
+        {"overflow": "explode"},
+        {"queue_type": "pile"},
+        {"dead_letter_exchange": 7},
+        {"dead_letter_routing_key": "without-exchange"},
+        {"message_ttl": 2**62},
+        {"expires": 2**63 - 1},
+    ):
         with refused(406):
             amqp.queue(**arguments)
     with refused(403):
@@ -82,9 +111,14 @@ def test_an_exclusive_queue_belongs_to_its_connection(amqp):
     with Client(amqp.port) as owner:
         queue = owner.channel.queue_declare("", exclusive=True).method.queue
         assert queue.startswith("amq.gen-")
-        for attempt in (amqp.ready, amqp.get, lambda name: Consumer(amqp, name),
-                        lambda name: amqp.channel.queue_purge(name), lambda name: amqp.channel.queue_delete(name),
-                        lambda name: amqp.channel.queue_bind(name, "amq.direct")):
+        for attempt in (
+            amqp.ready,
+            amqp.get,
+            lambda name: Consumer(amqp, name),
+            lambda name: amqp.channel.queue_purge(name),
+            lambda name: amqp.channel.queue_delete(name),
+            lambda name: amqp.channel.queue_bind(name, "amq.direct"),
+        ):
             with refused(405):
                 attempt(queue)
         amqp.publish(queue, b"anybody may publish")
@@ -125,7 +159,7 @@ def test_purge_and_delete_count_ready_messages(amqp, exclusive):
     with refused(406):
         amqp.channel.queue_delete(queue, if_empty=True)
     consumer = Consumer(amqp, queue, prefetch=1)
-    held, = consumer.wait(1)
+    (held,) = consumer.wait(1)
     with refused(406):
         amqp.channel.queue_delete(queue, if_unused=True)
     amqp.publish(queue, b"a", b"b")
@@ -161,8 +195,10 @@ def test_recover_delivers_again(amqp):
     consumer = Consumer(amqp, queue)
     consumer.wait(2)
     consumer.channel.basic_recover(requeue=True)
-    assert [(message.body, message.method.redelivered) for message in consumer.wait(4)[2:]] == [(b"a", True),
-                                                                                                (b"b", True)]
+    assert [(message.body, message.method.redelivered) for message in consumer.wait(4)[2:]] == [
+        (b"a", True),
+        (b"b", True),
+    ]
 
 
 @both_kinds
@@ -244,10 +280,16 @@ def test_a_rejected_message_is_a_dead_letter_with_its_history(amqp, exclusive):
     amqp.publish(queue, b"bad", headers={"own": 1}, expiration="600000", message_id="id")
     amqp.channel.basic_reject(amqp.take(queue).tag, requeue=False)
     letter = amqp.take(dead)
-    death, = letter.headers["x-death"]
+    (death,) = letter.headers["x-death"]
     assert isinstance(death.pop("time"), datetime.datetime)
-    assert death == {"queue": queue, "reason": "rejected", "count": 1, "exchange": "", "routing-keys": [queue],
-                     "original-expiration": "600000"}
+    assert death == {
+        "queue": queue,
+        "reason": "rejected",
+        "count": 1,
+        "exchange": "",
+        "routing-keys": [queue],
+        "original-expiration": "600000",
+    }
     first = [letter.headers[f"x-first-death-{key}"] for key in ("queue", "reason", "exchange")]
     assert first == [queue, "rejected", ""]
     assert (letter.body, letter.headers["own"], letter.properties.message_id) == (b"bad", 1, "id")
@@ -297,8 +339,9 @@ def test_a_wrong_expiration_is_refused(amqp):
 def test_retries_through_a_waiting_queue_are_counted(amqp):
     waiting = amqp.name()
     queue = amqp.queue(dead_letter_exchange="", dead_letter_routing_key=waiting)
-    amqp.channel.queue_declare(waiting, arguments={"x-message-ttl": 10, "x-dead-letter-exchange": "",
-                                                   "x-dead-letter-routing-key": queue})
+    amqp.channel.queue_declare(
+        waiting, arguments={"x-message-ttl": 10, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": queue}
+    )
     amqp.publish(queue, b"again")
     for _ in range(2):
         amqp.channel.basic_nack(amqp.take(queue).tag, requeue=False)

@@ -4,15 +4,18 @@ import pika
 import pytest
 from pika.exceptions import UnroutableError
 
-from amqp_client import Client, Consumer, bodies, refused
+from holdfast_cluster.testing.amqp_client import Client, Consumer, bodies, refused
 
 REPLY_TO = "amq.rabbitmq.reply-to"
 
 
 def test_a_direct_exchange_gives_each_queue_one_copy(amqp):
     exchange = amqp.exchange("direct")
-    queues = [amqp.bound_queue(exchange, "a"), amqp.bound_queue(exchange, "a", exclusive=True),
-              amqp.bound_queue(exchange, "b")]
+    queues = [
+        amqp.bound_queue(exchange, "a"),
+        amqp.bound_queue(exchange, "a", exclusive=True),
+        amqp.bound_queue(exchange, "b"),
+    ]
     amqp.channel.queue_bind(queues[0], exchange, "a", {"second": "binding"})
     amqp.publish("a", b"first", exchange=exchange)
     amqp.channel.queue_unbind(queues[1], exchange, "a")
@@ -23,14 +26,23 @@ def test_a_direct_exchange_gives_each_queue_one_copy(amqp):
 @pytest.mark.slow
 def test_a_topic_exchange_matches_words(amqp):
     keys = ["", "a", "b", "a.b", "a.c", "a..b", "a.b.c", "a.x.y.b", "a."]
-    patterns = {"#": keys, "*": ["a", "b"], "": [""], "a.*": ["a.b", "a.c", "a."], "a.*.b": ["a..b"],
-                "a.#.b": ["a.b", "a..b", "a.x.y.b"], "#.b.#": ["b", "a.b", "a..b", "a.b.c", "a.x.y.b"], "a*": []}
+    patterns = {
+        "#": keys,
+        "*": ["a", "b"],
+        "": [""],
+        "a.*": ["a.b", "a.c", "a."],
+        "a.*.b": ["a..b"],
+        "a.#.b": ["a.b", "a..b", "a.x.y.b"],
+        "#.b.#": ["b", "a.b", "a..b", "a.b.c", "a.x.y.b"],
+        "a*": [],
+    }
     exchange = amqp.exchange("topic")
     queues = {pattern: amqp.bound_queue(exchange, pattern, exclusive=True) for pattern in patterns}
     for key in keys:
         amqp.publish(key, b"", exchange=exchange)
-    assert {pattern: [message.method.routing_key for message in amqp.drain(queue)]
-            for pattern, queue in queues.items()} == patterns
+    assert {
+        pattern: [message.method.routing_key for message in amqp.drain(queue)] for pattern, queue in queues.items()
+    } == patterns
 
 
 def test_a_pattern_with_many_wildcards_does_not_stall_the_leader(amqp, cluster):
@@ -42,12 +54,18 @@ def test_a_pattern_with_many_wildcards_does_not_stall_the_leader(amqp, cluster):
 def test_a_headers_exchange_matches_all_or_any(amqp):
     exchange = amqp.exchange("headers")
     sent = {b"both": {"a": 1, "b": "x"}, b"one": {"a": 1, "b": "y"}, b"none": None, b"x": {"x-c": 2}}
-    queues = [amqp.bound_queue(exchange, arguments={"x-match": mode, "a": 1, "b": "x", "x-c": 2})
-              for mode in ("all", "any", "all-with-x", "any-with-x")]
+    queues = [
+        amqp.bound_queue(exchange, arguments={"x-match": mode, "a": 1, "b": "x", "x-c": 2})
+        for mode in ("all", "any", "all-with-x", "any-with-x")
+    ]
     for body, headers in sent.items():
         amqp.publish("", body, exchange=exchange, headers=headers)
-    assert [bodies(amqp.drain(queue)) for queue in queues] == [[b"both"], [b"both", b"one"], [],
-                                                               [b"both", b"one", b"x"]]
+    assert [bodies(amqp.drain(queue)) for queue in queues] == [
+        [b"both"],
+        [b"both", b"one"],
+        [],
+        [b"both", b"one", b"x"],
+    ]
     with refused(406):
         amqp.channel.queue_bind(queues[0], exchange, arguments={"x-match": "most"})
 
@@ -58,7 +76,7 @@ def test_exchanges_can_be_bound_in_a_ring(amqp):
     amqp.channel.exchange_bind(outer, inner)
     queue = amqp.bound_queue(inner)
     amqp.publish("a.b", b"once", exchange=outer)
-    message, = amqp.drain(queue)
+    (message,) = amqp.drain(queue)
     assert (message.method.exchange, message.method.routing_key) == (outer, "a.b")
     with refused(403):
         amqp.publish("", b"", exchange=inner)
@@ -71,7 +89,7 @@ def test_an_alternate_exchange_takes_what_has_no_route(amqp):
     exchange = amqp.exchange("direct", arguments={"alternate-exchange": alternate})
     with pytest.raises(UnroutableError) as caught:
         amqp.publish("other", b"back", exchange=exchange, mandatory=True)
-    returned, = caught.value.messages
+    (returned,) = caught.value.messages
     assert (returned.method.reply_code, returned.method.reply_text, returned.body) == (312, "NO_ROUTE", b"back")
     queues = amqp.bound_queue(exchange, "key"), amqp.bound_queue(alternate)
     for key in ("key", "other"):
@@ -108,10 +126,16 @@ def test_an_auto_delete_exchange_ends_with_its_last_binding(amqp, exclusive):
 def test_wrong_uses_of_exchanges_are_refused(amqp):
     queue, exchange, missing = amqp.queue(), amqp.exchange("direct"), amqp.name()
     for code, method, *words in (
-            (406, "exchange_declare", exchange, "topic"), (403, "exchange_declare", "amq.mine", "topic"),
-            (403, "exchange_declare", "", "direct"), (403, "exchange_delete", "amq.direct"),
-            (403, "queue_bind", queue, ""), (404, "queue_bind", queue, missing), (404, "queue_bind", missing, exchange),
-            (404, "exchange_bind", missing, exchange), (404, "basic_publish", missing, "", b"")):
+        (406, "exchange_declare", exchange, "topic"),
+        (403, "exchange_declare", "amq.mine", "topic"),
+        (403, "exchange_declare", "", "direct"),
+        (403, "exchange_delete", "amq.direct"),
+        (403, "queue_bind", queue, ""),
+        (404, "queue_bind", queue, missing),
+        (404, "queue_bind", missing, exchange),
+        (404, "exchange_bind", missing, exchange),
+        (404, "basic_publish", missing, "", b""),
+    ):
         with refused(code):
             getattr(amqp.channel, method)(*words)
 
@@ -120,7 +144,7 @@ def test_cc_and_bcc_add_keys_and_bcc_stays_secret(amqp):
     to, copy, blind = amqp.queue(), amqp.queue(), amqp.queue()
     amqp.publish(to, b"mail", headers={"CC": [copy, to], "BCC": [blind]})
     for queue in (to, copy, blind):
-        message, = amqp.drain(queue)
+        (message,) = amqp.drain(queue)
         assert (message.method.routing_key, message.headers) == (to, {"CC": [copy, to]})
     with refused(406):
         amqp.publish(to, b"", headers={"CC": "not a list"})
@@ -194,7 +218,10 @@ def test_a_transaction_that_one_queue_refuses_changes_no_queue(amqp, cluster):
 
 
 def test_transactions_and_confirms_exclude_each_other(amqp):
-    for attempt in (lambda: amqp.channel.tx_select(), transaction(amqp).confirm_delivery,
-                    amqp.connection.channel().tx_commit):
+    for attempt in (
+        lambda: amqp.channel.tx_select(),
+        transaction(amqp).confirm_delivery,
+        amqp.connection.channel().tx_commit,
+    ):
         with refused(406):
             attempt()

@@ -10,7 +10,7 @@ import time
 import pytest
 from celery import Celery, chain, chord
 
-from amqp_client import SECONDS
+from holdfast_cluster.testing.amqp_client import SECONDS
 
 # The worker imports this file. Chords need a store for results, which is no business of the broker.
 app = Celery(broker=os.environ.get("CELERY_BROKER_URL"), backend=os.environ.get("CELERY_RESULT_BACKEND"))
@@ -43,15 +43,20 @@ def test_celery_runs_workflows_and_retries(amqp, scratch, monkeypatch):
     monkeypatch.setenv("CELERY_BROKER_URL", f"amqp://127.0.0.1:{amqp.port}")
     monkeypatch.setenv("CELERY_RESULT_BACKEND", f"file://{scratch}")
     amqp.names.append("celery")
-    worker = subprocess.Popen([sys.executable, "-m", "celery", "--app", __name__, "worker", "--concurrency", "2"],
-                              env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
-                              start_new_session=True)
+    worker = subprocess.Popen(
+        [sys.executable, "-m", "celery", "--app", __name__, "worker", "--concurrency", "2"],
+        env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
+        start_new_session=True,
+    )
     try:
         # The worker holds these until their time. They are more than its prefetch count, so it has to raise that.
         for _ in range(20):
             add.apply_async(countdown=3600)
-        results = (chain(add.s(1, 2), add.s(3), add.s(4))(), third_attempt.delay([]),
-                   chord(add.s(number, number) for number in range(10))(total.s()))
+        results = (
+            chain(add.s(1, 2), add.s(3), add.s(4))(),
+            third_attempt.delay([]),
+            chord(add.s(number, number) for number in range(10))(total.s()),
+        )
         chained, times, summed = (result.get(2 * SECONDS, interval=0.02) for result in results)
         assert (chained, summed) == (10, 90)
         assert len(times) == 3 and all(later - earlier >= DELAY for earlier, later in zip(times, times[1:]))

@@ -9,15 +9,20 @@ import pytest
 from celery import Celery
 from kombu import Exchange, Queue
 
-from amqp_client import SECONDS
+from holdfast_cluster.testing.amqp_client import SECONDS
 
 # The worker imports this file.
-app = Celery(broker=os.environ.get("CELERY_BROKER_URL"), backend=os.environ.get("CELERY_RESULT_BACKEND"),
-             set_as_current=False)
+app = Celery(
+    broker=os.environ.get("CELERY_BROKER_URL"), backend=os.environ.get("CELERY_RESULT_BACKEND"), set_as_current=False
+)
 app.conf.update(
     task_queues=[Queue("tasks", Exchange("tasks", "topic"), "tasks", queue_arguments={"x-queue-type": "quorum"})],
-    task_default_queue="tasks", task_default_exchange="tasks", task_default_exchange_type="topic",
-    task_default_routing_key="tasks", broker_transport_options={"confirm_publish": True})
+    task_default_queue="tasks",
+    task_default_exchange="tasks",
+    task_default_exchange_type="topic",
+    task_default_routing_key="tasks",
+    broker_transport_options={"confirm_publish": True},
+)
 
 
 @app.task(bind=True, shared=False)
@@ -32,8 +37,11 @@ def test_every_retried_task_finishes(new_cluster, scratch, monkeypatch):
     cluster = new_cluster()
     monkeypatch.setenv("CELERY_BROKER_URL", f"amqp://127.0.0.1:{cluster.leader().amqp_port}")
     monkeypatch.setenv("CELERY_RESULT_BACKEND", f"file://{scratch}")
-    worker = subprocess.Popen([sys.executable, "-m", "celery", "--app", __name__, "worker", "--concurrency", "2"],
-                              env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}, start_new_session=True)
+    worker = subprocess.Popen(
+        [sys.executable, "-m", "celery", "--app", __name__, "worker", "--concurrency", "2"],
+        env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
+        start_new_session=True,
+    )
     try:
         results = [fails_twice.delay() for _ in range(20)]
         assert [result.get(2 * SECONDS, interval=0.05) for result in results] == [2] * 20

@@ -1,7 +1,5 @@
 """RabbitMQ's definitions, password hashes and permissions. Requests go to a follower."""
 
-import base64
-import hashlib
 import json
 import re
 import shlex
@@ -13,60 +11,45 @@ import pika
 import pytest
 from pika.exceptions import AMQPConnectionError, ChannelClosedByBroker
 
-from amqp_client import SECONDS, Client, Consumer, bodies, refused
-from api_client import Api
-from certificates import SASL
-from clusters import delete_checked, follower, metric
-from commands import allow, holdfast, run, tool
-from keys import admin_token
-from nodes import ephemeral_cluster, require_binary, wait_until
-from port_blocks import next_offset
+from holdfast_cluster.certificates import SASL
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.amqp_client import SECONDS, Client, Consumer, bodies, refused
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import delete_checked, follower, metric
+from holdfast_cluster.testing.commands import allow, holdfast, run, tool
+from holdfast_cluster.testing.definitions import application, binding, load, permission, policy, queue, user
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
 
 PAGE = Path(__file__).parents[3] / "Sources" / "Handbook" / "Use" / "MovingFromRabbitMQ.md"
 pytestmark = pytest.mark.slow
 
 
-def user(name, password="secret", algorithm="sha256", tags=()):
-    digest = b"salt" + hashlib.new(algorithm, b"salt" + password.encode()).digest()
-    return {"name": name, "password_hash": base64.b64encode(digest).decode(), "tags": list(tags), "limits": {},
-            "hashing_algorithm": "rabbit_password_hashing_" + algorithm}
-
-
-def permission(name, host, configure=".*", write=".*", read=".*"):
-    return {"user": name, "vhost": host, "configure": configure, "write": write, "read": read}
-
-
-def queue(name, host, **arguments):
-    return {"name": name, "vhost": host, "durable": True, "auto_delete": False,
-            "arguments": {"x-queue-type": "classic", **arguments}}
-
-
-def binding(source, destination, host):
-    return {"source": source, "vhost": host, "destination": destination, "destination_type": "queue",
-            "routing_key": destination, "arguments": {}}
-
-
-def policy(host, pattern, definition, name="p", priority=0):
-    return {"vhost": host, "name": name, "pattern": pattern, "apply-to": "queues", "definition": definition,
-            "priority": priority}
-
-
-def application(host, name):
-    return {"vhosts": [{"name": host}], "users": [user(name)], "permissions": [permission(name, host)],
-            "queues": [queue("orders", host), queue("late", host)], "bindings": [binding("events", "orders", host)],
-            "exchanges": [{"name": "events", "vhost": host, "type": "topic", "durable": True, "auto_delete": False,
-                           "internal": False, "arguments": {}}],
-            "policies": [policy(host, "^orders", {"dead-letter-exchange": "", "dead-letter-routing-key": "late"})]}
-
-
 @pytest.fixture(scope="module")
 def secured(tmp_path_factory):
     first = tmp_path_factory.mktemp("definitions") / "first.json"
-    first.write_text(json.dumps({"users": [{"name": "first", "password": "secret", "tags": "monitoring, x"}],
-                                 "permissions": [permission("first", "/")], "queues": [queue("once", "/")]}))
-    cluster = ephemeral_cluster("test-definitions", next_offset(), require_binary(), serve_options=(
-        "--authorization=true", "--super-users=User:ANONYMOUS", f"--sasl-port-offset={SASL}",
-        f"--definitions-file={first}"))
+    first.write_text(
+        json.dumps(
+            {
+                "users": [{"name": "first", "password": "secret", "tags": "monitoring, x"}],
+                "permissions": [permission("first", "/")],
+                "queues": [queue("once", "/")],
+            }
+        )
+    )
+    cluster = ephemeral_cluster(
+        "test-definitions",
+        next_offset(),
+        require_binary(),
+        serve_options=(
+            "--authorization=true",
+            "--super-users=User:ANONYMOUS",
+            f"--sasl-port-offset={SASL}",
+            f"--definitions-file={first}",
+        ),
+    )
     yield cluster
     delete_checked(cluster)
 
@@ -74,12 +57,6 @@ def secured(tmp_path_factory):
 @pytest.fixture
 def api(secured):
     return Api(follower(secured), admin_token(secured))
-
-
-def load(api, definitions, **options):
-    report = api("/definitions/import", definitions=definitions, **options)
-    assert report["refusal"] is None and report["progress"]["failed"] == 0
-    return sum(section["changed"] for section in report["sections"])
 
 
 def connect(api, name, host, password="secret"):
@@ -148,9 +125,12 @@ def test_permissions_work_as_in_rabbitmq_and_a_denial_wins(secured, api):
     with pytest.raises(AMQPConnectionError, match="530.*access to vhost '/' refused"):
         connect(api, "ann", "/")
     with connect(api, "ann", "rights") as client:
-        for forbidden in (client.queue, lambda: client.publish("orders", b""),
-                          lambda: client.channel.queue_delete("late"),
-                          lambda: client.channel.queue_bind("orders", "events")):
+        for forbidden in (
+            client.queue,
+            lambda: client.publish("orders", b""),
+            lambda: client.channel.queue_delete("late"),
+            lambda: client.channel.queue_bind("orders", "events"),
+        ):
             with refused(403, "ann"):
                 forbidden()
         target = {"x-dead-letter-exchange": "amq.topic"}
@@ -184,13 +164,22 @@ def test_permissions_work_as_in_rabbitmq_and_a_denial_wins(secured, api):
 def test_problems_are_listed_before_anything_changes(api):
     load(api, {"queues": [queue("taken", "/")]})
     before, definitions = api("/definitions/export"), application("partly", "bob")
-    wrong = {"users": [user("old", algorithm="md5"), user("bob", "twice"), user("ANONYMOUS")],
-             "permissions": [permission("old", "/"), permission("bob", "/", "(")],
-             "queues": [queue("taken", "/", **{"x-max-length": 1}), queue("q", "missing"), queue("q" * 256, "/"), 7,
-                        queue("q", "/", **{"x-expires": "soon"})],
-             "exchanges": [{"name": "e", "type": "x-random"}], "bindings": [binding("events", "none", "partly")],
-             "policies": [policy("/", "", {"federation-upstream": "u"})], "topic_permissions": [{"user": "bob"}],
-             "parameters": [{"component": "shovel", "name": "s", "value": {"src-uri": "amqp://a:secret@b"}}]}
+    wrong = {
+        "users": [user("old", algorithm="md5"), user("bob", "twice"), user("ANONYMOUS")],
+        "permissions": [permission("old", "/"), permission("bob", "/", "(")],
+        "queues": [
+            queue("taken", "/", **{"x-max-length": 1}),
+            queue("q", "missing"),
+            queue("q" * 256, "/"),
+            7,
+            queue("q", "/", **{"x-expires": "soon"}),
+        ],
+        "exchanges": [{"name": "e", "type": "x-random"}],
+        "bindings": [binding("events", "none", "partly")],
+        "policies": [policy("/", "", {"federation-upstream": "u"})],
+        "topic_permissions": [{"user": "bob"}],
+        "parameters": [{"component": "shovel", "name": "s", "value": {"src-uri": "amqp://a:secret@b"}}],
+    }
     for section, rows in wrong.items():
         definitions[section] = definitions.get(section, []) + rows
     report = api("/definitions/import", definitions=definitions)
@@ -221,8 +210,11 @@ def test_the_next_leader_completes_an_import_and_does_not_load_the_file_again(se
         assert client.has_queue("once")
         client.channel.queue_delete("once")
     names, leader = [f"q{number}" for number in range(1000)], secured.leader()
-    definitions = {"vhosts": [{"name": "many"}], "queues": [queue(name, "many") for name in names],
-                   "bindings": [binding("amq.direct", name, "many") for name in names]}
+    definitions = {
+        "vhosts": [{"name": "many"}],
+        "queues": [queue(name, "many") for name in names],
+        "bindings": [binding("amq.direct", name, "many") for name in names],
+    }
     number = api("/definitions/progress")["number"] + 1
     with ThreadPoolExecutor() as pool:
         pool.submit(api.exchange, "POST", "/api/v1/definitions/import", json.dumps({"definitions": definitions}))

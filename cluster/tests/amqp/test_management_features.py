@@ -8,12 +8,14 @@ from urllib.parse import quote
 import pika
 import pytest
 
-from amqp_client import SECONDS, Client, refused
-from clusters import delete_checked, follower
-from commands import holdfast
-from management import Management, message, permission, take
-from nodes import REPOSITORY, ephemeral_cluster, require_binary, wait_until
-from port_blocks import next_offset
+from holdfast_cluster.management import Management, message, permission, take
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.testing.amqp_client import SECONDS, Client, refused
+from holdfast_cluster.testing.clusters import delete_checked, follower
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
 
 PATH = r"C:\build\x64\x86"
 pytestmark = pytest.mark.slow
@@ -22,10 +24,20 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     first = tmp_path_factory.mktemp("management") / "first.json"
-    first.write_text(json.dumps({"users": [{"name": "root", "password": "secret", "tags": "administrator"}],
-                                 "permissions": [{"user": "root", "vhost": "/", **permission(".*")}]}))
-    cluster = ephemeral_cluster("test-management", next_offset(), require_binary(), serve_options=(
-        "--authorization=true", f"--definitions-file={first}"))
+    first.write_text(
+        json.dumps(
+            {
+                "users": [{"name": "root", "password": "secret", "tags": "administrator"}],
+                "permissions": [{"user": "root", "vhost": "/", **permission(".*")}],
+            }
+        )
+    )
+    cluster = ephemeral_cluster(
+        "test-management",
+        next_offset(),
+        require_binary(),
+        serve_options=("--authorization=true", f"--definitions-file={first}"),
+    )
     yield follower(cluster)
     delete_checked(cluster)
 
@@ -79,8 +91,9 @@ def test_fields_that_monitors_read(api, node):
         open_channel.tx_select()
         open_channel.basic_publish("", "quorum", b"")
         open_channel.basic_qos(prefetch_count=1)
-        assert [sum(one[name] for one in api("GET channels"))
-                for name in ("messages_unconfirmed", "messages_uncommitted")] == [0, 1]
+        assert [
+            sum(one[name] for one in api("GET channels")) for name in ("messages_unconfirmed", "messages_uncommitted")
+        ] == [0, 1]
         assert len(api("GET connections/username/root")) == 1
     row = api(f"GET nodes/rabbit@node-{node.number}")
     assert row["os_pid"] == str(node.pid) and 0 < row["fd_used"] < row["fd_total"]
@@ -117,8 +130,10 @@ def test_an_export_and_an_import_keep_each_name(api, name):
     api(f"PUT permissions/%2F/{path}", permission(".*"), 201)
     api(f"PUT queues/%2F/{path}", {"durable": True}, 201)
     export = api("GET definitions")
-    rows = {section: [row for row in export[section] if shown in row.values()]
-            for section in ("users", "permissions", "queues")}
+    rows = {
+        section: [row for row in export[section] if shown in row.values()]
+        for section in ("users", "permissions", "queues")
+    }
     for kind in ("users", "queues/%2F"):
         api(f"DELETE {kind}/{path}", status=204)
     api("POST definitions", rows, 204)
@@ -131,10 +146,11 @@ def test_definitions_are_judged_by_their_effect(api):
     topic = {"user": "root", "vhost": "/", "exchange": "amq.topic", "write": ".*", "read": ".*"}
     limits = {"component": "vhost-limits", "vhost": "/", "name": "limits"}
     for section, harmless, effective in (
-            ("topic_permissions", topic, {**topic, "read": "^a"}),
-            ("global_parameters", {"name": "site", "value": "north"}, None),
-            ("parameters", {**limits, "value": {"max-queues": -1}}, {**limits, "value": {"max-queues": 1}}),
-            ("vhosts", {"name": "w", "tags": ["live"]}, {"name": "w", "metadata": {"protected_from_deletion": True}})):
+        ("topic_permissions", topic, {**topic, "read": "^a"}),
+        ("global_parameters", {"name": "site", "value": "north"}, None),
+        ("parameters", {**limits, "value": {"max-queues": -1}}, {**limits, "value": {"max-queues": 1}}),
+        ("vhosts", {"name": "w", "tags": ["live"]}, {"name": "w", "metadata": {"protected_from_deletion": True}}),
+    ):
         api("POST definitions", {"queues": [{"name": section}], section: [harmless]}, 204)
         api("GET queues/%2F/" + section)
         if effective:

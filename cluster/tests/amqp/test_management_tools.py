@@ -12,11 +12,11 @@ import requests
 from amqpstorm.management import ApiError, ManagementApi
 from pika.exceptions import ConnectionClosedByBroker
 
-from amqp_client import SECONDS, Client, Consumer, bodies
-from clusters import follower, leader_and_followers
-from commands import holdfast
-from management import Management, message, take
-from nodes import wait_until
+from holdfast_cluster.management import Management, message, take
+from holdfast_cluster.testing.amqp_client import SECONDS, Client, Consumer, bodies
+from holdfast_cluster.testing.clusters import follower, leader_and_followers
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.waiting import wait_until
 
 
 @pytest.fixture
@@ -31,16 +31,28 @@ def test_flower_shows_the_lengths_of_queues(api, amqp, scratch):
     amqp.take(name)
     (scratch / "shop.py").write_text(
         f"import celery\napp = celery.Celery(broker='amqp://127.0.0.1:{amqp.port}//', task_default_queue='{name}',\n"
-        f"    control_exchange='{amqp.name()}', event_exchange='{amqp.name()}')\n")
+        f"    control_exchange='{amqp.name()}', event_exchange='{amqp.name()}')\n"
+    )
 
     def page():
         with suppress(requests.ConnectionError):  # Flower is still starting.
             text = requests.get(f"http://127.0.0.1:{port}/broker", timeout=SECONDS).text
             return name in text and text
 
-    with subprocess.Popen([sys.executable, "-m", "celery", "-A", "shop", "flower", "--address=127.0.0.1",
-                           f"--port={port}", f"--broker-api=http://guest:guest@127.0.0.1:{api.port}/api/"],
-                          cwd=scratch) as flower:
+    with subprocess.Popen(
+        [
+            sys.executable,
+            "-m",
+            "celery",
+            "-A",
+            "shop",
+            "flower",
+            "--address=127.0.0.1",
+            f"--port={port}",
+            f"--broker-api=http://guest:guest@127.0.0.1:{api.port}/api/",
+        ],
+        cwd=scratch,
+    ) as flower:
         try:
             cells = re.findall(r"<td[^>]*>\s*(.*?)\s*</td>", wait_until(page, 60, "Flower's page"), re.DOTALL)
         finally:
@@ -164,8 +176,12 @@ def check_topology(storm):
 
 
 def check_clients(storm, api, node):
-    for close in (lambda name: storm.connection.close(name, "closed by an operator"), lambda name: holdfast(
-            node.cluster, "connection", "close", name.split()[0], "--node", node.number, "--admin", node.admin)):
+    for close in (
+        lambda name: storm.connection.close(name, "closed by an operator"),
+        lambda name: holdfast(
+            node.cluster, "connection", "close", name.split()[0], "--node", node.number, "--admin", node.admin
+        ),
+    ):
         with Client(node.amqp_port, client_properties={"connection_name": "worker"}) as client:
             consumer = Consumer(client, client.queue(), prefetch=4)
             [connection], [row] = storm.connection.list(), api("GET consumers")
@@ -182,8 +198,9 @@ def check_clients(storm, api, node):
 def check_long_lists(storm, api):
     names = [f"q{number:03}" for number in range(400)]
     api("POST definitions/a%2Fb", {"queues": [{"name": name, "durable": True} for name in names]}, 204)
-    wait_until(lambda: api("GET queues/a%2Fb?columns=name") == [{"name": name} for name in names], SECONDS,
-               "the import")
+    wait_until(
+        lambda: api("GET queues/a%2Fb?columns=name") == [{"name": name} for name in names], SECONDS, "the import"
+    )
     assert [one["name"] for one in storm.queue.list("a/b", page_size=250)] == names
     assert len(api("GET definitions/a%2Fb")["queues"]) == len(api("GET bindings/a%2Fb")) == 400
     storm.basic.publish("1", "q333", virtual_host="a/b")

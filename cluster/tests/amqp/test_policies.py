@@ -5,17 +5,12 @@ import json
 import pytest
 from pika.exceptions import AMQPConnectionError, ConnectionClosedByBroker
 
-from amqp_client import SECONDS, Client, Consumer, bodies, refused
-from api_client import Api
-from clusters import follower, metric
-from commands import holdfast
-from keys import admin_token
-from nodes import wait_until
-
-
-@pytest.fixture
-def api(cluster):
-    return Api(follower(cluster), admin_token(cluster))
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.testing.amqp_client import SECONDS, Client, Consumer, bodies, refused
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import follower, metric
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.waiting import wait_until
 
 
 @pytest.fixture
@@ -96,12 +91,21 @@ def test_the_command_says_what_a_policy_drops_before_it_does(cluster, tool, shop
     assert "no policy 'short'" in tool("policy", "delete", "short", "--vhost", "shop", code=1)
 
 
-@pytest.mark.parametrize("kind, key, own, given, effective", [
-    ("classic", "max-length", 5, 9, 5), ("classic", "message-ttl", 9, 5, 5), ("classic", "consumer-timeout", 9, 5, 5),
-    ("classic", "dead-letter-exchange", "own", "other", "own"), ("quorum", "delivery-limit", -1, 5, 5),
-    ("quorum", "delivery-limit", 5, -1, 5), ("quorum", "delivery-limit", None, -1, -1),
-    ("stream", "max-age", "1D", "2h", "2h"), ("classic", "overflow", "drop-head", "reject-publish", "drop-head"),
-    ("quorum", "overflow", "drop-head", "reject-publish", "reject-publish")])
+@pytest.mark.parametrize(
+    "kind, key, own, given, effective",
+    [
+        ("classic", "max-length", 5, 9, 5),
+        ("classic", "message-ttl", 9, 5, 5),
+        ("classic", "consumer-timeout", 9, 5, 5),
+        ("classic", "dead-letter-exchange", "own", "other", "own"),
+        ("quorum", "delivery-limit", -1, 5, 5),
+        ("quorum", "delivery-limit", 5, -1, 5),
+        ("quorum", "delivery-limit", None, -1, -1),
+        ("stream", "max-age", "1D", "2h", "2h"),
+        ("classic", "overflow", "drop-head", "reject-publish", "drop-head"),
+        ("quorum", "overflow", "drop-head", "reject-publish", "reject-publish"),
+    ],
+)
 def test_a_policy_and_an_argument_combine_as_in_rabbitmq(api, shop, kind, key, own, given, effective):
     queue = shop.queue(queue_type=kind, **({} if own is None else {key: own}))
     set_policy(api, {key: given})
@@ -203,10 +207,15 @@ def test_a_name_is_muted_for_one_kind_and_virtual_host(api, shop):
 
 
 def test_wrong_and_costly_policies_are_refused(api, shop):
-    for definition, pattern, text in [({}, "", "empty"), ({"max-lenght": 1}, "", "max-length"),
-                                      ({"expires": 0}, "", "from 1"), ({"alternate-exchange": 1}, "", "text"),
-                                      ({"max-age": 1}, "", "Y, M"), ({"consumer-timeout": "x"}, "", "positive"),
-                                      ({"expires": 1}, "(", "wrong pattern")]:
+    for definition, pattern, text in [
+        ({}, "", "empty"),
+        ({"max-lenght": 1}, "", "max-length"),
+        ({"expires": 0}, "", "from 1"),
+        ({"alternate-exchange": 1}, "", "text"),
+        ({"max-age": 1}, "", "Y, M"),
+        ({"consumer-timeout": "x"}, "", "positive"),
+        ({"expires": 1}, "(", "wrong pattern"),
+    ]:
         assert text in str(set_policy(api, definition, pattern=pattern, status=400))
     name, costly = "a" * 200 + "!", "(a|aa)+$"
     shop.channel.queue_declare(name)

@@ -5,10 +5,10 @@ import re
 
 import pytest
 
-from amqp_client import SECONDS, Client, bodies
-from clusters import follower
-from commands import holdfast, run
-from nodes import wait_until
+from holdfast_cluster.testing.amqp_client import SECONDS, Client, bodies
+from holdfast_cluster.testing.clusters import follower
+from holdfast_cluster.testing.commands import holdfast, run
+from holdfast_cluster.waiting import wait_until
 
 
 @pytest.fixture
@@ -32,8 +32,18 @@ def test_a_queue_is_shown_purged_and_deleted(amqp, cluster, tool):
     assert amqp.take(name).method.redelivered
 
     queue = tool("queue", "describe", name, "--json")
-    assert {"ready": 2, "unacked": 1, "consumers": 0, "published": 4, "delivered": 3, "acked": 1, "redelivered": 1,
-            "vhost": "/", "topic": name, "arguments": {"x-message-ttl": 3_600_000}}.items() <= queue.items()
+    assert {
+        "ready": 2,
+        "unacked": 1,
+        "consumers": 0,
+        "published": 4,
+        "delivered": 3,
+        "acked": 1,
+        "redelivered": 1,
+        "vhost": "/",
+        "topic": name,
+        "arguments": {"x-message-ttl": 3_600_000},
+    }.items() <= queue.items()
     assert queue["bindings"] == [{"source": "amq.topic", "queue": name, "key": "order.#", "arguments": {}}]
     assert queue["oldestMilliseconds"] >= 0
     assert re.search(r"unacked +1\n.*x-message-ttl +3600000.*order\.#", tool("queue", "describe", name), re.DOTALL)
@@ -109,8 +119,12 @@ def test_drops_are_counted_by_reason_and_logged(amqp, cluster, tool):
     page = cluster.leader().get("/metrics")[1].decode()
     assert f'holdfast_queue_drops_total{{vhost="/",queue="{name}",reason="maxlen"}} 2' in page
     assert re.search(r'holdfast_queues_drops_total{reason="unroutable"} [1-9]', page)
-    assert re.search("messages dropped.* reason=", wait_until(
-        lambda: "messages dropped" in (log := cluster.leader().log.read_text()) and log, SECONDS, "the log line"))
+    assert re.search(
+        "messages dropped.* reason=",
+        wait_until(
+            lambda: "messages dropped" in (log := cluster.leader().log.read_text()) and log, SECONDS, "the log line"
+        ),
+    )
 
 
 @pytest.mark.slow
@@ -163,5 +177,8 @@ def test_changes_need_the_token_and_post(amqp, cluster):
     for query in ("", "/list?limit=0", "/list?colour=red", f"?name={'x' * 256}"):
         assert node.get(f"/api/v1/queue{query}", SECONDS)[0] == 400, query
     assert amqp.ready(name) == 1
-    wait_until(lambda: name in run("completion", "bash", "--", "queue", "purge", "--admin", node.admin, "")[1], SECONDS,
-               "the name among the completions")
+    wait_until(
+        lambda: name in run("completion", "bash", "--", "queue", "purge", "--admin", node.admin, "")[1],
+        SECONDS,
+        "the name among the completions",
+    )

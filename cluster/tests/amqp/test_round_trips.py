@@ -6,17 +6,24 @@ from itertools import combinations
 
 import pytest
 
-from amqp_client import Client, bodies
-from api_client import Api
-from commands import holdfast, tool
-from keys import admin_token
-from management import Management
-from test_definitions import application, load
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.management import Management
+from holdfast_cluster.testing.amqp_client import Client, bodies
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.commands import holdfast, tool
+from holdfast_cluster.testing.definitions import application, load
 
 pytestmark = pytest.mark.slow
 
-NEEDS = {"vhosts": set(), "users": set(), "permissions": {"vhosts", "users"}, "policies": {"vhosts"},
-         "queues": {"vhosts"}, "exchanges": {"vhosts"}, "bindings": {"vhosts", "queues", "exchanges"}}
+NEEDS = {
+    "vhosts": set(),
+    "users": set(),
+    "permissions": {"vhosts", "users"},
+    "policies": {"vhosts"},
+    "queues": {"vhosts"},
+    "exchanges": {"vhosts"},
+    "bindings": {"vhosts", "queues", "exchanges"},
+}
 
 
 def stop_deduplication(cluster, queue):

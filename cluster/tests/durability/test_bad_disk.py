@@ -8,12 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from clusters import kafka_ports
-from history import Writer, judge, read_all
-from nodes import free_ports, require_binary, wait_until
-from port_blocks import next_offset
-from small_disks import leave_room, on_small_disks
-from wire import create_topic, leader_port
+from holdfast_cluster.history import Writer, judge, read_all
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.ports import free_ports
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.testing.small_disks import leave_room, on_small_disks
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import create_topic, leader_port
 
 CLUSTER_ID = "11111111-2222-4333-8444-555555555555"
 MARK = b"here-is-a-record-of-the-test"
@@ -21,8 +23,13 @@ MARK = b"here-is-a-record-of-the-test"
 
 def run(*arguments, seconds=60):
     """Runs holdfast. Returns its exit code and everything that it printed."""
-    done = subprocess.run([str(require_binary()), *map(str, arguments)], capture_output=True, text=True,
-                          timeout=seconds, stdin=subprocess.DEVNULL)
+    done = subprocess.run(
+        [str(require_binary()), *map(str, arguments)],
+        capture_output=True,
+        text=True,
+        timeout=seconds,
+        stdin=subprocess.DEVNULL,
+    )
     return done.returncode, done.stdout + done.stderr
 
 
@@ -37,14 +44,27 @@ class Single:
         return f"1=127.0.0.1:{self.ports.of('peer', 1)}"
 
     def format(self, node=1):
-        return run("format", "--data", self.data, "--cluster-id", CLUSTER_ID, "--node-id", node, "--peers",
-                   self.peers())
+        return run(
+            "format", "--data", self.data, "--cluster-id", CLUSTER_ID, "--node-id", node, "--peers", self.peers()
+        )
 
     def serve_arguments(self, node=1):
         kafka = f"127.0.0.1:{self.ports.of('kafka', 1)}"
-        return ["serve", "--data", self.data, "--node-id", node, "--kafka-listen", kafka, "--peer-listen",
-                f"127.0.0.1:{self.ports.of('peer', 1)}", "--admin-listen", f"127.0.0.1:{self.ports.of('admin', 1)}",
-                "--peers", self.peers()]
+        return [
+            "serve",
+            "--data",
+            self.data,
+            "--node-id",
+            node,
+            "--kafka-listen",
+            kafka,
+            "--peer-listen",
+            f"127.0.0.1:{self.ports.of('peer', 1)}",
+            "--admin-listen",
+            f"127.0.0.1:{self.ports.of('admin', 1)}",
+            "--peers",
+            self.peers(),
+        ]
 
     def serve(self, node=1):
         return run(*self.serve_arguments(node), seconds=20)
@@ -71,8 +91,11 @@ def test_a_node_can_be_ended_while_it_starts(single):
     node = subprocess.Popen([str(require_binary()), *map(str, single.serve_arguments())])
     try:
         # After it has locked its data directory, the node waits for the pipe.
-        wait_until(lambda: str(single.data) in map(os.path.realpath, Path(f"/proc/{node.pid}/fd").iterdir()), 20,
-                   "the lock of the data directory")
+        wait_until(
+            lambda: str(single.data) in map(os.path.realpath, Path(f"/proc/{node.pid}/fd").iterdir()),
+            20,
+            "the lock of the data directory",
+        )
         node.terminate()
         assert node.wait(20) == 0
     finally:
@@ -182,12 +205,18 @@ def marks(path):
 def fill(cluster, count=3000, topic="marked"):
     """Writes `count` records in many entries of the log, not in a few large ones."""
     from confluent_kafka import Producer
+
     create_topic(kafka_ports(cluster), topic, 1)
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all", "batch.num.messages": 10})
     failures = []
     for number in range(count):
-        producer.produce(topic, MARK + b" %d " % number + b"x" * 500, b"%d" % number, partition=0,
-                         on_delivery=lambda error, _: failures.append(str(error)) if error else None)
+        producer.produce(
+            topic,
+            MARK + b" %d " % number + b"x" * 500,
+            b"%d" % number,
+            partition=0,
+            on_delivery=lambda error, _: failures.append(str(error)) if error else None,
+        )
         producer.poll(0)
         if number % 100 == 99:
             assert producer.flush(60) == 0

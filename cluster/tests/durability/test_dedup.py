@@ -8,15 +8,16 @@ import confluent_kafka
 import pika
 import pytest
 
-import remoting
-from amqp_client import Client, bodies
-from api_client import Api
-from clients import CLIENTS, SECONDS, Confluent
-from clusters import metric
-from commands import holdfast
-from nodes import REPOSITORY, wait_until
-from remoting import Connection
-from spools import Spool
+from holdfast_cluster import remoting
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.remoting import Connection
+from holdfast_cluster.spools import Spool
+from holdfast_cluster.testing.amqp_client import Client, bodies
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clients import CLIENTS, SECONDS, Confluent
+from holdfast_cluster.testing.clusters import metric
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.waiting import wait_until
 
 WINDOW = "holdfast.dedup.window.ms=600000"
 # Runs the program in its argument again and again, each time with a new database. Run N is killed before its Nth line,
@@ -109,8 +110,10 @@ def test_delayed_and_half_messages_are_checked_in_their_topic_and_retries_are_no
 @pytest.mark.slow
 def test_a_producer_retries_until_the_transaction_of_the_original_has_ended(cluster, topic):
     name = configure(cluster, topic(), "holdfast.dedup.id=KEYS")
-    first, second = (confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, **more})
-                     for more in ({"transactional.id": name}, {"enable.idempotence": True}))
+    first, second = (
+        confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, **more})
+        for more in ({"transactional.id": name}, {"enable.idempotence": True})
+    )
     first.init_transactions(SECONDS)
     first.begin_transaction()
     first.produce(name, "aborted", "a")

@@ -4,11 +4,11 @@ import shutil
 
 import pytest
 
-from api_client import Api
-from clusters import kafka_ports
-from keys import admin_token
-from nodes import wait_until
-from wire import Connection, batch, create_topic, leader_port, produce_to_leader
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, batch, create_topic, leader_port, produce_to_leader
 
 SEGMENTS = "--segment-bytes=1048576"
 
@@ -33,9 +33,16 @@ def replace_directory(data):
     data.with_name("old").rename(data)
 
 
-@pytest.mark.parametrize("harm", [
-    pytest.param(shutil.rmtree, marks=pytest.mark.slow),
-    *(pytest.param(harm, marks=pytest.mark.long) for harm in (delete_segments, rename_directory, replace_directory))])
+@pytest.mark.parametrize(
+    "harm",
+    [
+        pytest.param(shutil.rmtree, marks=pytest.mark.slow),
+        *(
+            pytest.param(harm, marks=pytest.mark.long)
+            for harm in (delete_segments, rename_directory, replace_directory)
+        ),
+    ],
+)
 def test_all_nodes_rewrite_their_files_before_they_acknowledge(new_cluster, harm):
     cluster = new_cluster(format_options=[SEGMENTS], serve_options=[SEGMENTS, "--max-request-bytes=1048576"])
     ports, token = kafka_ports(cluster), admin_token(cluster)

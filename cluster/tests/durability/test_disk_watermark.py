@@ -6,18 +6,18 @@ import threading
 
 import aiokafka
 import confluent_kafka
-import pytest
 import kafka
+import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from api_client import Api
-from clusters import kafka_ports, metric, wait_applied
-from commands import run
-from history import Writer, judge, read_all
-from keys import admin_token
-from nodes import wait_until
-from small_disks import leave_room, on_small_disks
-from wire import Connection, batch, create_topic, leader_port
+from holdfast_cluster.history import Writer, judge, read_all
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import kafka_ports, metric, wait_applied
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.testing.small_disks import leave_room, on_small_disks
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, batch, create_topic, leader_port
 
 SECONDS = 60
 KAFKA_STORAGE_ERROR = 56
@@ -27,6 +27,7 @@ LOW, ROOM, DISK = 12, 100, 400
 
 def leader_says(cluster, is_stopped):
     """Waits until the leader refuses records or accepts them again, and returns it."""
+
     def found():
         leader = cluster.leader()
         status = leader.status() if leader else None
@@ -76,8 +77,12 @@ def refused(leader):
 
 def assert_all_else_works(cluster):
     """Checks reads, commits of offsets and commands that free space. The topic `t` has 20 records."""
-    group = {"bootstrap.servers": cluster.bootstrap, "group.id": "g", "auto.offset.reset": "earliest",
-             "enable.auto.commit": False}
+    group = {
+        "bootstrap.servers": cluster.bootstrap,
+        "group.id": "g",
+        "auto.offset.reset": "earliest",
+        "enable.auto.commit": False,
+    }
     consumer = confluent_kafka.Consumer(group)
     consumer.subscribe(["t"])
     found = []
@@ -158,8 +163,11 @@ def test_a_leader_low_on_space_hands_over(small_disk, new_cluster):
     writer.start()
     wait_until(lambda: len(writer.acknowledged) > 200, SECONDS, "acknowledgements")
     leave_room(disks[old.number], LOW)
-    new = wait_until(lambda: next((n for n in cluster.nodes if n is not old and n.status()["role"] == "leader"), None),
-                     SECONDS, "another leader")
+    new = wait_until(
+        lambda: next((n for n in cluster.nodes if n is not old and n.status()["role"] == "leader"), None),
+        SECONDS,
+        "another leader",
+    )
     writer.finish(SECONDS)
     assert not writer.refused
     verdict = judge(writer.acknowledged, writer.allowed, writer.size, read_all(cluster.bootstrap, "t", 3))

@@ -6,10 +6,20 @@ import time
 import confluent_kafka
 import pytest
 
-from clusters import kafka_ports
-from history import Writer, judge, read_all
-from nodes import wait_until
-from wire import NO_ERROR, PRODUCE, RETRIABLE, Connection, WireError, batch, leader_port, produce_body, read_produce
+from holdfast_cluster.history import Writer, judge, read_all
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import (
+    NO_ERROR,
+    PRODUCE,
+    RETRIABLE,
+    Connection,
+    WireError,
+    batch,
+    leader_port,
+    produce_body,
+    read_produce,
+)
 
 PARTITIONS = 3
 
@@ -24,8 +34,9 @@ def finish_and_judge(cluster, writer):
     writer.finish(90)
     assert not writer.refused, list(writer.refused.items())[:3]
     assert len(writer.acknowledged) == writer.allowed
-    verdict = judge(writer.acknowledged, writer.allowed, writer.size,
-                    read_all(cluster.bootstrap, writer.topic, PARTITIONS))
+    verdict = judge(
+        writer.acknowledged, writer.allowed, writer.size, read_all(cluster.bootstrap, writer.topic, PARTITIONS)
+    )
     assert verdict.good, str(verdict)
 
 

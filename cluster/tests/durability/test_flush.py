@@ -8,10 +8,10 @@ import confluent_kafka
 import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
-from clusters import metric
-from commands import run
-from history import read_all
-from nodes import wait_until
+from holdfast_cluster.history import read_all
+from holdfast_cluster.testing.clusters import metric
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.waiting import wait_until
 
 SECONDS = 60
 
@@ -65,8 +65,7 @@ def test_only_topics_with_the_setting_are_relaxed(cluster):
     assert code == 0, words
     produce(cluster, "quick", [b"durable"])
     assert relaxed(leader) == 10
-    code, _, words = run("topic", "configure", "quick", "holdfast.flush=later", "--bootstrap",
-                         cluster.bootstrap)
+    code, _, words = run("topic", "configure", "quick", "holdfast.flush=later", "--bootstrap", cluster.bootstrap)
     assert code != 0 and "sync" in words and "async" in words
 
 

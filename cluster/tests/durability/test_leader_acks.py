@@ -8,11 +8,10 @@ import kafka
 import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
-from clusters import metric
-from commands import run
-from history import read_all
-from nodes import wait_until
-from test_min_insync import followers
+from holdfast_cluster.history import read_all
+from holdfast_cluster.testing.clusters import followers, metric
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.waiting import wait_until
 
 SECONDS = 60
 # A leader without a majority steps down after an election timeout. The tests must be done before that.
@@ -40,13 +39,20 @@ class Confluent:
 
     def __init__(self, cluster, acks, **settings):
         self.told = []
-        self.producer = confluent_kafka.Producer({
-            "bootstrap.servers": cluster.bootstrap, "acks": acks, "enable.idempotence": False, "linger.ms": 0,
-            **settings})
+        self.producer = confluent_kafka.Producer(
+            {
+                "bootstrap.servers": cluster.bootstrap,
+                "acks": acks,
+                "enable.idempotence": False,
+                "linger.ms": 0,
+                **settings,
+            }
+        )
 
     def send(self, topic, value):
-        self.producer.produce(topic, value, partition=0, on_delivery=lambda error, message: self.told.append(
-            (error, message.offset())))
+        self.producer.produce(
+            topic, value, partition=0, on_delivery=lambda error, message: self.told.append((error, message.offset()))
+        )
 
     def wait(self, seconds=SECONDS):
         return self.producer.flush(seconds)
@@ -112,8 +118,9 @@ def test_the_setting_is_reported_and_can_be_removed(cluster):
     assert client.wait() == 0
     leader = cluster.leader()
     before = metric(leader, "holdfast_kafka_leader_acks_total")
-    code, _, words = run("topic", "configure", "alone", "--bootstrap", cluster.bootstrap, "--delete",
-                         "holdfast.acks.leader")
+    code, _, words = run(
+        "topic", "configure", "alone", "--bootstrap", cluster.bootstrap, "--delete", "holdfast.acks.leader"
+    )
     assert code == 0, words
     client.send("alone", b"second")
     assert client.wait() == 0

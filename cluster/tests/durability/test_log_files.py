@@ -5,17 +5,21 @@ import subprocess
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from clusters import kafka_ports
-from commands import holdfast
-from nodes import require_binary, wait_until
-from wire import NO_ERROR, batch, produce_to_leader
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, batch, produce_to_leader
 
 
 @pytest.mark.slow
 def test_a_segment_is_deleted_although_its_index_file_is_gone(new_cluster):
     size = ["--segment-bytes", str(1 << 20)]
-    cluster = new_cluster(nodes=1, format_options=size,
-                          serve_options=[*size, "--max-request-bytes", "500000", "--rewrite-check-ms", "200"])
+    cluster = new_cluster(
+        nodes=1,
+        format_options=size,
+        serve_options=[*size, "--max-request-bytes", "500000", "--rewrite-check-ms", "200"],
+    )
     [node], records = cluster.nodes, batch([b"x" * 100_000])
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     for created in admin.create_topics([NewTopic(name, 1) for name in ("old", "new")]).values():
@@ -28,8 +32,11 @@ def test_a_segment_is_deleted_although_its_index_file_is_gone(new_cluster):
     index.unlink()
     admin.delete_topics(["old"])["old"].result(30)
     # The marker of the first start has the same number as the first segment.
-    wait_until(lambda: set(index.parent.glob(index.stem + ".*")) <= {index.with_suffix(".start")}, 30,
-               "all files of the segment to be deleted")
+    wait_until(
+        lambda: set(index.parent.glob(index.stem + ".*")) <= {index.with_suffix(".start")},
+        30,
+        "all files of the segment to be deleted",
+    )
     write("new")
 
 
@@ -37,10 +44,13 @@ def test_a_segment_is_deleted_although_its_index_file_is_gone(new_cluster):
 def test_a_node_serves_a_filled_log(new_cluster):
     def fill(cluster):
         cluster.nodes[0].format()
-        subprocess.run([require_binary("CLUSTER_DEVTOOLS"), "fill", "--data", cluster.nodes[0].data, "--entries",
-                        "1000"], check=True)
+        subprocess.run(
+            [require_binary("CLUSTER_DEVTOOLS"), "fill", "--data", cluster.nodes[0].data, "--entries", "1000"],
+            check=True,
+        )
 
     cluster = new_cluster(nodes=1, prepare=fill)
-    holdfast(cluster, "bench", "--bootstrap", cluster.bootstrap, "--mode", "consume", "--topic", "filled",
-             "--records", 999)
+    holdfast(
+        cluster, "bench", "--bootstrap", cluster.bootstrap, "--mode", "consume", "--topic", "filled", "--records", 999
+    )
     assert produce_to_leader(kafka_ports(cluster), "filled", 0, batch([b"next"])) == (NO_ERROR, 999)

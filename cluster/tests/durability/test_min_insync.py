@@ -11,10 +11,10 @@ import pytest
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 from kafka import errors as kafka_errors
 
-from clusters import kafka_ports, metric
-from commands import run
-from nodes import wait_until
-from wire import Connection, batch, leader_port
+from holdfast_cluster.testing.clusters import followers, kafka_ports, metric
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, batch, leader_port
 
 SECONDS = 60
 NOT_ENOUGH_REPLICAS, NOT_ENOUGH_REPLICAS_AFTER_APPEND = 19, 20
@@ -28,19 +28,15 @@ def create(cluster, name, minimum):
     assert described.result(SECONDS)["min.insync.replicas"].value == str(minimum)
 
 
-def followers(cluster):
-    leader = cluster.leader()
-    return [node for node in cluster.nodes if node.number != leader.number]
-
-
 def in_touch(cluster, count):
     wait_until(lambda: metric(cluster.leader(), "holdfast_voters_in_touch") == count, SECONDS, f"{count} in touch")
 
 
 def send(cluster, topic, value, **options):
     """Sends a record with kafka-python. Returns its offset, or the name of the error."""
-    producer = kafka.KafkaProducer(bootstrap_servers=cluster.bootstrap, acks="all", enable_idempotence=False, retries=0,
-                                   **options)
+    producer = kafka.KafkaProducer(
+        bootstrap_servers=cluster.bootstrap, acks="all", enable_idempotence=False, retries=0, **options
+    )
     try:
         return producer.send(topic, value, partition=0).get(SECONDS).offset
     except kafka_errors.KafkaError as error:
@@ -60,8 +56,22 @@ def test_three_replicas_need_three_nodes(new_cluster):
         for sequence in range(20):
             assert connection.produce("three", 0, batch([b"r"], producer_id, epoch, sequence)) == (0, sequence)
             # The record is on all nodes by now, and the leader knows that.
-            code, out, err = run("outcome", "--admin", cluster.leader().admin, "--producer-id", producer_id, "--epoch",
-                                 epoch, "--sequence", sequence, "--topic", "three", "--partition", 0, "--json")
+            code, out, err = run(
+                "outcome",
+                "--admin",
+                cluster.leader().admin,
+                "--producer-id",
+                producer_id,
+                "--epoch",
+                epoch,
+                "--sequence",
+                sequence,
+                "--topic",
+                "three",
+                "--partition",
+                0,
+                "--json",
+            )
             assert code == 0, err
             status = cluster.leader().status()
             assert [one["matched"] >= json.loads(out)["index"] for one in status["followers"]] == [True, True]
@@ -79,8 +89,9 @@ def test_three_replicas_need_three_nodes(new_cluster):
     # librdkafka retries by itself until the node is back.
     told = []
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
-    producer.produce("three", b"y", partition=0,
-                     on_delivery=lambda error, message: told.append((error, message.offset())))
+    producer.produce(
+        "three", b"y", partition=0, on_delivery=lambda error, message: told.append((error, message.offset()))
+    )
     assert producer.flush(2) == 1 and not told
     lost.start()
     assert producer.flush(SECONDS) == 0 and told == [(None, 20)]
@@ -98,8 +109,22 @@ def test_an_outcome_is_pending_while_copies_are_missing(new_cluster):
         assert connection.produce("three", 0, batch([b"r"], producer_id, epoch, 0), acks=1) == (0, 0)
 
     def outcome():
-        code, out, err = run("outcome", "--admin", leader.admin, "--producer-id", producer_id, "--epoch", epoch,
-                             "--sequence", 0, "--topic", "three", "--partition", 0, "--json")
+        code, out, err = run(
+            "outcome",
+            "--admin",
+            leader.admin,
+            "--producer-id",
+            producer_id,
+            "--epoch",
+            epoch,
+            "--sequence",
+            0,
+            "--topic",
+            "three",
+            "--partition",
+            0,
+            "--json",
+        )
         assert code == 0, err
         return json.loads(out)
 

@@ -6,13 +6,14 @@ import socket
 import pytest
 from confluent_kafka import KafkaException, Producer
 
-from clients import Confluent, records
-from clusters import kafka_ports, leader_and_followers
-from commands import run
-from copies import copy_data, restart_and_meet, restore_data
-from history import read_all
-from nodes import ClusterError, wait_until
-from wire import create_topic
+from holdfast_cluster.copies import copy_data, restart_and_meet, restore_data
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.history import read_all
+from holdfast_cluster.testing.clients import Confluent, records
+from holdfast_cluster.testing.clusters import kafka_ports, leader_and_followers
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import create_topic
 
 SMALL = ("--segment-bytes", str(4 << 20))
 
@@ -58,8 +59,14 @@ def test_a_node_with_a_damaged_tail_waits_until_the_loss_is_accepted(new_cluster
     with pytest.raises(ClusterError, match="does not wait"):
         cluster.change("accept-loss")
     keeper, hurt, behind = leader_and_followers(cluster)
-    producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "shop", "log_level": 0,
-                         "reconnect.backoff.max.ms": 200})
+    producer = Producer(
+        {
+            "bootstrap.servers": cluster.bootstrap,
+            "transactional.id": "shop",
+            "log_level": 0,
+            "reconnect.backoff.max.ms": 200,
+        }
+    )
     producer.init_transactions(30)
     producer.begin_transaction()
     producer.produce("t", b"ordered")
@@ -125,10 +132,13 @@ def test_a_sole_voter_gets_its_lost_records_from_a_removed_node(new_cluster, rol
     voter.stop()
     segment = max(voter.data.rglob("*.log"))
     content = segment.read_bytes()
-    segment.write_bytes(content[:content.index(b"paid")].ljust(len(content), b"\0"))
+    segment.write_bytes(content[: content.index(b"paid")].ljust(len(content), b"\0"))
     voter.start()
-    wait_until(lambda: f"Node {removed.number} does not answer" in run("status", "--admin", voter.admin)[1], 20,
-               "the removed node to be named")
+    wait_until(
+        lambda: f"Node {removed.number} does not answer" in run("status", "--admin", voter.admin)[1],
+        20,
+        "the removed node to be named",
+    )
     removed.start()
     # Only the voter has had the newest entry.
     wait_until(lambda: "accept-loss" in (voter.status()["possibleLoss"] or ""), 20, "the remedy to be named")

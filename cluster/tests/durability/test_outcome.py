@@ -9,9 +9,9 @@ import urllib.request
 import confluent_kafka
 import pytest
 
-from clusters import kafka_ports
-from commands import run
-from wire import Connection, batch, leader_port
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.wire import Connection, batch, leader_port
 
 SECONDS = 60
 
@@ -22,8 +22,22 @@ def admins(cluster):
 
 def outcome(cluster, topic, producer_id, epoch, sequence, *more, partition=0):
     code, out, err = run(
-        "outcome", "--admin", admins(cluster), "--topic", topic, "--partition", partition, "--producer-id", producer_id,
-        "--epoch", epoch, "--sequence", sequence, "--json", *more)
+        "outcome",
+        "--admin",
+        admins(cluster),
+        "--topic",
+        topic,
+        "--partition",
+        partition,
+        "--producer-id",
+        producer_id,
+        "--epoch",
+        epoch,
+        "--sequence",
+        sequence,
+        "--json",
+        *more,
+    )
     assert code == 0, err
     return json.loads(out)
 
@@ -60,10 +74,12 @@ def test_acknowledged_records_are_committed_at_their_offsets(cluster, topic):
     name = topic()
     told = []
     producer = confluent_kafka.Producer(
-        {"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "linger.ms": 0, "batch.num.messages": 3})
+        {"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "linger.ms": 0, "batch.num.messages": 3}
+    )
     for number in range(60):
-        producer.produce(name, b"%d" % number, partition=0,
-                         on_delivery=lambda error, message: told.append((error, message.offset())))
+        producer.produce(
+            name, b"%d" % number, partition=0, on_delivery=lambda error, message: told.append((error, message.offset()))
+        )
         producer.poll(0)
     assert producer.flush(SECONDS) == 0 and all(error is None for error, _ in told) and len(told) == 60
     found = stored(cluster, name)
@@ -98,8 +114,21 @@ def test_each_outcome_is_reported(cluster, topic):
         assert outcome(cluster, name, producer_id, epoch, 2)["offset"] == 2
         answer = outcome(cluster, name, producer_id, epoch, 2, "--search-bytes", 6000)
         assert answer["outcome"] == "unknown" and answer["reason"] == "search-bytes" and 2 < answer["from"] < 8
-    code, out, _ = run("outcome", "--admin", admins(cluster), "--topic", name, "--partition", 0, "--producer-id",
-                       producer_id, "--epoch", epoch, "--sequence", 5)
+    code, out, _ = run(
+        "outcome",
+        "--admin",
+        admins(cluster),
+        "--topic",
+        name,
+        "--partition",
+        0,
+        "--producer-id",
+        producer_id,
+        "--epoch",
+        epoch,
+        "--sequence",
+        5,
+    )
     assert code == 0 and out.startswith("committed: offset 5, entry ") and ", term " in out
 
 
@@ -124,10 +153,16 @@ def test_every_node_answers_and_so_does_the_next_leader(new_cluster):
         assert after["leader"] != before["leader"]
 
 
-@pytest.mark.parametrize("change, words", [
-    ({"epoch": "x"}, "'epoch' is 'x'"), ({"sequence": -1}, "'sequence'"), ({"topic": ""}, "'topic' is missing"),
-    ({"more": 1}, "unknown parameter 'more'"), ({"producer_id": 2 ** 63}, "'producer-id'"),
-])
+@pytest.mark.parametrize(
+    "change, words",
+    [
+        ({"epoch": "x"}, "'epoch' is 'x'"),
+        ({"sequence": -1}, "'sequence'"),
+        ({"topic": ""}, "'topic' is missing"),
+        ({"more": 1}, "unknown parameter 'more'"),
+        ({"producer_id": 2**63}, "'producer-id'"),
+    ],
+)
 def test_wrong_parameters_are_refused_by_name(cluster, change, words):
     asked = {"topic": "t", "partition": 0, "producer_id": 1, "epoch": 0, "sequence": 0} | change
     for node in cluster.nodes:
@@ -140,6 +175,19 @@ def test_an_unknown_partition_is_reported(cluster, topic):
     for missing in ({"topic": "nowhere to be found", "partition": 0}, {"topic": name, "partition": 7}):
         status, answer = get(cluster.nodes[0], producer_id=1, epoch=0, sequence=0, **missing)
         assert (status, answer["code"]) == (404, "unknown-partition")
-        code, _, err = run("outcome", "--admin", admins(cluster), "--producer-id", 1, "--epoch", 0, "--sequence", 0,
-                           "--topic", missing["topic"], "--partition", missing["partition"])
+        code, _, err = run(
+            "outcome",
+            "--admin",
+            admins(cluster),
+            "--producer-id",
+            1,
+            "--epoch",
+            0,
+            "--sequence",
+            0,
+            "--topic",
+            missing["topic"],
+            "--partition",
+            missing["partition"],
+        )
         assert code == 1 and "there is no partition" in err

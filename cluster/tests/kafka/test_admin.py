@@ -12,10 +12,10 @@ from kafka import KafkaAdminClient
 from kafka import admin as kafka_admin
 from kafka import errors as kafka_errors
 
-from clients import Confluent, Kcat
-from clusters import follower, kafka_ports
-from nodes import wait_until
-from wire import NO_ERROR, OFFSET_OUT_OF_RANGE, Connection, leader_port
+from holdfast_cluster.testing.clients import Confluent, Kcat
+from holdfast_cluster.testing.clusters import follower, kafka_ports
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, OFFSET_OUT_OF_RANGE, Connection, leader_port
 
 SECONDS = 60
 
@@ -87,13 +87,22 @@ def known_settings(confluent, topic):
 
 
 def altered(confluent, topic, entries, **options):
-    resource = ConfigResource(ConfigResource.Type.TOPIC, topic, incremental_configs=[
-        ConfigEntry(name, value, incremental_operation=operation) for name, operation, value in entries])
+    resource = ConfigResource(
+        ConfigResource.Type.TOPIC,
+        topic,
+        incremental_configs=[
+            ConfigEntry(name, value, incremental_operation=operation) for name, operation, value in entries
+        ],
+    )
     return confluent.incremental_alter_configs([resource], **options)
 
 
-SET, DELETE, APPEND, SUBTRACT = (AlterConfigOpType.SET, AlterConfigOpType.DELETE, AlterConfigOpType.APPEND,
-                                 AlterConfigOpType.SUBTRACT)
+SET, DELETE, APPEND, SUBTRACT = (
+    AlterConfigOpType.SET,
+    AlterConfigOpType.DELETE,
+    AlterConfigOpType.APPEND,
+    AlterConfigOpType.SUBTRACT,
+)
 
 
 def test_incremental_alter_configs_changes_only_the_named_settings(confluent, topic):
@@ -124,8 +133,11 @@ def test_alter_configs_resets_all_other_settings(confluent, topic):
 
 
 def alter_broker(confluent, number, name, operation, value=None):
-    resource = ConfigResource(ConfigResource.Type.BROKER, str(number), incremental_configs=[
-        ConfigEntry(name, value, incremental_operation=operation)])
+    resource = ConfigResource(
+        ConfigResource.Type.BROKER,
+        str(number),
+        incremental_configs=[ConfigEntry(name, value, incremental_operation=operation)],
+    )
     return confluent.incremental_alter_configs([resource])
 
 
@@ -179,9 +191,15 @@ def test_groups_are_listed(confluent, python, topic):
 
 
 def test_kafka_python_changes_settings_of_groups(python):
-    group = kafka_admin.ConfigResource(kafka_admin.ConfigResourceType.GROUP, "tuned", configs={
-        "consumer.session.timeout.ms": "50000", "consumer.heartbeat.interval.ms": "6000",
-        "share.auto.offset.reset": "by_duration:PT1H"})
+    group = kafka_admin.ConfigResource(
+        kafka_admin.ConfigResourceType.GROUP,
+        "tuned",
+        configs={
+            "consumer.session.timeout.ms": "50000",
+            "consumer.heartbeat.interval.ms": "6000",
+            "share.auto.offset.reset": "by_duration:PT1H",
+        },
+    )
     assert python.alter_configs([group], raise_on_unknown=False)["group"]["tuned"] == "OK"
     asked = kafka_admin.ConfigResource(kafka_admin.ConfigResourceType.GROUP, "tuned")
 
@@ -190,13 +208,22 @@ def test_kafka_python_changes_settings_of_groups(python):
         return {name: setting["value"] for name, setting in found.items()}
 
     expected = {
-        **group.configs, "holdfast.delivery.limit": "17", "holdfast.ordered": "false",
+        **group.configs,
+        "holdfast.delivery.limit": "17",
+        "holdfast.ordered": "false",
         "holdfast.retry.delays": "10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h",
-        "share.delivery.count.limit": "5", "share.heartbeat.interval.ms": "5000", "share.session.timeout.ms": "45000",
-        "share.isolation.level": "read_uncommitted", "share.record.lock.duration.ms": "30000",
-        "share.partition.max.record.locks": "250000", "share.renew.acknowledge.enable": "true",
-        "share.assignment.interval.ms": "0", "share.assignor.offload.enable": "false",
-        "consumer.assignment.interval.ms": "0", "consumer.assignor.offload.enable": "false"}
+        "share.delivery.count.limit": "5",
+        "share.heartbeat.interval.ms": "5000",
+        "share.session.timeout.ms": "45000",
+        "share.isolation.level": "read_uncommitted",
+        "share.record.lock.duration.ms": "30000",
+        "share.partition.max.record.locks": "250000",
+        "share.renew.acknowledge.enable": "true",
+        "share.assignment.interval.ms": "0",
+        "share.assignor.offload.enable": "false",
+        "consumer.assignment.interval.ms": "0",
+        "consumer.assignor.offload.enable": "false",
+    }
     wait_until(lambda: described() == expected, 20, "the settings")
 
 
@@ -215,8 +242,9 @@ def test_kafka_python_changes_settings_of_topics(confluent, python, topic, incre
     assert "InvalidConfigurationError" in alter({"retention.ms": "soon"})
     assert "InvalidConfigurationError" in alter({"no.such.setting": "1"})
     assert settings(confluent, name) == {"retention.ms": "60000", "max.message.bytes": "2000"}
-    python.reset_configs([kafka_admin.ConfigResource(
-        kafka_admin.ConfigResourceType.TOPIC, name, configs={"retention.ms": None})])
+    python.reset_configs(
+        [kafka_admin.ConfigResource(kafka_admin.ConfigResourceType.TOPIC, name, configs={"retention.ms": None})]
+    )
     become(confluent, name, {"max.message.bytes": "2000"})
 
 
@@ -237,8 +265,12 @@ def offsets(cluster, topic, partition=0):
     """(start, end) of the partition's offsets, as kcat reports them."""
     found = []
     for time in -2, -1:
-        asked = subprocess.run(["kcat", "-Q", "-b", cluster.bootstrap, "-t", f"{topic}:{partition}:{time}"],
-                               capture_output=True, text=True, timeout=SECONDS)
+        asked = subprocess.run(
+            ["kcat", "-Q", "-b", cluster.bootstrap, "-t", f"{topic}:{partition}:{time}"],
+            capture_output=True,
+            text=True,
+            timeout=SECONDS,
+        )
         assert asked.returncode == 0, asked.stderr
         found.append(int(asked.stdout.split()[-1]))
     return tuple(found)
@@ -357,8 +389,11 @@ def test_partitions_are_described_page_by_page(cluster, python, topic):
         seen, cursor = [], None
         while cursor is not None or not seen:
             answer = python.describe_topic_partitions(names, response_partition_limit=limit, cursor=cursor)
-            page = [(described["name"], partition["partition_index"])
-                    for described in answer["topics"] for partition in described["partitions"]]
+            page = [
+                (described["name"], partition["partition_index"])
+                for described in answer["topics"]
+                for partition in described["partitions"]
+            ]
             assert 0 < len(page) <= limit
             seen += page
             cursor = answer["next_cursor"]
@@ -367,8 +402,13 @@ def test_partitions_are_described_page_by_page(cluster, python, topic):
     for partition in described["partitions"]:
         assert partition["leader_id"] == cluster.leader().number
         assert partition["replica_nodes"] == [1, 2, 3]
-    wait_until(lambda: python.describe_topic_partitions(names[:1])["topics"][0]["partitions"][0]["isr_nodes"]
-               == alive(cluster), 20, "the running nodes to be in sync")
+    wait_until(
+        lambda: (
+            python.describe_topic_partitions(names[:1])["topics"][0]["partitions"][0]["isr_nodes"] == alive(cluster)
+        ),
+        20,
+        "the running nodes to be in sync",
+    )
 
 
 def test_log_dirs_show_the_same_size_on_every_node(cluster, python, topic):
@@ -380,12 +420,18 @@ def test_log_dirs_show_the_same_size_on_every_node(cluster, python, topic):
         for answer in python.describe_log_dirs({name: [0]}):
             (directory,) = answer["log_dirs"]
             assert directory["error_code"] == 0 and directory["log_dir"].startswith("/")
-            found[directory["log_dir"]] = [partition["partition_size"] for described in directory["topics"]
-                                           for partition in described["partitions"]]
+            found[directory["log_dir"]] = [
+                partition["partition_size"]
+                for described in directory["topics"]
+                for partition in described["partitions"]
+            ]
         return found
 
-    wait_until(lambda: len(sizes()) == len(alive(cluster)) and len({tuple(size) for size in sizes().values()}) == 1,
-               20, "every node to have the records")
+    wait_until(
+        lambda: len(sizes()) == len(alive(cluster)) and len({tuple(size) for size in sizes().values()}) == 1,
+        20,
+        "every node to have the records",
+    )
     ((size,),) = {tuple(size) for size in sizes().values()}
     assert size > 3000
     assert len(python.describe_log_dirs()) == len(alive(cluster))

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from nodes import Node
-from wire import NO_ERROR, PRODUCE, Connection, batch, create_topic, produce_body, read_produce
+from holdfast_cluster.nodes import Node
+from holdfast_cluster.wire import NO_ERROR, PRODUCE, Connection, batch, create_topic, produce_body, read_produce
 
 REQUEST = produce_body("t", 0, batch([bytes(100)]))
 
@@ -28,7 +28,7 @@ def send_round(node, connections, in_flight):
 @pytest.mark.parametrize("clients, in_flight, limit", ((1, 1, 45), (1, 300, 0.5), (200, 1, 4)))
 def test_allocations_for_each_request(new_cluster, scratch, clients, in_flight, limit):
     library, counter = scratch / "allocations.so", scratch / "count"
-    source = Path(__file__).parents[1] / "support" / "allocations.c"
+    source = Path(__file__).with_name("allocations.c")
     subprocess.run(["gcc", "-O2", "-shared", "-fPIC", "-o", library, source], check=True)
     counter.write_bytes(bytes(8))
 
@@ -36,7 +36,7 @@ def test_allocations_for_each_request(new_cluster, scratch, clients, in_flight, 
         def serve_command(self):
             return ["env", f"LD_PRELOAD={library}", f"ALLOCATIONS_FILE={counter}", *super().serve_command()]
 
-    node, = new_cluster(nodes=1, node_type=CountingNode).nodes
+    (node,) = new_cluster(nodes=1, node_type=CountingNode).nodes
     create_topic([node.kafka_port], "t", 1)
     counts = []
     with ExitStack() as stack:

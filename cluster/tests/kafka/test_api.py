@@ -9,10 +9,20 @@ from kafka import KafkaAdminClient
 from kafka import errors as kafka_errors
 from kafka.admin import ConfigResource, ConfigResourceType
 
-from clusters import kafka_ports
-from nodes import REPOSITORY, wait_until
-from wire import (NO_ERROR, OFFSET_OUT_OF_RANGE, OUT_OF_ORDER_SEQUENCE, TOPIC_ALREADY_EXISTS, Connection, batch,
-                  batches, leader_port, produce_to_leader)
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import (
+    NO_ERROR,
+    OFFSET_OUT_OF_RANGE,
+    OUT_OF_ORDER_SEQUENCE,
+    TOPIC_ALREADY_EXISTS,
+    Connection,
+    batch,
+    batches,
+    leader_port,
+    produce_to_leader,
+)
 
 
 @pytest.fixture
@@ -32,8 +42,9 @@ def leader(cluster, topic):
 
 @pytest.mark.slow
 def test_topics_are_created_described_and_deleted(admin):
-    admin.create_topics({"made": {"num_partitions": 4, "replication_factor": 3}, "defaults": {}},
-                        wait_for_metadata=True)
+    admin.create_topics(
+        {"made": {"num_partitions": 4, "replication_factor": 3}, "defaults": {}}, wait_for_metadata=True
+    )
     # Any node may answer, and a follower learns of a change a little later.
     wait_until(lambda: {"made", "defaults"} <= set(admin.list_topics()), 20, "the topics to be listed")
     described = admin.describe_topics(["made"])[0]
@@ -94,8 +105,9 @@ def test_partitions_can_be_added_but_not_removed(cluster, admin, leader):
 
 
 def test_described_configs_have_the_given_and_the_default_values(admin):
-    admin.create_topics({"configured": {"num_partitions": 1, "configs": {"retention.ms": "3600000"}}},
-                        wait_for_metadata=True)
+    admin.create_topics(
+        {"configured": {"num_partitions": 1, "configs": {"retention.ms": "3600000"}}}, wait_for_metadata=True
+    )
     resource = ConfigResource(ConfigResourceType.TOPIC, "configured")
     every = admin.describe_configs([resource], config_filter="all")["topic"]["configured"]
     assert every["retention.ms"]["value"] == "3600000"
@@ -107,8 +119,11 @@ def test_described_configs_have_the_given_and_the_default_values(admin):
 @pytest.mark.slow
 def test_the_described_cluster_has_all_nodes(cluster, admin):
     described = admin.describe_cluster()
-    assert sorted(broker["node_id" if "node_id" in broker else "broker_id"] for broker in described["brokers"]) \
-        == [1, 2, 3]
+    assert sorted(broker["node_id" if "node_id" in broker else "broker_id"] for broker in described["brokers"]) == [
+        1,
+        2,
+        3,
+    ]
     assert described["controller_id"] in (1, 2, 3)
     assert described["cluster_id"]
 
@@ -125,8 +140,9 @@ def test_every_node_answers_metadata(cluster, leader):
         assert all(answer["brokers"] == {n.number: n.kafka_port for n in cluster.nodes} for answer in seen)
         return seen
 
-    wait_until(lambda: all(answer["topics"][name][0] == NO_ERROR for answer in answers()), 20,
-               "every node to know the topic")
+    wait_until(
+        lambda: all(answer["topics"][name][0] == NO_ERROR for answer in answers()), 20, "every node to know the topic"
+    )
     seen = answers()
     assert seen[0] == seen[1] == seen[2]
 

@@ -7,22 +7,37 @@ import select
 import socket
 import struct
 import subprocess
-from contextlib import ExitStack
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 import pytest
 
-from clusters import kafka_ports, neighbour, wait_applied
-from nodes import wait_until
-from wire import (API_VERSIONS, CORRUPT_MESSAGE, FETCH, INVALID_RECORD, MESSAGE_TOO_LARGE, METADATA, NO_ERROR, PRODUCE,
-                  UNKNOWN_TOPIC_OR_PARTITION, UNSUPPORTED_VERSION, Closed, Connection, batch, crc32c, leader_port,
-                  produce_body, read_produce)
+from holdfast_cluster.testing.clusters import kafka_ports, neighbour, wait_applied
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import (
+    API_VERSIONS,
+    CORRUPT_MESSAGE,
+    FETCH,
+    INVALID_RECORD,
+    MESSAGE_TOO_LARGE,
+    METADATA,
+    NO_ERROR,
+    PRODUCE,
+    UNKNOWN_TOPIC_OR_PARTITION,
+    UNSUPPORTED_VERSION,
+    Closed,
+    Connection,
+    batch,
+    crc32c,
+    leader_port,
+    produce_body,
+    read_produce,
+)
 
 UNSUPPORTED_FOR_MESSAGE_FORMAT = 43
 REFUSED_BATCH = {CORRUPT_MESSAGE, INVALID_RECORD}
 
 
-@pytest.mark.parametrize("length", [-1, 0, -2**31, 2**31 - 1, 2**30, 3])
+@pytest.mark.parametrize("length", [-1, 0, -(2**31), 2**31 - 1, 2**30, 3])
 def test_wrong_frame_lengths_close_the_connection(cluster, topic, length):
     """The broker must neither wait for the announced bytes nor reserve memory for them."""
     with neighbour(cluster, topic()) as port, Connection(port) as connection:
@@ -154,8 +169,12 @@ def test_an_unknown_version_is_refused(cluster, topic):
             ranges = {key: (low, high) for key, low, high in reader.array(lambda: reader.take("hhh"))}
             assert ranges[API_VERSIONS][0] == 0 and PRODUCE in ranges
             assert connection.api_versions() == ranges, "the connection goes on after error 35"
-        for key, version, body in ((PRODUCE, 99, produce_body(name, 0, GOOD)), (FETCH, 0, b"\0" * 40),
-                                   (METADATA, -1, b"\0" * 4), (PRODUCE, 2, produce_body(name, 0, GOOD))):
+        for key, version, body in (
+            (PRODUCE, 99, produce_body(name, 0, GOOD)),
+            (FETCH, 0, b"\0" * 40),
+            (METADATA, -1, b"\0" * 4),
+            (PRODUCE, 2, produce_body(name, 0, GOOD)),
+        ):
             with Connection(port) as connection:
                 connection.send(connection.frame(key, version, body))
                 connection.wait_closed()
@@ -196,8 +215,12 @@ def test_garbage_on_the_kafka_port_is_refused(cluster, topic):
 def test_garbage_on_the_peer_port_is_refused(cluster, topic, kind):
     """A node closes connections without a valid handshake, and reserves no memory for what they announce."""
     noise = random.Random(11)
-    sent = {"random": noise.randbytes(20_000), "huge frames": b"\x7f\xff\xff\xff" * 1000, "empty": b"",
-            "kafka": b"\0\0\0\x10\0\x12\0\0\0\0\0\1\0\4test"}[kind]
+    sent = {
+        "random": noise.randbytes(20_000),
+        "huge frames": b"\x7f\xff\xff\xff" * 1000,
+        "empty": b"",
+        "kafka": b"\0\0\0\x10\0\x12\0\0\0\0\0\1\0\4test",
+    }[kind]
     with neighbour(cluster, topic()):
         for node in cluster.nodes:
             with Connection(node.peer_port) as connection:
@@ -206,9 +229,15 @@ def test_garbage_on_the_peer_port_is_refused(cluster, topic, kind):
 
 def test_garbage_on_the_admin_port_is_refused(cluster, topic):
     noise = random.Random(13)
-    requests = (noise.randbytes(5000), b"GET /\r\n\r\n", b"GET " + b"/x" * 100_000 + b" HTTP/1.1\r\n\r\n",
-                b"GET /metrics HTTP/1.1\r\n" + b"A: b\r\n" * 20_000 + b"\r\n", b"\r\n\r\n",
-                b"POST /metrics HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n", b"")
+    requests = (
+        noise.randbytes(5000),
+        b"GET /\r\n\r\n",
+        b"GET " + b"/x" * 100_000 + b" HTTP/1.1\r\n\r\n",
+        b"GET /metrics HTTP/1.1\r\n" + b"A: b\r\n" * 20_000 + b"\r\n",
+        b"\r\n\r\n",
+        b"POST /metrics HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n",
+        b"",
+    )
     with neighbour(cluster, topic()):
         wait_applied(cluster)
         for node in cluster.nodes:
@@ -236,7 +265,7 @@ def send_all_that_is_read(connections, data):
         connection.setblocking(False)
     while writable := select.select([], list(rest), [], 1)[1]:
         for connection in writable:
-            rest[connection] = rest[connection][connection.send(rest[connection]):]
+            rest[connection] = rest[connection][connection.send(rest[connection]) :]
             if not rest[connection]:
                 del rest[connection]
 
@@ -290,8 +319,21 @@ def test_a_peer_with_a_wrong_cluster_id_is_refused(cluster, topic, scratch):
     data = scratch / "impostor"
     shape = cluster.shape
     formatted = subprocess.run(
-        [str(cluster.binary), "format", "--data", str(data), "--cluster-id", "00000000-0000-4000-8000-000000000bad",
-         "--node-id", "3", "--peers", shape.address_list("peer")], capture_output=True, text=True)
+        [
+            str(cluster.binary),
+            "format",
+            "--data",
+            str(data),
+            "--cluster-id",
+            "00000000-0000-4000-8000-000000000bad",
+            "--node-id",
+            "3",
+            "--peers",
+            shape.address_list("peer"),
+        ],
+        capture_output=True,
+        text=True,
+    )
     assert formatted.returncode == 0, formatted.stderr
     assert node.stop() == 0
     command = [str(data) if part == str(node.data) else part for part in node.serve_command()]

@@ -9,9 +9,9 @@ import confluent_kafka
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from clients import CLIENTS, CODECS, records
-from clusters import kafka_ports
-from wire import Connection, leader_port
+from holdfast_cluster.testing.clients import CLIENTS, CODECS, records
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.wire import Connection, leader_port
 
 PARTITIONS = 3
 COUNT = 10_000
@@ -37,7 +37,7 @@ def stored_codec(cluster, topic):
         while len(data) >= 61:
             if codec := struct.unpack_from(">h", data, 21)[0] & 7:
                 return CODECS[codec]
-            data = data[12 + struct.unpack_from(">i", data, 8)[0]:]
+            data = data[12 + struct.unpack_from(">i", data, 8)[0] :]
     return "none"
 
 
@@ -104,7 +104,8 @@ def test_a_consumer_that_fetches_by_id_follows_a_new_topic(cluster):
 
     make(b"old", 5)
     reader = confluent_kafka.Consumer(
-        {**bootstrap, "group.id": name, "enable.auto.commit": False, "debug": "protocol"}, logger=log.logger)
+        {**bootstrap, "group.id": name, "enable.auto.commit": False, "debug": "protocol"}, logger=log.logger
+    )
     reader.assign([confluent_kafka.TopicPartition(name, 0, 0)])
 
     def read(count):
@@ -130,14 +131,21 @@ def test_a_consumer_with_a_small_receive_buffer_reads_everything(cluster, topic)
     for number in range(partitions * count):
         producer.produce(name, b"x" * size, partition=number % partitions)
         assert producer.flush(60) == 0
-    consumer = confluent_kafka.Consumer({
-        "bootstrap.servers": cluster.bootstrap, "group.id": name, "enable.auto.commit": False,
-        "fetch.max.bytes": 1_000_000, "receive.message.max.bytes": 1_000_512,
-        "max.partition.fetch.bytes": 20_000_000})
+    consumer = confluent_kafka.Consumer(
+        {
+            "bootstrap.servers": cluster.bootstrap,
+            "group.id": name,
+            "enable.auto.commit": False,
+            "fetch.max.bytes": 1_000_000,
+            "receive.message.max.bytes": 1_000_512,
+            "max.partition.fetch.bytes": 20_000_000,
+        }
+    )
     consumer.assign([confluent_kafka.TopicPartition(name, number, 0) for number in range(partitions)])
     found, deadline = [], time.monotonic() + 60
     while len(found) < partitions * count and time.monotonic() < deadline:
-        found += [(message.partition(), message.offset()) for message in consumer.consume(1, 0.5)
-                  if not message.error()]
+        found += [
+            (message.partition(), message.offset()) for message in consumer.consume(1, 0.5) if not message.error()
+        ]
     consumer.close()
     assert sorted(found) == [(number, offset) for number in range(partitions) for offset in range(count)]

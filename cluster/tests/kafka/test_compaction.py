@@ -8,40 +8,14 @@ import kafka
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from clients import Confluent
-from nodes import wait_until
-from test_topic_settings import configure, create, produce
+from holdfast_cluster.testing.clients import Confluent
+from holdfast_cluster.testing.compaction import EAGER, QUICK, latest, overwritten, produce_as_one_batch, read
+from holdfast_cluster.testing.topics import configure, create, produce
+from holdfast_cluster.waiting import wait_until
 
 SECONDS = 90
 INVALID_RECORD = 87
 INVALID_BESIDE_IT = confluent_kafka.KafkaError._INVALID_DIFFERENT_RECORD
-QUICK = ["--rewrite-check-ms", "200"]
-EAGER = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0.01", "delete.retention.ms": "0",
-         "segment.ms": "1"}
-
-
-def read(bootstrap, topic, **options):
-    """All records up to the end that the topic has now, as (offset, key, value)."""
-    consumer = confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": "reader", "check.crcs": True,
-                                         "enable.auto.commit": False, "enable.partition.eof": True, **options})
-    partition = confluent_kafka.TopicPartition(topic, 0, 0)
-    consumer.assign([partition])
-    end = consumer.get_watermark_offsets(partition, SECONDS)[1]
-    found, deadline = [], time.monotonic() + SECONDS
-    while time.monotonic() < deadline:
-        if found and found[-1][0] >= end - 1:
-            consumer.close()
-            return found
-        message = consumer.poll(1)
-        if message is None:
-            continue
-        if message.error():
-            if message.error().code() == confluent_kafka.KafkaError._PARTITION_EOF:
-                consumer.close()
-                return found
-            continue
-        found.append((message.offset(), message.key(), message.value()))
-    raise AssertionError(f"no end of {topic} after {len(found)} records")
 
 
 def read_by_kafka_python(bootstrap, topic):
@@ -57,36 +31,9 @@ def read_by_kafka_python(bootstrap, topic):
     return found
 
 
-def latest(pairs):
-    """Records that a compacted topic keeps of the written (key, value) pairs, as (offset, key, value)."""
-    last = {key: offset for offset, (key, _) in enumerate(pairs)}
-    return [(offset, key, value) for offset, (key, value) in enumerate(pairs)
-            if last[key] == offset and value is not None]
-
-
 def write(bootstrap, topic, pairs, codec="none"):
     for first in range(0, len(pairs), 100):
-        Confluent().write(bootstrap, topic, pairs[first:first + 100], codec=codec)
-
-
-def produce_as_one_batch(bootstrap, topic, pairs, codec):
-    """Writes all pairs as one batch. Returns the error code of each record, or None."""
-    producer = confluent_kafka.Producer({"bootstrap.servers": bootstrap, "linger.ms": 200_000,
-                                         "compression.type": codec})
-    codes = {}
-    for number, (key, value) in enumerate(pairs):
-        producer.produce(topic, value, key, on_delivery=lambda error, _, number=number: codes.update(
-            {number: None if error is None else error.code()}))
-    # Waits until the partition is known. Before that, records could be sent in several batches.
-    producer.list_topics(topic, SECONDS)
-    # `flush` sends the batch at once, whatever linger.ms is.
-    assert producer.flush(SECONDS) == 0
-    return [codes[number] for number in range(len(pairs))]
-
-
-def overwritten(rounds, keys=50, size=200):
-    return [(b"key %d" % key, b"round %d of %d " % (number, key) + b"v" * size)
-            for number in range(rounds) for key in range(keys)]
+        Confluent().write(bootstrap, topic, pairs[first : first + 100], codec=codec)
 
 
 @pytest.mark.slow
@@ -104,6 +51,7 @@ def test_the_last_value_of_each_key_is_kept_at_its_offset(new_cluster):
 
     def compacted():
         return read(cluster.bootstrap, "table") == kept
+
     wait_until(compacted, SECONDS, "the topic to be compacted")
     assert read_by_kafka_python(cluster.bootstrap, "table") == kept
     assert len(read(cluster.bootstrap, "plain")) == len(pairs)
@@ -120,8 +68,15 @@ def test_the_last_value_of_each_key_is_kept_at_its_offset(new_cluster):
 
 def position_at_the_end(bootstrap, topic, isolation="read_committed"):
     """Reads with librdkafka. Returns whether its position reaches the end offset within 10 s."""
-    consumer = confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": "restore", "isolation.level":
-                                         isolation, "enable.auto.commit": False, "auto.offset.reset": "earliest"})
+    consumer = confluent_kafka.Consumer(
+        {
+            "bootstrap.servers": bootstrap,
+            "group.id": "restore",
+            "isolation.level": isolation,
+            "enable.auto.commit": False,
+            "auto.offset.reset": "earliest",
+        }
+    )
     partition = confluent_kafka.TopicPartition(topic, 0, confluent_kafka.OFFSET_BEGINNING)
     consumer.assign([partition])
     end = consumer.get_watermark_offsets(partition, SECONDS)[1]
@@ -129,6 +84,7 @@ def position_at_the_end(bootstrap, topic, isolation="read_committed"):
     def is_there():
         assert (message := consumer.poll(0.2)) is None or message.error() is None
         return consumer.position([partition])[0].offset == end
+
     try:
         deadline = time.monotonic() + 10
         while not is_there() and time.monotonic() < deadline:
@@ -158,8 +114,11 @@ def test_consumers_reach_the_end_of_a_compacted_topic(new_cluster, last):
         producer.abort_transaction(SECONDS)
     elif last == "delete marker":
         assert produce(cluster, "table", None, key=b"d") is None
-    wait_until(lambda: [value for _, _, value in read(cluster.bootstrap, "table") if value] == [b"new"] * 3, SECONDS,
-               "the topic to be compacted")
+    wait_until(
+        lambda: [value for _, _, value in read(cluster.bootstrap, "table") if value] == [b"new"] * 3,
+        SECONDS,
+        "the topic to be compacted",
+    )
     for isolation in "read_committed", "read_uncommitted":
         assert position_at_the_end(cluster.bootstrap, "table", isolation)
 
@@ -183,7 +142,8 @@ def test_only_records_without_a_key_are_reported_as_invalid(new_cluster, codec):
     create(AdminClient({"bootstrap.servers": cluster.bootstrap}), "table", config={"cleanup.policy": "compact"})
     pairs = [(None if number % 10 == 0 else b"key", b"value") for number in range(100)]
     assert produce_as_one_batch(cluster.bootstrap, "table", pairs, codec) == [
-        INVALID_RECORD if key is None else INVALID_BESIDE_IT for key, _ in pairs]
+        INVALID_RECORD if key is None else INVALID_BESIDE_IT for key, _ in pairs
+    ]
 
 
 @pytest.mark.slow
@@ -196,7 +156,9 @@ def test_compressed_batches_are_compacted_and_checked(new_cluster):
         write(cluster.bootstrap, codec, pairs, codec=codec)
         # If only one record is invalid, librdkafka reports the error for the whole batch.
         assert produce_as_one_batch(cluster.bootstrap, codec, [(b"key", b"value"), (None, b"value")], codec) == [
-            INVALID_RECORD, INVALID_RECORD]
+            INVALID_RECORD,
+            INVALID_RECORD,
+        ]
     for codec in "gzip", "snappy", "lz4", "zstd":
         wait_until(lambda: read(cluster.bootstrap, codec) == latest(pairs), SECONDS, f"{codec} to be compacted")
         assert read_by_kafka_python(cluster.bootstrap, codec) == latest(pairs)
@@ -211,14 +173,21 @@ def test_compaction_keeps_last_values_while_leaders_are_killed(new_cluster):
     acknowledged, stop = {}, threading.Event()
 
     def work():
-        producer = confluent_kafka.Producer({
-            "bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "linger.ms": 2,
-            "delivery.timeout.ms": 120_000})
+        producer = confluent_kafka.Producer(
+            {
+                "bootstrap.servers": cluster.bootstrap,
+                "enable.idempotence": True,
+                "linger.ms": 2,
+                "delivery.timeout.ms": 120_000,
+            }
+        )
 
         def note(error, message):
             assert error is None, error
-            acknowledged[message.key()] = max(acknowledged.get(message.key(), (-1, b"")),
-                                              (message.offset(), message.value()))
+            acknowledged[message.key()] = max(
+                acknowledged.get(message.key(), (-1, b"")), (message.offset(), message.value())
+            )
+
         number = 0
         while not stop.is_set():
             producer.produce("table", b"%d" % number + b"v" * 100, b"key %d" % (number % 40), on_delivery=note)
@@ -231,8 +200,11 @@ def test_compaction_keeps_last_values_while_leaders_are_killed(new_cluster):
     try:
         for _ in range(3):
             written = sum(offset for offset, _ in acknowledged.values())
-            wait_until(lambda: sum(offset for offset, _ in list(acknowledged.values())) > written + 40 * 500, SECONDS,
-                       "more to be written")
+            wait_until(
+                lambda: sum(offset for offset, _ in list(acknowledged.values())) > written + 40 * 500,
+                SECONDS,
+                "more to be written",
+            )
             before = dict(acknowledged)
             seen = {}
             for offset, key, value in read(cluster.bootstrap, "table"):
@@ -254,9 +226,19 @@ def test_compaction_keeps_last_values_while_leaders_are_killed(new_cluster):
 @pytest.mark.slow
 def test_a_few_live_records_do_not_keep_old_files(new_cluster):
     segments = ("--segment-bytes", str(1 << 20))
-    cluster = new_cluster(format_options=segments, serve_options=(
-        *segments, "--max-request-bytes", str(1 << 20), "--retention-check-ms", "200", "--snapshot-bytes",
-        str(1 << 20), *QUICK))
+    cluster = new_cluster(
+        format_options=segments,
+        serve_options=(
+            *segments,
+            "--max-request-bytes",
+            str(1 << 20),
+            "--retention-check-ms",
+            "200",
+            "--snapshot-bytes",
+            str(1 << 20),
+            *QUICK,
+        ),
+    )
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     create(admin, "long")
     create(admin, "short", config={"retention.bytes": "100000"})
@@ -268,6 +250,7 @@ def test_a_few_live_records_do_not_keep_old_files(new_cluster):
 
     def files():
         return [sorted(path.name for path in (node.data / "group-0").glob("*.log")) for node in cluster.nodes]
+
     # 24 MB were written, and 100 kB of them have to be kept.
     wait_until(lambda: all(len(names) <= 5 for names in files()), SECONDS, "old files to go")
     assert [value for _, _, value in read(cluster.bootstrap, "long")] == [value for _, value in kept]
@@ -277,4 +260,5 @@ def test_a_few_live_records_do_not_keep_old_files(new_cluster):
         node.start()
     cluster.wait_ready(60)
     assert [(offset, value) for offset, _, value in read(cluster.bootstrap, "long")] == [
-        (number, value) for number, (_, value) in enumerate(kept)]
+        (number, value) for number, (_, value) in enumerate(kept)
+    ]

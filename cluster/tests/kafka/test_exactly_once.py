@@ -11,10 +11,12 @@ import pytest
 from confluent_kafka import KafkaException, TopicPartition
 from kafka import errors as kafka_errors
 
-from clusters import delete_checked, kafka_ports
-from nodes import ephemeral_cluster, require_binary, wait_until
-from port_blocks import next_offset
-from wire import create_topic
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.clusters import delete_checked, kafka_ports
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import create_topic
 
 PARTITIONS = 3
 KILL_EVERY = 5
@@ -28,6 +30,7 @@ SECONDS = 60
 
 class Confluent(threading.Thread):
     """Copies `source` to `target`, some records in each transaction, until it is told to stop."""
+
     name_of_client = "confluent-kafka"
     members = 2
 
@@ -49,13 +52,20 @@ class Confluent(threading.Thread):
 
     def live(self):
         """Copies with a new producer and a new consumer until an error makes them useless."""
-        producer = confluent_kafka.Producer({"bootstrap.servers": self.bootstrap, "linger.ms": 1,
-                                             "transactional.id": self.transactional_id})
-        consumer = confluent_kafka.Consumer({"bootstrap.servers": self.bootstrap, "group.id": self.group,
-                                             "auto.offset.reset": "earliest", "enable.auto.commit": False,
-                                             "isolation.level": "read_committed",
-                                             "session.timeout.ms": SESSION_MS,
-                                             "heartbeat.interval.ms": HEARTBEAT_MS})
+        producer = confluent_kafka.Producer(
+            {"bootstrap.servers": self.bootstrap, "linger.ms": 1, "transactional.id": self.transactional_id}
+        )
+        consumer = confluent_kafka.Consumer(
+            {
+                "bootstrap.servers": self.bootstrap,
+                "group.id": self.group,
+                "auto.offset.reset": "earliest",
+                "enable.auto.commit": False,
+                "isolation.level": "read_committed",
+                "session.timeout.ms": SESSION_MS,
+                "heartbeat.interval.ms": HEARTBEAT_MS,
+            }
+        )
         try:
             self.until_success(lambda: producer.init_transactions(20))
             consumer.subscribe([self.source])
@@ -110,16 +120,24 @@ class KafkaPython(Confluent):
 
     Version 3.0.12 can lose a request when its coordinator has changed, and then waits for the answer for ever.
     """
+
     name_of_client = "kafka-python"
     stands_still_after = 10
 
     def live(self):
-        producer = kafka.KafkaProducer(bootstrap_servers=self.bootstrap, linger_ms=1,
-                                       transactional_id=self.transactional_id)
-        consumer = kafka.KafkaConsumer(self.source, bootstrap_servers=self.bootstrap, group_id=self.group,
-                                       auto_offset_reset="earliest", enable_auto_commit=False,
-                                       isolation_level="read_committed", session_timeout_ms=SESSION_MS,
-                                       heartbeat_interval_ms=HEARTBEAT_MS)
+        producer = kafka.KafkaProducer(
+            bootstrap_servers=self.bootstrap, linger_ms=1, transactional_id=self.transactional_id
+        )
+        consumer = kafka.KafkaConsumer(
+            self.source,
+            bootstrap_servers=self.bootstrap,
+            group_id=self.group,
+            auto_offset_reset="earliest",
+            enable_auto_commit=False,
+            isolation_level="read_committed",
+            session_timeout_ms=SESSION_MS,
+            heartbeat_interval_ms=HEARTBEAT_MS,
+        )
         worker = Worker(self, producer, consumer)
         worker.start()
         while worker.is_alive() and time.monotonic() - worker.moved < self.stands_still_after:
@@ -162,8 +180,9 @@ class Worker(threading.Thread):
             for message in messages:
                 self.producer.send(self.copy.target, message.value, partition=message.partition)
         self.producer.send_offsets_to_transaction(
-            {part: kafka.structs.OffsetAndMetadata(messages[-1].offset + 1, "", -1)
-             for part, messages in read.items()}, self.consumer.group_metadata())
+            {part: kafka.structs.OffsetAndMetadata(messages[-1].offset + 1, "", -1) for part, messages in read.items()},
+            self.consumer.group_metadata(),
+        )
         self.producer.commit_transaction()
         self.copy.commits += 1
         self.copy.copied += sum(map(len, read.values()))
@@ -196,12 +215,18 @@ class Aiokafka(Confluent):
         asyncio.run(self.copy_all())
 
     async def copy_all(self):
-        producer = aiokafka.AIOKafkaProducer(bootstrap_servers=self.bootstrap, linger_ms=1,
-                                             transactional_id=self.transactional_id)
-        consumer = aiokafka.AIOKafkaConsumer(bootstrap_servers=self.bootstrap, group_id=self.group,
-                                             auto_offset_reset="earliest", enable_auto_commit=False,
-                                             isolation_level="read_committed",
-                                             session_timeout_ms=SESSION_MS, heartbeat_interval_ms=HEARTBEAT_MS)
+        producer = aiokafka.AIOKafkaProducer(
+            bootstrap_servers=self.bootstrap, linger_ms=1, transactional_id=self.transactional_id
+        )
+        consumer = aiokafka.AIOKafkaConsumer(
+            bootstrap_servers=self.bootstrap,
+            group_id=self.group,
+            auto_offset_reset="earliest",
+            enable_auto_commit=False,
+            isolation_level="read_committed",
+            session_timeout_ms=SESSION_MS,
+            heartbeat_interval_ms=HEARTBEAT_MS,
+        )
         guard = TransactionGuard()
         consumer.subscribe([self.source], listener=guard)
         try:
@@ -216,7 +241,8 @@ class Aiokafka(Confluent):
                         for message in messages:
                             await producer.send(self.target, message.value, partition=message.partition)
                     await producer.send_offsets_to_transaction(
-                        {part: messages[-1].offset + 1 for part, messages in read.items()}, self.group)
+                        {part: messages[-1].offset + 1 for part, messages in read.items()}, self.group
+                    )
                 self.commits += 1
                 self.copied += sum(map(len, read.values()))
         except aiokafka.errors.KafkaError:
@@ -247,8 +273,9 @@ class Source(threading.Thread):
             if self.count - sum(copy.copied for copy in self.copies) > AHEAD:
                 continue
             for _ in range(5):
-                self.producer.produce(self.topic, b"%d" % self.count, partition=self.count % PARTITIONS,
-                                      on_delivery=self.on_delivery)
+                self.producer.produce(
+                    self.topic, b"%d" % self.count, partition=self.count % PARTITIONS, on_delivery=self.on_delivery
+                )
                 self.count += 1
 
     def on_delivery(self, error, _):
@@ -263,8 +290,14 @@ class Source(threading.Thread):
 
 def read_committed(bootstrap, topic):
     """Every committed value, up to the last stable offsets."""
-    consumer = kafka.KafkaConsumer(bootstrap_servers=bootstrap, group_id=None, enable_auto_commit=False,
-                                   auto_offset_reset="earliest", check_crcs=True, isolation_level="read_committed")
+    consumer = kafka.KafkaConsumer(
+        bootstrap_servers=bootstrap,
+        group_id=None,
+        enable_auto_commit=False,
+        auto_offset_reset="earliest",
+        check_crcs=True,
+        isolation_level="read_committed",
+    )
     parts = [kafka.TopicPartition(topic, p) for p in range(PARTITIONS)]
     consumer.assign(parts)
     ends = consumer.end_offsets(parts)
@@ -297,8 +330,11 @@ def after_kills(request):
         for thread in threads:
             thread.start()
         for name, (_, copies) in pipelines.items():
-            wait_until(lambda copies=copies: all(copy.copied or copy.failure for copy in copies), SECONDS,
-                       f"every copy with {name} to be at work")
+            wait_until(
+                lambda copies=copies: all(copy.copied or copy.failure for copy in copies),
+                SECONDS,
+                f"every copy with {name} to be at work",
+            )
         for _ in range(request.param):
             source.ending.wait(KILL_EVERY)
             leader = wait_until(cluster.leader, 20, "a leader")
@@ -335,5 +371,7 @@ def test_exactly_once_while_the_leader_is_killed_again_and_again(after_kills, cl
         copy.stop()
     values = read_committed(cluster.bootstrap, f"{client}-target")
     assert sorted(values) == expected, (len(values), len(set(values)), source.count)
-    print(f"{source.count} records, {sum(c.commits for c in copies)} transactions, "
-          f"{sum(c.aborts for c in copies)} not committed, {sum(c.lives for c in copies)} lives")
+    print(
+        f"{source.count} records, {sum(c.commits for c in copies)} transactions, "
+        f"{sum(c.aborts for c in copies)} not committed, {sum(c.lives for c in copies)} lives"
+    )

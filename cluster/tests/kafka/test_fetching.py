@@ -6,9 +6,9 @@ import confluent_kafka
 import kafka
 import pytest
 
-from clusters import kafka_ports, leader_and_followers, metric, total_metric
-from nodes import wait_until
-from wire import NO_ERROR, batch, create_topic, produce_to_leader
+from holdfast_cluster.testing.clusters import kafka_ports, leader_and_followers, metric, total_metric
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, batch, create_topic, produce_to_leader
 
 
 def pass_record(cluster, name, partition, poll):
@@ -22,8 +22,10 @@ def test_a_session_follows_the_assignment(cluster, topic):
     name = topic(20)
     parts = [kafka.TopicPartition(name, number) for number in range(20)]
     before = total_metric(cluster, "holdfast_kafka_incremental_fetches_total")
-    with closing(kafka.KafkaConsumer(bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest",
-                                     fetch_max_wait_ms=50)) as consumer:
+    with closing(
+        kafka.KafkaConsumer(bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest", fetch_max_wait_ms=50)
+    ) as consumer:
+
         def poll():
             return [(one.partition, one.offset) for some in consumer.poll(100).values() for one in some]
 
@@ -44,9 +46,18 @@ def test_a_consumer_reads_in_its_rack_while_that_node_runs(new_cluster):
     cluster = new_cluster(prepare=give_racks)
     create_topic(kafka_ports(cluster), "t", 1)
     near = leader_and_followers(cluster)[1]
-    with closing(confluent_kafka.Consumer({
-            "bootstrap.servers": cluster.bootstrap, "group.id": "g", "client.rack": f"zone-{near.number}",
-            "enable.auto.commit": False, "auto.offset.reset": "error", "fetch.wait.max.ms": 50})) as consumer:
+    with closing(
+        confluent_kafka.Consumer(
+            {
+                "bootstrap.servers": cluster.bootstrap,
+                "group.id": "g",
+                "client.rack": f"zone-{near.number}",
+                "enable.auto.commit": False,
+                "auto.offset.reset": "error",
+                "fetch.wait.max.ms": 50,
+            }
+        )
+    ) as consumer:
         consumer.assign([confluent_kafka.TopicPartition("t", 0, 0)])
 
         def poll():

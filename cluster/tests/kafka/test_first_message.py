@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from nodes import REPOSITORY
+from holdfast_cluster.paths import REPOSITORY
 
 PAGE = (REPOSITORY / "Sources" / "Handbook" / "Use" / "LocalCluster.md").read_text()
 

@@ -5,7 +5,6 @@ import json
 import re
 import subprocess
 import sys
-import threading
 import time
 import urllib.request
 import uuid
@@ -16,55 +15,15 @@ import kafka
 import pytest
 from confluent_kafka.admin import AdminClient
 from kafka.admin import KafkaAdminClient
-from kafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
 
-from clients import CLIENTS, records
-from clusters import kafka_ports
-from nodes import require_binary, wait_until
-from wire import create_topic
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.clients import CLIENTS, records
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.group_members import SECONDS, Aiokafka, Confluent, KafkaPython
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import create_topic
 
 PARTITIONS = 12
-SECONDS = 60
-
-
-# Times that members of the classic protocol choose themselves
-CLASSIC = {"session.timeout.ms": 6000, "heartbeat.interval.ms": 500}
-
-
-class Confluent(threading.Thread):
-    """A member that reads in a thread and commits each record after reading it."""
-
-    def __init__(self, bootstrap, topic, group, timing=CLASSIC, **extra):
-        super().__init__(daemon=True)
-        self.consumer = confluent_kafka.Consumer({
-            "bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest",
-            "enable.auto.commit": False, **timing, **extra})
-        self.moves = 0
-        self.consumer.subscribe([topic], on_assign=self.move, on_revoke=self.move, on_lost=self.move)
-        self.owned, self.seen, self.failure = [], [], None
-        self.ending = threading.Event()
-        self.start()
-
-    def move(self, _consumer, _places):
-        self.moves += 1
-
-    def run(self):
-        try:
-            while not self.ending.is_set():
-                message = self.consumer.poll(0.1)
-                self.owned = sorted(place.partition for place in self.consumer.assignment())
-                if message is None or message.error():
-                    continue
-                self.seen.append((message.partition(), message.offset(), message.value()))
-                self.consumer.commit(message, asynchronous=True)
-            self.consumer.close()
-        except Exception as error:  # The test reports it.
-            self.failure = error
-
-    def stop(self):
-        self.ending.set()
-        self.join(SECONDS)
-        assert not self.is_alive() and self.failure is None, self.failure
 
 
 def shared_out(members):
@@ -87,9 +46,22 @@ def test_partitions_are_shared_out_when_members_come_and_go(cluster, topic, assi
     members.pop().stop()
     wait_until(lambda: shared_out(members), SECONDS, "four members to share out the partitions")
     crashed = subprocess.Popen(
-        ["kcat", "-b", cluster.bootstrap, "-G", group, "-X", "session.timeout.ms=6000", "-X",
-         f"partition.assignment.strategy={assignor}", name],
-        stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        [
+            "kcat",
+            "-b",
+            cluster.bootstrap,
+            "-G",
+            group,
+            "-X",
+            "session.timeout.ms=6000",
+            "-X",
+            f"partition.assignment.strategy={assignor}",
+            name,
+        ],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )
     try:
         wait_until(lambda: sum(len(member.owned) for member in members) < PARTITIONS, SECONDS, "kcat to get its share")
     finally:
@@ -98,8 +70,11 @@ def test_partitions_are_shared_out_when_members_come_and_go(cluster, topic, assi
     wait_until(lambda: shared_out(members), SECONDS, "four members to take over what the crashed one had")
     pairs = records(3000)
     CLIENTS[1].write(cluster.bootstrap, name, pairs)
-    wait_until(lambda: len({row[:2] for member in members for row in member.seen}) == len(pairs), SECONDS,
-               "every record to be read")
+    wait_until(
+        lambda: len({row[:2] for member in members for row in member.seen}) == len(pairs),
+        SECONDS,
+        "every record to be read",
+    )
     for member in members:
         member.stop()
 
@@ -149,8 +124,11 @@ def test_partitions_are_shared_out_in_the_consumer_protocol(cluster, topic, assi
     assert described.partition_assignor == assignor
     members.pop().stop()
     wait_until(lambda: shared_out(members), SECONDS, "four members to share out the partitions")
-    crashed = subprocess.Popen([sys.executable, "-c", CRASHING, cluster.bootstrap, group, name],
-                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
+    crashed = subprocess.Popen(
+        [sys.executable, "-c", CRASHING, cluster.bootstrap, group, name],
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+    )
     try:
         assert int(crashed.stdout.readline()) in (1, 2, 3)
     finally:
@@ -159,8 +137,11 @@ def test_partitions_are_shared_out_in_the_consumer_protocol(cluster, topic, assi
     wait_until(lambda: shared_out(members), SECONDS, "four members to take over what the crashed one had")
     pairs = records(3000)
     CLIENTS[1].write(cluster.bootstrap, name, pairs)
-    wait_until(lambda: len({row[:2] for member in members for row in member.seen}) == len(pairs), SECONDS,
-               "every record to be read")
+    wait_until(
+        lambda: len({row[:2] for member in members for row in member.seen}) == len(pairs),
+        SECONDS,
+        "every record to be read",
+    )
     for member in members:
         member.stop()
 
@@ -186,8 +167,9 @@ def group_type(cluster, group):
 
 
 def wait_read(members, count):
-    wait_until(lambda: len({row[:2] for member in members for row in member.seen}) == count, SECONDS,
-               "every record to be read")
+    wait_until(
+        lambda: len({row[:2] for member in members for row in member.seen}) == count, SECONDS, "every record to be read"
+    )
 
 
 @pytest.mark.slow(seconds=15)
@@ -207,7 +189,7 @@ def test_a_group_changes_its_protocol_one_member_after_the_other(cluster, topic,
             written += 300
             wait_until(lambda: shared_out(members[position:]), SECONDS, f"one more of the {protocol} protocol")
             leaving.stop()
-            wait_until(lambda: shared_out(members[position + 1:]), SECONDS, f"{protocol}: one less of the other")
+            wait_until(lambda: shared_out(members[position + 1 :]), SECONDS, f"{protocol}: one less of the other")
         wait_read(everybody + members, written)
         everybody.extend(members[:3])
         del members[:3]
@@ -221,54 +203,6 @@ def test_a_group_changes_its_protocol_one_member_after_the_other(cluster, topic,
     replace_all("CLASSIC", classic)
     for member in members:
         member.stop()
-
-
-class KafkaPython(threading.Thread):
-    """A member of the classic protocol."""
-
-    def __init__(self, bootstrap, topic, group):
-        super().__init__(daemon=True)
-        self.consumer = kafka.KafkaConsumer(
-            topic, bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest",
-            session_timeout_ms=6000, heartbeat_interval_ms=500,
-            partition_assignment_strategy=[RoundRobinPartitionAssignor])
-        self.owned, self.seen = [], []
-        self.ending = threading.Event()
-        self.start()
-
-    def run(self):
-        while not self.ending.is_set():
-            for place, messages in self.consumer.poll(timeout_ms=200).items():
-                self.seen += [(place.partition, message.offset) for message in messages]
-            self.owned = sorted(place.partition for place in self.consumer.assignment())
-        self.consumer.close()
-
-    def stop(self):
-        self.ending.set()
-        self.join(SECONDS)
-        assert not self.is_alive()
-
-
-class Aiokafka(KafkaPython):
-    def __init__(self, bootstrap, topic, group):
-        threading.Thread.__init__(self, daemon=True)
-        self.options = {"bootstrap_servers": bootstrap, "group_id": group, "auto_offset_reset": "earliest",
-                        "session_timeout_ms": 6000, "heartbeat_interval_ms": 500}
-        self.topic, self.owned, self.seen = topic, [], []
-        self.ending = threading.Event()
-        self.start()
-
-    def run(self):
-        asyncio.run(self.read())
-
-    async def read(self):
-        consumer = aiokafka.AIOKafkaConsumer(self.topic, **self.options)
-        await consumer.start()
-        while not self.ending.is_set():
-            for place, messages in (await consumer.getmany(timeout_ms=200)).items():
-                self.seen += [(place.partition, message.offset) for message in messages]
-            self.owned = sorted(place.partition for place in consumer.assignment())
-        await consumer.stop()
 
 
 @pytest.mark.slow
@@ -294,8 +228,9 @@ def test_a_static_member_gets_its_partitions_back(cluster, topic):
     name, group = topic(PARTITIONS), "consumer-static"
 
     def member(instance):
-        return Confluent(cluster.bootstrap, name, group, **consumer_protocol("uniform"),
-                         **{"group.instance.id": instance})
+        return Confluent(
+            cluster.bootstrap, name, group, **consumer_protocol("uniform"), **{"group.instance.id": instance}
+        )
 
     first, second = member("i"), member("j")
     wait_until(lambda: shared_out([first, second]), SECONDS, "two members to share out the partitions")
@@ -324,8 +259,9 @@ def test_a_pattern_is_evaluated_by_the_brokers(cluster):
 
 
 def test_a_pattern_that_is_not_taken_is_refused(cluster):
-    consumer = confluent_kafka.Consumer({
-        "bootstrap.servers": cluster.bootstrap, "group.id": "no-pattern", "group.protocol": "consumer"})
+    consumer = confluent_kafka.Consumer(
+        {"bootstrap.servers": cluster.bootstrap, "group.id": "no-pattern", "group.protocol": "consumer"}
+    )
     # librdkafka itself refuses text that is no regular expression. This one is only too long.
     consumer.subscribe(["^" + 1_200 * "a"])
     with pytest.raises(confluent_kafka.KafkaException) as refused:
@@ -370,8 +306,11 @@ def test_a_new_leader_moves_nobody_in_the_consumer_protocol(new_cluster):
     cluster.leader().kill()
     pairs = records(3000)
     CLIENTS[1].write(cluster.bootstrap, "led", pairs)
-    wait_until(lambda: len({row[:2] for member in members for row in member.seen}) == len(pairs), SECONDS,
-               "every record to be read")
+    wait_until(
+        lambda: len({row[:2] for member in members for row in member.seen}) == len(pairs),
+        SECONDS,
+        "every record to be read",
+    )
     # Two heartbeats of each member
     wait_heartbeats(cluster, 2 * len(members))
     assert [(member.moves, member.owned) for member in members] == before
@@ -393,8 +332,13 @@ def test_a_new_leader_moves_nobody_in_the_consumer_protocol(new_cluster):
 def test_committed_offsets_survive_a_change_of_leader(new_cluster):
     cluster = new_cluster()
     CLIENTS[1].write(cluster.bootstrap, "kept", records(1000))
-    group = {"bootstrap.servers": cluster.bootstrap, "group.id": "kept", "auto.offset.reset": "earliest",
-             "enable.auto.commit": False, "session.timeout.ms": 6000}
+    group = {
+        "bootstrap.servers": cluster.bootstrap,
+        "group.id": "kept",
+        "auto.offset.reset": "earliest",
+        "enable.auto.commit": False,
+        "session.timeout.ms": 6000,
+    }
     first = confluent_kafka.Consumer(group)
     first.subscribe(["kept"])
     count, deadline = 0, time.monotonic() + SECONDS
@@ -420,8 +364,20 @@ def test_committed_offsets_survive_a_change_of_leader(new_cluster):
 def test_kcat_reads_as_a_member_of_a_group(cluster, topic):
     name, pairs = topic(PARTITIONS), records(500)
     CLIENTS[1].write(cluster.bootstrap, name, pairs)
-    command = ["kcat", "-b", cluster.bootstrap, "-G", "kcat-group", "-X", "auto.offset.reset=earliest", "-c",
-               str(len(pairs)), "-f", "%k\t%s\n", name]
+    command = [
+        "kcat",
+        "-b",
+        cluster.bootstrap,
+        "-G",
+        "kcat-group",
+        "-X",
+        "auto.offset.reset=earliest",
+        "-c",
+        str(len(pairs)),
+        "-f",
+        "%k\t%s\n",
+        name,
+    ]
     done = subprocess.run(command, capture_output=True, timeout=SECONDS)
     assert done.returncode == 0, done.stderr.decode()
     assert sorted(tuple(line.split(b"\t")) for line in done.stdout.splitlines()) == sorted(pairs)
@@ -431,8 +387,13 @@ def test_kcat_reads_as_a_member_of_a_group(cluster, topic):
 def test_kafka_python_goes_on_after_its_committed_offsets(cluster, topic):
     name, pairs = topic(PARTITIONS), records(500)
     CLIENTS[1].write(cluster.bootstrap, name, pairs)
-    options = {"bootstrap_servers": cluster.bootstrap, "group_id": "python-group", "auto_offset_reset": "earliest",
-               "enable_auto_commit": False, "consumer_timeout_ms": 10_000}
+    options = {
+        "bootstrap_servers": cluster.bootstrap,
+        "group_id": "python-group",
+        "auto_offset_reset": "earliest",
+        "enable_auto_commit": False,
+        "consumer_timeout_ms": 10_000,
+    }
     consumer = kafka.KafkaConsumer(name, **options)
     found = []
     for message in consumer:
@@ -454,8 +415,12 @@ def test_aiokafka_reads_as_a_member_of_a_group(cluster, topic):
 
     async def read():
         consumer = aiokafka.AIOKafkaConsumer(
-            name, bootstrap_servers=cluster.bootstrap, group_id="aio-group", auto_offset_reset="earliest",
-            enable_auto_commit=False)
+            name,
+            bootstrap_servers=cluster.bootstrap,
+            group_id="aio-group",
+            auto_offset_reset="earliest",
+            enable_auto_commit=False,
+        )
         await consumer.start()
         try:
             found = []
@@ -488,8 +453,9 @@ def test_admin_sees_groups(cluster, topic):
         admin.delete_consumer_groups(["seen-by-admins"])["seen-by-admins"].result()
     assert refused.value.args[0].code() == confluent_kafka.KafkaError.NON_EMPTY_GROUP
     member.stop()
-    offsets = admin.list_consumer_group_offsets(
-        [confluent_kafka.ConsumerGroupTopicPartitions("seen-by-admins")])["seen-by-admins"].result()
+    offsets = admin.list_consumer_group_offsets([confluent_kafka.ConsumerGroupTopicPartitions("seen-by-admins")])[
+        "seen-by-admins"
+    ].result()
     assert {place.partition for place in offsets.topic_partitions} <= set(range(PARTITIONS))
     admin.delete_consumer_groups(["seen-by-admins"])["seen-by-admins"].result()
     assert "seen-by-admins" not in str(python.list_groups())
@@ -497,8 +463,12 @@ def test_admin_sees_groups(cluster, topic):
 
 
 def group_command(cluster, what, *arguments):
-    done = subprocess.run([str(require_binary()), "group", what, "--bootstrap", cluster.bootstrap, *arguments],
-                          capture_output=True, text=True, timeout=SECONDS)
+    done = subprocess.run(
+        [str(require_binary()), "group", what, "--bootstrap", cluster.bootstrap, *arguments],
+        capture_output=True,
+        text=True,
+        timeout=SECONDS,
+    )
     return done.returncode, done.stdout, done.stderr
 
 
@@ -527,7 +497,8 @@ def test_group_commands_list_describe_reset_and_delete(cluster, topic):
     assert sum(lags) == 90 and len(lags) == 3
     status = json.loads(urllib.request.urlopen(f"http://127.0.0.1:{leader.admin_port}/status").read())
     assert {"name": group, "members": 0, "lag": 90}.items() <= next(
-        entry for entry in status["groups"] if entry["name"] == group).items()
+        entry for entry in status["groups"] if entry["name"] == group
+    ).items()
     code, _, error = group_command(cluster, "reset-offsets", "--group", group, "--topic", name, "--to", "91")
     assert code == 1 and "not 91" in error
     code, _, error = group_command(cluster, "describe", "--group", "nobody's")

@@ -4,16 +4,18 @@ import re
 
 import pytest
 
-from nodes import REPOSITORY
-from share_wire import ALTER_CONFIGS, ShareMember, decode
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.share_wire import ALTER_CONFIGS, ShareMember, decode
 
 PAGE = (REPOSITORY / "Sources" / "Handbook" / "Use" / "KafkaSettings.md").read_text()
 # Columns: owner, names, verdict, remark
 ROW = re.compile(r"^\| (\w+) \| (`.*?) \| (.*?) \| (.*?) ?\|$", re.MULTILINE)
-ROWS = [(kind, name, verdict, remark) for kind, names, verdict, remark in ROW.findall(PAGE)
-        for name in re.findall(r"`(.*?)`", names)]
-DESCRIBE_CONFIGS = (32, 4, ([("b", "s", ["s"])], "?", "?"),
-                    ("i", [(*"hsbs", [(*"ss?b?", [tuple("ssb")], "b", "s")])]))
+ROWS = [
+    (kind, name, verdict, remark)
+    for kind, names, verdict, remark in ROW.findall(PAGE)
+    for name in re.findall(r"`(.*?)`", names)
+]
+DESCRIBE_CONFIGS = (32, 4, ([("b", "s", ["s"])], "?", "?"), ("i", [(*"hsbs", [(*"ss?b?", [tuple("ssb")], "b", "s")])]))
 ALTER_QUOTAS = 49, 1, ([([("s", "s")], [("s", "d", "?")])], "?"), ("i", [("h", "s", [("s", "s")])])
 TYPES = {"topic": 2, "broker": 4, "group": 32}
 
@@ -27,14 +29,14 @@ def client(cluster, topic):
 
 def described(client, kind, resource):
     """Value, read-only flag and description of each setting."""
-    [(error, _, _, _, settings)], = client.call(DESCRIBE_CONFIGS, [(TYPES[kind], resource, None)], False, True)
+    ([(error, _, _, _, settings)],) = client.call(DESCRIBE_CONFIGS, [(TYPES[kind], resource, None)], False, True)
     assert error == 0
     return {name: (value, is_read_only, text) for name, value, is_read_only, *_, text in settings}
 
 
 def refusal(client, kind, resource, name, value):
     """Validates a change without making it. Returns the message of its refusal, or an empty text."""
-    [(error, message, _, _)], = client.call(ALTER_CONFIGS, [(TYPES[kind], resource, [(name, 0, value)])], True)
+    ([(error, message, _, _)],) = client.call(ALTER_CONFIGS, [(TYPES[kind], resource, [(name, 0, value)])], True)
     assert bool(error) == bool(message)
     return message
 
@@ -47,8 +49,9 @@ def plain(text):
 def test_each_setting_has_its_verdict(cluster, client, kind):
     resource = str(cluster.leader().number) if kind == "broker" else client.topic
     settings, rows = described(client, kind, resource), [row[1:] for row in ROWS if row[0] == kind]
-    assert ({name for name in settings if not name.startswith("holdfast.")}
-            == {name for name, verdict, _ in rows if verdict != "refused"})
+    assert {name for name in settings if not name.startswith("holdfast.")} == {
+        name for name, verdict, _ in rows if verdict != "refused"
+    }
     for name, verdict, remark in rows:
         if verdict == "refused":
             assert plain(remark) in plain(refusal(client, kind, resource, name.replace("*", "any"), "1")), name
@@ -67,7 +70,7 @@ def test_each_quota_has_its_verdict(client):
     rows = [row[1:] for row in ROWS if row[0] == "client"]
     assert rows
     for name, verdict, remark in rows:
-        [(error, message, _)], = client.call(ALTER_QUOTAS, [([("user", "ann")], [(name, 100.0, False)])], True)
+        ([(error, message, _)],) = client.call(ALTER_QUOTAS, [([("user", "ann")], [(name, 100.0, False)])], True)
         assert (error == 0) if verdict == "works" else plain(remark) in plain(message), name
 
 

@@ -5,28 +5,15 @@ import time
 import confluent_kafka
 import kafka
 import pytest
-from kafka.protocol.admin.client_quotas import (
-    AlterClientQuotasRequest, AlterClientQuotasResponse, DescribeClientQuotasRequest, DescribeClientQuotasResponse)
+from kafka.protocol.admin.client_quotas import DescribeClientQuotasRequest, DescribeClientQuotasResponse
 
-from clusters import kafka_ports, total_metric
-from commands import run
-from nodes import wait_until
-from wire import Connection, leader_port
+from holdfast_cluster.testing.clusters import kafka_ports, total_metric
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.testing.quotas import KEY_DESCRIBE, alter
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, leader_port
 
 SECONDS = 60
-KEY_DESCRIBE, KEY_ALTER = 48, 49
-
-
-def alter(port, entity, **values):
-    """Sets quotas of an entity. A value of None removes one. Returns the error code."""
-    entry = AlterClientQuotasRequest.EntryData
-    request = AlterClientQuotasRequest(validate_only=False, entries=[entry(
-        entity=[entry.EntityData(entity_type=kind, entity_name=name) for kind, name in entity.items()],
-        ops=[entry.OpData(key=key, value=value or 0.0, remove=value is None) for key, value in values.items()])])
-    with Connection(port, seconds=SECONDS) as connection:
-        reader = connection.ask(KEY_ALTER, 0, bytes(request.encode(version=0)))
-        response = AlterClientQuotasResponse.decode(reader.raw(len(reader.data) - reader.at), version=0)
-    return response.entries[0].error_code
 
 
 def described(port):
@@ -36,8 +23,12 @@ def described(port):
         reader = connection.ask(KEY_DESCRIBE, 0, bytes(request.encode(version=0)))
         response = DescribeClientQuotasResponse.decode(reader.raw(len(reader.data) - reader.at), version=0)
     assert response.error_code == 0
-    return {tuple((part.entity_type, part.entity_name) for part in entry.entity):
-            {value.key: value.value for value in entry.values} for entry in response.entries}
+    return {
+        tuple((part.entity_type, part.entity_name) for part in entry.entity): {
+            value.key: value.value for value in entry.values
+        }
+        for entry in response.entries
+    }
 
 
 @pytest.fixture
@@ -60,9 +51,15 @@ def quota(cluster):
 def write(cluster, topic, client, count, size=10_000):
     """Writes records. Returns the seconds that it took, and the longest throttle time that the broker reported."""
     waits = []
-    producer = confluent_kafka.Producer({
-        "bootstrap.servers": cluster.bootstrap, "client.id": client, "linger.ms": 0, "batch.num.messages": 1,
-        "throttle_cb": lambda event: waits.append(event.throttle_time)})
+    producer = confluent_kafka.Producer(
+        {
+            "bootstrap.servers": cluster.bootstrap,
+            "client.id": client,
+            "linger.ms": 0,
+            "batch.num.messages": 1,
+            "throttle_cb": lambda event: waits.append(event.throttle_time),
+        }
+    )
     began = time.monotonic()
     for _ in range(count):
         producer.produce(topic, b"x" * size, partition=0)
@@ -87,9 +84,12 @@ def test_quotas_are_on_every_node_and_survive_a_change_of_leader(cluster, quota)
 
 def test_wrong_quotas_are_refused(cluster):
     port = cluster.nodes[0].kafka_port
-    for entity, values in [({"ip": "127.0.0.1"}, {"connection_creation_rate": 1.0}),
-                           ({"client-id": "c"}, {"producer_byte_rate": -1.0}),
-                           ({"client-id": "c"}, {"nonsense": 1.0}), ({}, {"producer_byte_rate": 1.0})]:
+    for entity, values in [
+        ({"ip": "127.0.0.1"}, {"connection_creation_rate": 1.0}),
+        ({"client-id": "c"}, {"producer_byte_rate": -1.0}),
+        ({"client-id": "c"}, {"nonsense": 1.0}),
+        ({}, {"producer_byte_rate": 1.0}),
+    ]:
         assert alter(port, entity, **values) == 42
     assert described(port) == {}
 
@@ -102,17 +102,32 @@ def test_quota_commands_set_list_and_delete(cluster):
         assert code == 0, err
         return [line.split() for line in out.splitlines()[1:]]
 
-    code, out, err = run("quota", "set", *bootstrap, "--client", "reports", "consumer_byte_rate=1048576",
-                         "producer_byte_rate=1000")
+    code, out, err = run(
+        "quota", "set", *bootstrap, "--client", "reports", "consumer_byte_rate=1048576", "producer_byte_rate=1000"
+    )
     assert code == 0 and "2 quotas" in out, err
     assert run("quota", "set", *bootstrap, *both, "request_percentage=12.5")[0] == 0
-    assert listed() == [["-", "reports", "consumer_byte_rate", "1048576"],
-                        ["-", "reports", "producer_byte_rate", "1000"],
-                        ["(any", "other)", "reports", "request_percentage", "12.5"]]
+    assert listed() == [
+        ["-", "reports", "consumer_byte_rate", "1048576"],
+        ["-", "reports", "producer_byte_rate", "1000"],
+        ["(any", "other)", "reports", "request_percentage", "12.5"],
+    ]
     code, _, err = run("quota", "set", *bootstrap, "--client", "reports", "nonsense=1")
     assert code == 1 and "nonsense" in err
-    assert run("quota", "set", *bootstrap, "--client", "reports", "--delete", "consumer_byte_rate", "--delete",
-               "producer_byte_rate")[0] == 0
+    assert (
+        run(
+            "quota",
+            "set",
+            *bootstrap,
+            "--client",
+            "reports",
+            "--delete",
+            "consumer_byte_rate",
+            "--delete",
+            "producer_byte_rate",
+        )[0]
+        == 0
+    )
     assert run("quota", "set", *bootstrap, *both, "--delete", "request_percentage")[0] == 0
     assert listed() == []
 
@@ -137,8 +152,13 @@ def test_a_consumer_is_slowed_down(cluster, topic, quota):
     quota({"client-id": None}, consumer_byte_rate=30_000.0)
 
     def read(client):
-        consumer = kafka.KafkaConsumer(bootstrap_servers=cluster.bootstrap, client_id=client, group_id=None,
-                                       max_partition_fetch_bytes=20_000, consumer_timeout_ms=SECONDS * 1000)
+        consumer = kafka.KafkaConsumer(
+            bootstrap_servers=cluster.bootstrap,
+            client_id=client,
+            group_id=None,
+            max_partition_fetch_bytes=20_000,
+            consumer_timeout_ms=SECONDS * 1000,
+        )
         partition = kafka.TopicPartition(name, 0)
         consumer.assign([partition])
         consumer.seek_to_beginning(partition)
@@ -160,8 +180,9 @@ def test_request_time_is_limited(cluster, topic, quota):
         before = total_metric(cluster, "holdfast_kafka_throttled_requests_total")
         deadline = time.monotonic() + SECONDS
         # 100 µs of 10 s are free.
-        while (total_metric(cluster, "holdfast_kafka_throttled_requests_total") == before
-               and time.monotonic() < deadline):
+        while (
+            total_metric(cluster, "holdfast_kafka_throttled_requests_total") == before and time.monotonic() < deadline
+        ):
             for _ in range(10):
                 connection.metadata([name])
         assert total_metric(cluster, "holdfast_kafka_throttled_requests_total") > before

@@ -9,15 +9,16 @@ import pytest
 from confluent_kafka import AcknowledgeType, KafkaError, KafkaException, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient
 
-from certificates import SASL, make_certificates, secure_options
-from clients import CODECS
-from clusters import addresses
-from commands import allow, tool
-from nodes import REPOSITORY, wait_until
-from share_wire import ShareMember
-from test_compaction import EAGER, QUICK, latest, overwritten, produce_as_one_batch, read
-from test_topic_settings import create
-from wire import batch
+from holdfast_cluster.certificates import SASL, make_certificates, secure_options
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.share_wire import ShareMember
+from holdfast_cluster.testing.clients import CODECS
+from holdfast_cluster.testing.clusters import addresses
+from holdfast_cluster.testing.commands import allow, tool
+from holdfast_cluster.testing.compaction import EAGER, QUICK, latest, overwritten, produce_as_one_batch, read
+from holdfast_cluster.testing.topics import create
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import batch
 
 SECONDS = 30
 EXPLICIT = {"share.acknowledgement.mode": "explicit"}
@@ -35,9 +36,18 @@ class Group:
         return ShareMember(self.cluster.wait_ready(SECONDS, self.cluster.running()).kafka_port, self.name, self.name)
 
     def consumer(self, settings=()):
-        consumer = self.stack.enter_context(ShareConsumer({
-            "bootstrap.servers": self.cluster.bootstrap, "group.id": self.name, "fetch.wait.max.ms": 20,
-            "check.crcs": True, "log_level": 0, **dict(settings)}))
+        consumer = self.stack.enter_context(
+            ShareConsumer(
+                {
+                    "bootstrap.servers": self.cluster.bootstrap,
+                    "group.id": self.name,
+                    "fetch.wait.max.ms": 20,
+                    "check.crcs": True,
+                    "log_level": 0,
+                    **dict(settings),
+                }
+            )
+        )
         consumer.subscribe([self.name])
         return consumer
 
@@ -77,8 +87,12 @@ def test_two_consumers_share_one_partition_from_its_end(cluster, topic):
     """Case 77, with the default settings."""
     name, received = topic(), ([], [])
     settings = {"bootstrap.servers": cluster.bootstrap, "group.id": name}
-    with (ShareConsumer(settings) as first, ShareConsumer(settings) as second,
-          ShareMember(cluster.leader().kafka_port, name, name) as writer):
+    with (
+        ShareConsumer(settings) as first,
+        ShareConsumer(settings) as second,
+        ShareMember(cluster.leader().kafka_port, name, name) as writer,
+    ):
+
         def both_have_records():
             writer.produce(name, 0, batch([b"job"]))
             for consumer, own in zip((first, second), received):
@@ -197,13 +211,19 @@ def test_counts_and_acknowledgements_survive_a_change_of_leader(cluster, topic, 
 @pytest.mark.slow
 def test_a_consumer_logs_in_and_needs_rights_on_group_and_topic(new_cluster, group, scratch):
     make_certificates(scratch)
-    cluster = new_cluster(nodes=1, serve_options=(
-        "--authorization", "true", "--super-users", "User:ANONYMOUS", *secure_options(scratch)))
+    cluster = new_cluster(
+        nodes=1, serve_options=("--authorization", "true", "--super-users", "User:ANONYMOUS", *secure_options(scratch))
+    )
     tool(cluster, "user", "set", "alice", stdin="alice-secret\n")
     create(AdminClient({"bootstrap.servers": cluster.bootstrap}), "jobs")
     jobs = group(cluster, "jobs")
-    settings = {"bootstrap.servers": addresses(cluster, SASL), "security.protocol": "SASL_PLAINTEXT",
-                "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "alice", "sasl.password": "alice-secret"}
+    settings = {
+        "bootstrap.servers": addresses(cluster, SASL),
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "SCRAM-SHA-512",
+        "sasl.username": "alice",
+        "sasl.password": "alice-secret",
+    }
     jobs.write(b"job")
     allow(cluster, "--user", "alice", "--operation", "describe", "--topic", "jobs")
     for resource in ("group", "topic"):

@@ -5,19 +5,35 @@ from contextlib import ExitStack
 
 import pytest
 
-from clusters import follower, metric
-from nodes import wait_until
-from share_wire import (ACCEPT, ACKNOWLEDGE, ALTER_OFFSETS, DELETE_GROUPS, DELETE_OFFSETS, DESCRIBE, FETCH, GAP,
-                        HEARTBEAT, LIST_GROUPS, RELEASE, RENEW, Refused, ShareMember, decode, encode)
-from test_quotas import alter
-from wire import NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION, batch, string
+from holdfast_cluster.share_wire import (
+    ACCEPT,
+    ACKNOWLEDGE,
+    ALTER_OFFSETS,
+    DELETE_GROUPS,
+    DELETE_OFFSETS,
+    DESCRIBE,
+    FETCH,
+    GAP,
+    HEARTBEAT,
+    LIST_GROUPS,
+    RELEASE,
+    RENEW,
+    Refused,
+    ShareMember,
+    decode,
+    encode,
+)
+from holdfast_cluster.testing.clusters import follower, metric
+from holdfast_cluster.testing.quotas import alter
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION, batch, string
 
 SECONDS = 20
 NOT_COORDINATOR, INCONSISTENT_GROUP_PROTOCOL, UNKNOWN_MEMBER_ID, INVALID_CONFIG, INVALID_REQUEST = 16, 23, 25, 40, 42
 NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, UNKNOWN_TOPIC_ID, FENCED_MEMBER_EPOCH = 68, 69, 100, 110
 INVALID_RECORD_STATE, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH = 121, 122, 123
 CONSUMER_HEARTBEAT = 68, 1, (*"ssissi", ["s"], "s", "s", [()]), tuple("ihs")
-LARGEST = 2 ** 63 - 1
+LARGEST = 2**63 - 1
 
 
 @pytest.fixture
@@ -25,6 +41,7 @@ def member(cluster, topic):
     """Function that connects a member of one group. Its topic has two partitions; the first has a batch of 10."""
     name = topic(2)
     with ExitStack() as stack:
+
         def connect(member="a", node=None):
             return stack.enter_context(ShareMember((node or cluster.leader()).kafka_port, name, name, member))
 
@@ -93,8 +110,15 @@ def test_a_session_counts_its_requests_and_releases_its_records_at_its_end(clust
 def test_wrong_requests_change_nothing(member):
     a = member()
     a.share_fetch()
-    for wrong in ([(3, 2, [ACCEPT])], [(-LARGEST, 5, [ACCEPT])], [(0, LARGEST, [ACCEPT])], [(0, 2, [ACCEPT] * 2)],
-                  [(0, 0, [])], [(0, 0, [5])], [(0, 5, [ACCEPT]), (5, 6, [ACCEPT])]):
+    for wrong in (
+        [(3, 2, [ACCEPT])],
+        [(-LARGEST, 5, [ACCEPT])],
+        [(0, LARGEST, [ACCEPT])],
+        [(0, 2, [ACCEPT] * 2)],
+        [(0, 0, [])],
+        [(0, 0, [5])],
+        [(0, 5, [ACCEPT]), (5, 6, [ACCEPT])],
+    ):
         assert a.acknowledge(*wrong) == INVALID_REQUEST, wrong
     for kind in range(5):
         assert a.acknowledge((10, LARGEST - 1, [kind])) == INVALID_RECORD_STATE
@@ -117,8 +141,12 @@ def test_a_burst_of_costly_acknowledgements_is_answered_in_order(member):
     sent = a.correlation
     key, version, request, response = ACKNOWLEDGE
     parts = [[(a.topic_id, [(0, [(first, first + 999, [ACCEPT, RELEASE] * 500)])])] for first in range(0, 8000, 1000)]
-    a.send(b"".join(a.frame(key, version, b"\0" + encode(request, (a.group, a.name, epoch, False, part)))
-                    for epoch, part in enumerate(parts, a.epoch)))
+    a.send(
+        b"".join(
+            a.frame(key, version, b"\0" + encode(request, (a.group, a.name, epoch, False, part)))
+            for epoch, part in enumerate(parts, a.epoch)
+        )
+    )
     for number in range(1, 9):
         a.correlation = sent + number
         [(_, [(_, error, _, _)])] = decode(("B", *response), a.receive())[5]

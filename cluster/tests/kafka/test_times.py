@@ -6,7 +6,7 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
-from clients import CODECS
+from holdfast_cluster.testing.clients import CODECS
 
 SECONDS = 60
 # Timestamps of the records, batch by batch.
@@ -15,8 +15,9 @@ ALL = [time for batch in TIMES for time in batch]
 
 
 def write(bootstrap, topic, codec):
-    producer = confluent_kafka.Producer({"bootstrap.servers": bootstrap, "compression.type": codec,
-                                         "linger.ms": 200_000})
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": bootstrap, "compression.type": codec, "linger.ms": 200_000}
+    )
     for batch in TIMES:
         for time in batch:
             producer.produce(topic, b"value" * 40, timestamp=time, partition=0)
@@ -43,7 +44,8 @@ def test_the_first_record_since_a_time_is_found(cluster, topic, codec):
         partition = kafka.TopicPartition(name, 0)
         found = other.offsets_for_times({partition: time})[partition]
         assert (found and (found.offset, found.timestamp)) == (
-            None if expected is None else (expected, ALL[expected])), time
+            None if expected is None else (expected, ALL[expected])
+        ), time
     consumer.close()
     other.close()
     partition = TopicPartition(name, 0)

@@ -9,13 +9,14 @@ import aiokafka
 import confluent_kafka
 import kafka
 import pytest
-from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
+from confluent_kafka.admin import AdminClient
 from kafka import errors as kafka_errors
 
-from clients import Confluent
-from clusters import kafka_ports
-from nodes import wait_until
-from wire import Connection, leader_port
+from holdfast_cluster.testing.clients import Confluent
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.topics import configure, create, produce
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, leader_port
 
 SECONDS = 60
 MESSAGE_TOO_LARGE, INVALID_TIMESTAMP, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG = 10, 32, 39, 40
@@ -26,37 +27,16 @@ def admin(cluster):
     return AdminClient({"bootstrap.servers": cluster.bootstrap})
 
 
-def create(admin, name, partitions=1, **options):
-    (future,) = admin.create_topics([NewTopic(name, partitions, **options)]).values()
-    future.result(SECONDS)
-
-
 def refusal(admin, name, partitions=1, **options):
     with pytest.raises(confluent_kafka.KafkaException) as caught:
         create(admin, name, partitions, **options)
     return caught.value.args[0].code()
 
 
-def configure(admin, name, **settings):
-    resource = ConfigResource(ConfigResource.Type.TOPIC, name, incremental_configs=[
-        ConfigEntry(key.replace("_", "."), value, incremental_operation=AlterConfigOpType.SET)
-        for key, value in settings.items()])
-    (future,) = admin.incremental_alter_configs([resource]).values()
-    future.result(SECONDS)
-
-
-def produce(cluster, topic, value, **options):
-    """Writes a record. Returns the error code, or None."""
-    outcome = []
-    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "message.max.bytes": 8_000_000})
-    producer.produce(topic, value, on_delivery=lambda error, _: outcome.append(error and error.code()), **options)
-    assert producer.flush(SECONDS) == 0
-    return outcome[0]
-
-
 def records(cluster, topic, count):
-    consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "reader",
-                                         "enable.auto.commit": False, "check.crcs": True})
+    consumer = confluent_kafka.Consumer(
+        {"bootstrap.servers": cluster.bootstrap, "group.id": "reader", "enable.auto.commit": False, "check.crcs": True}
+    )
     consumer.assign([confluent_kafka.TopicPartition(topic, 0, 0)])
     found, deadline = [], time.monotonic() + SECONDS
     while len(found) < count and time.monotonic() < deadline:
@@ -99,8 +79,9 @@ def test_records_have_the_time_of_the_producer_or_of_the_leader(cluster, admin):
     first, second = (message.timestamp() for message in records(cluster, "stamped", 2))
     assert first[0] == confluent_kafka.TIMESTAMP_LOG_APPEND_TIME and began - 1000 <= first[1] <= began + 60_000
     assert second == (confluent_kafka.TIMESTAMP_CREATE_TIME, 2000)
-    consumer = kafka.KafkaConsumer("stamped", bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest",
-                                   consumer_timeout_ms=SECONDS * 1000)
+    consumer = kafka.KafkaConsumer(
+        "stamped", bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=SECONDS * 1000
+    )
     seen = [next(consumer) for _ in range(2)]
     consumer.close()
     assert [(record.timestamp_type, record.timestamp) for record in seen] == [(1, first[1]), (0, 2000)]
@@ -108,8 +89,11 @@ def test_records_have_the_time_of_the_producer_or_of_the_leader(cluster, admin):
 
 def test_timestamps_too_far_away_are_refused(cluster, admin):
     hour = 3_600_000
-    create(admin, "timely", config={"message.timestamp.after.max.ms": str(hour),
-                                    "message.timestamp.before.max.ms": str(hour)})
+    create(
+        admin,
+        "timely",
+        config={"message.timestamp.after.max.ms": str(hour), "message.timestamp.before.max.ms": str(hour)},
+    )
     now = int(time.time() * 1000)
     assert produce(cluster, "timely", b"late", timestamp=now - 2 * hour) == INVALID_TIMESTAMP
     assert produce(cluster, "timely", b"early", timestamp=now + 2 * hour) == INVALID_TIMESTAMP
@@ -158,8 +142,7 @@ def test_chosen_replicas_have_no_effect(admin):
     partitions = admin.list_topics("placed", timeout=SECONDS).topics["placed"].partitions
     assert len(partitions) == 2 and all(found.replicas == [1, 2, 3] for found in partitions.values())
     for assignment in [[1, 2, 7]], [[1, 1]]:
-        assert refusal(admin, "misplaced", len(assignment), replica_assignment=assignment) \
-            == INVALID_REPLICA_ASSIGNMENT
+        assert refusal(admin, "misplaced", len(assignment), replica_assignment=assignment) == INVALID_REPLICA_ASSIGNMENT
 
 
 def test_topics_with_wrong_settings_are_refused(admin):
@@ -185,7 +168,7 @@ def test_retention_deletes_old_and_surplus_records(new_cluster):
     pairs = [(None, b"%4d " % number + b"v" * 1000) for number in range(1000)]
     for name in ("brief", "small", "kept"):
         for first in range(0, 1000, 100):
-            Confluent().write(cluster.bootstrap, name, pairs[first:first + 100])
+            Confluent().write(cluster.bootstrap, name, pairs[first : first + 100])
     wait_until(lambda: log_start(cluster.bootstrap, "brief") == 1000, SECONDS, "old records to be deleted")
     wait_until(lambda: log_start(cluster.bootstrap, "small") > 0, SECONDS, "surplus records to be deleted")
     cluster.leader().kill()
@@ -193,7 +176,8 @@ def test_retention_deletes_old_and_surplus_records(new_cluster):
     assert log_start(cluster.bootstrap, "kept") == 0 and len(records(cluster, "kept", 1000)) == 1000
     left = 1000 - log_start(cluster.bootstrap, "small")
     assert left >= 90
-    newest = kafka.KafkaConsumer("small", bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest",
-                                 consumer_timeout_ms=SECONDS * 1000)
+    newest = kafka.KafkaConsumer(
+        "small", bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=SECONDS * 1000
+    )
     assert [next(newest).value for _ in range(left)] == [value for _, value in pairs[-left:]]
     newest.close()

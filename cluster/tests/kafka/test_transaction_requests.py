@@ -5,12 +5,21 @@ import struct
 import pytest
 from kafka import KafkaAdminClient, TopicPartition
 
-from clusters import kafka_ports
-from wire import Connection, batch, leader_port, string
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.wire import Connection, batch, leader_port, string
 
 INIT, ADD_PARTITIONS, ADD_OFFSETS, END, COMMIT_OFFSETS = 22, 24, 25, 26, 28
-(NONE, INVALID_REQUEST, INVALID_EPOCH, INVALID_STATE, UNKNOWN_MAPPING, INVALID_TIMEOUT, UNKNOWN_TOPIC, NOT_ATTEMPTED,
- FENCED) = (0, 42, 47, 48, 49, 50, 3, 55, 90)
+(
+    NONE,
+    INVALID_REQUEST,
+    INVALID_EPOCH,
+    INVALID_STATE,
+    UNKNOWN_MAPPING,
+    INVALID_TIMEOUT,
+    UNKNOWN_TOPIC,
+    NOT_ATTEMPTED,
+    FENCED,
+) = (0, 42, 47, 48, 49, 50, 3, 55, 90)
 TRANSACTIONAL = 16
 
 
@@ -29,8 +38,9 @@ class Producer:
         return reader.take("hqh")
 
     def _head(self, epoch=None, producer=None, name=None):
-        return (string(name or self.name)
-                + struct.pack(">qh", producer or self.id, self.epoch if epoch is None else epoch))
+        return string(name or self.name) + struct.pack(
+            ">qh", producer or self.id, self.epoch if epoch is None else epoch
+        )
 
     def add(self, topic, *partitions, version=0, **who):
         """Adds partitions to the transaction. Returns the error code of each partition."""
@@ -44,9 +54,15 @@ class Producer:
         return self.connection.ask(ADD_OFFSETS, version, self._head(**who) + string(group)).take("ih")[1]
 
     def commit_offset(self, group, topic, offset, **who):
-        body = (string(who.pop("name", self.name)) + string(group)
-                + struct.pack(">qh", who.get("producer", self.id), who.get("epoch", self.epoch))
-                + struct.pack(">i", 1) + string(topic) + struct.pack(">iiq", 1, 0, offset) + string(""))
+        body = (
+            string(who.pop("name", self.name))
+            + string(group)
+            + struct.pack(">qh", who.get("producer", self.id), who.get("epoch", self.epoch))
+            + struct.pack(">i", 1)
+            + string(topic)
+            + struct.pack(">iiq", 1, 0, offset)
+            + string("")
+        )
         reader = self.connection.ask(COMMIT_OFFSETS, 0, body)
         reader.take("ii")
         reader.string()
@@ -102,8 +118,12 @@ def test_batches_of_an_older_epoch_are_refused(producer):
 @pytest.mark.parametrize("version, fenced", ((0, INVALID_EPOCH), (2, FENCED)))
 def test_fenced_and_unknown_producers_are_refused(producer, version, fenced):
     topic, one = producer
-    for who, error in (({"epoch": one.epoch + 7}, fenced), ({"epoch": -1}, fenced),
-                       ({"producer": one.id + 1000}, UNKNOWN_MAPPING), ({"name": "nobody"}, UNKNOWN_MAPPING)):
+    for who, error in (
+        ({"epoch": one.epoch + 7}, fenced),
+        ({"epoch": -1}, fenced),
+        ({"producer": one.id + 1000}, UNKNOWN_MAPPING),
+        ({"name": "nobody"}, UNKNOWN_MAPPING),
+    ):
         assert one.add(topic, 0, 1, version=version, **who) == {0: error, 1: error}
         assert one.add_group("g", version=version, **who) == error
         assert one.end(True, version=version, **who) == error
@@ -154,8 +174,10 @@ def test_administrators_see_open_transactions(cluster, producer):
     admin = KafkaAdminClient(bootstrap_servers=cluster.bootstrap)
     one.add(topic, 0, 1)
     assert one.connection.produce(topic, 1, one.batch(b"a", b"b"))[0] == NONE
-    listed = {node: [entry.transactional_id for entry in entries]
-              for node, entries in admin.list_transactions(state_filters=["Ongoing"]).items()}
+    listed = {
+        node: [entry.transactional_id for entry in entries]
+        for node, entries in admin.list_transactions(state_filters=["Ongoing"]).items()
+    }
     assert sum(one.name in names for names in listed.values()) == 1, listed
     assert one.name not in str(admin.list_transactions(state_filters=["Empty"]))
     assert one.name in str(admin.list_transactions(producer_id_filters=[one.id]))

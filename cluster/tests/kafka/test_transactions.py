@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import KafkaException, TopicPartition
 from kafka import KafkaAdminClient
 
-from nodes import wait_until
+from holdfast_cluster.waiting import wait_until
 
 SECONDS = 60
 PARTITIONS = 3
@@ -18,6 +18,7 @@ PARTITIONS = 3
 
 class Confluent:
     """librdkafka."""
+
     name = "confluent-kafka"
 
     def write(self, bootstrap, topic, name, transactions):
@@ -33,9 +34,16 @@ class Confluent:
 
     def read(self, bootstrap, topic, isolation, count):
         """Reads each partition to its end, and at least `count` records. Returns their (partition, offset, value)."""
-        consumer = confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": "reader", "check.crcs": True,
-                                             "enable.auto.commit": False, "enable.partition.eof": True,
-                                             "isolation.level": isolation})
+        consumer = confluent_kafka.Consumer(
+            {
+                "bootstrap.servers": bootstrap,
+                "group.id": "reader",
+                "check.crcs": True,
+                "enable.auto.commit": False,
+                "enable.partition.eof": True,
+                "isolation.level": isolation,
+            }
+        )
         consumer.assign([TopicPartition(topic, p, confluent_kafka.OFFSET_BEGINNING) for p in range(PARTITIONS)])
         found, ended, deadline = [], set(), time.monotonic() + SECONDS
         while (len(found) < count or len(ended) < PARTITIONS) and time.monotonic() < deadline:
@@ -64,8 +72,14 @@ class KafkaPython:
         producer.close(timeout=SECONDS)
 
     def read(self, bootstrap, topic, isolation, count):
-        consumer = kafka.KafkaConsumer(bootstrap_servers=bootstrap, group_id=None, enable_auto_commit=False,
-                                       auto_offset_reset="earliest", check_crcs=True, isolation_level=isolation)
+        consumer = kafka.KafkaConsumer(
+            bootstrap_servers=bootstrap,
+            group_id=None,
+            enable_auto_commit=False,
+            auto_offset_reset="earliest",
+            check_crcs=True,
+            isolation_level=isolation,
+        )
         parts = [kafka.TopicPartition(topic, p) for p in range(PARTITIONS)]
         consumer.assign(parts)
         consumer.seek_to_beginning(*parts)
@@ -98,9 +112,14 @@ class Aiokafka:
 
     def read(self, bootstrap, topic, isolation, count):
         async def run():
-            consumer = aiokafka.AIOKafkaConsumer(bootstrap_servers=bootstrap, group_id=None, check_crcs=True,
-                                                 enable_auto_commit=False, auto_offset_reset="earliest",
-                                                 isolation_level=isolation)
+            consumer = aiokafka.AIOKafkaConsumer(
+                bootstrap_servers=bootstrap,
+                group_id=None,
+                check_crcs=True,
+                enable_auto_commit=False,
+                auto_offset_reset="earliest",
+                isolation_level=isolation,
+            )
             await consumer.start()
             try:
                 parts = [aiokafka.TopicPartition(topic, p) for p in range(PARTITIONS)]
@@ -183,8 +202,14 @@ def test_offsets_are_committed_with_the_transaction(cluster, topic):
     for number in range(10):
         plain.produce(source, b"%d" % number)
     plain.flush(SECONDS)
-    consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group,
-                                         "auto.offset.reset": "earliest", "enable.auto.commit": False})
+    consumer = confluent_kafka.Consumer(
+        {
+            "bootstrap.servers": cluster.bootstrap,
+            "group.id": group,
+            "auto.offset.reset": "earliest",
+            "enable.auto.commit": False,
+        }
+    )
     consumer.subscribe([source])
     read, deadline = [], time.monotonic() + SECONDS
     while len(read) < 10 and time.monotonic() < deadline:
@@ -195,8 +220,9 @@ def test_offsets_are_committed_with_the_transaction(cluster, topic):
         producer.begin_transaction()
         for message in read[:count]:
             producer.produce(target, message.value(), partition=0)
-        producer.send_offsets_to_transaction([TopicPartition(source, 0, count)], consumer.consumer_group_metadata(),
-                                             SECONDS)
+        producer.send_offsets_to_transaction(
+            [TopicPartition(source, 0, count)], consumer.consumer_group_metadata(), SECONDS
+        )
         (producer.commit_transaction if commits else producer.abort_transaction)(SECONDS)
         assert committed_offset(cluster, group, source) == expected
     consumer.close()
@@ -261,8 +287,9 @@ def test_a_new_incarnation_fences_the_old_one(cluster, topic):
 @pytest.mark.slow
 def test_a_transaction_that_takes_too_long_is_aborted(cluster, topic):
     name = topic(PARTITIONS)
-    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": f"late-{name}",
-                                         "transaction.timeout.ms": 1500})
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": cluster.bootstrap, "transactional.id": f"late-{name}", "transaction.timeout.ms": 1500}
+    )
     producer.init_transactions(SECONDS)
     producer.begin_transaction()
     producer.produce(name, b"too late", partition=1)

@@ -8,20 +8,31 @@ import confluent_kafka
 import pika
 import pytest
 
-import remoting
-import wire
-from api_client import Api
-from clusters import delete_checked, follower, kafka_ports, wait_applied
-from commands import holdfast
-from keys import admin_token
-from nodes import ephemeral_cluster, require_binary, wait_until
-from port_blocks import next_offset
+from holdfast_cluster import remoting, wire
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.clusters import delete_checked, kafka_ports, wait_applied
+from holdfast_cluster.testing.commands import command
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
 
 # These tests raise alarms, so they share a cluster of their own.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("accounts")]
 DELETE_RECORDS = 21
-PARTS = ("done", "waiting", "inFlight", "retrying", "deadPending", "waitingForRoom", "dead", "dropped", "missed",
-         "skipped", "unverified", "autoAcked")
+PARTS = (
+    "done",
+    "waiting",
+    "inFlight",
+    "retrying",
+    "deadPending",
+    "waitingForRoom",
+    "dead",
+    "dropped",
+    "missed",
+    "skipped",
+    "unverified",
+    "autoAcked",
+)
 
 
 @pytest.fixture(scope="module")
@@ -30,11 +41,6 @@ def cluster():
     cluster = ephemeral_cluster("test-accounts", next_offset(), require_binary(), serve_options=options)
     yield cluster
     delete_checked(cluster)
-
-
-@pytest.fixture
-def api(cluster):
-    return Api(follower(cluster), admin_token(cluster))
 
 
 def account(api, kind, name, **expected):
@@ -46,6 +52,7 @@ def account(api, kind, name, **expected):
 
 def wait_for_alarms(api, expected):
     """`expected` has the codes of all alarms about some queues and groups, by name."""
+
     def codes(overview):
         return {name: [one["code"] for one in overview["alarms"] if name in one["text"]] for name in expected}
 
@@ -61,10 +68,6 @@ def series(cluster, name):
 
 def produce(cluster, name, count):
     assert wire.produce_to_leader(kafka_ports(cluster), name, 0, wire.batch([b"x"] * count))[0] == 0
-
-
-def command(cluster, *words):
-    return holdfast(cluster, *words, "--bootstrap", cluster.bootstrap)
 
 
 def test_losses_are_counted_outlast_the_leader_and_their_alarms_end(cluster, api, amqp, topic):
@@ -88,8 +91,16 @@ def test_losses_are_counted_outlast_the_leader_and_their_alarms_end(cluster, api
     account(api, "queue", failing, dead=12)
     cluster.change("transfer", "--to", api.node.number)
 
-    wait_for_alarms(api, {full: ["queue-refuses"], stale: ["queue-drops"], failing: ["most-messages-fail"],
-                          group: ["group-messages-deleted"], delaying: []})
+    wait_for_alarms(
+        api,
+        {
+            full: ["queue-refuses"],
+            stale: ["queue-drops"],
+            failing: ["most-messages-fail"],
+            group: ["group-messages-deleted"],
+            delaying: [],
+        },
+    )
     account(api, "group", group, state="missed", stored=1000, done=10, missed=990)
     assert account(api, "queue", full, state="refuses", waiting=5, refused=7)["blocker"]["kind"] == "full"
     account(api, "queue", stale, stored=12, drops={"expired": 12})

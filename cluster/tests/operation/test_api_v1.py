@@ -1,10 +1,7 @@
 """/api/v1/ on real data. `Api` checks each answer against the OpenAPI file. Most requests go to a follower."""
 
-import base64
-import gzip
 import json
 import re
-import struct
 import time
 import uuid
 from pathlib import Path
@@ -13,55 +10,26 @@ import confluent_kafka
 import pika
 import pytest
 
-from amqp_client import Client, Consumer, bodies
-from api_client import Api
-from clients import CODECS, SECONDS, Confluent, records
-from clusters import follower, kafka_ports
-from commands import holdfast, run
-from keys import admin_token, key_file
-from nodes import wait_until
-from wire import NO_ERROR, Connection, batch, crc32c, produce_to_leader, varint
-
-
-@pytest.fixture
-def api(cluster):
-    return Api(follower(cluster), admin_token(cluster))
+from holdfast_cluster.keys import admin_token, key_file
+from holdfast_cluster.testing.amqp_client import Client, Consumer, bodies
+from holdfast_cluster.testing.api_client import Api, values, walk
+from holdfast_cluster.testing.clients import SECONDS
+from holdfast_cluster.testing.clusters import follower
+from holdfast_cluster.testing.commands import holdfast, run
+from holdfast_cluster.testing.topics import write_batch
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, batch
 
 
 @pytest.fixture
 def tool(cluster):
     """Function that runs a command with --json."""
+
     def ask(*words):
         place = ("--bootstrap", cluster.bootstrap) if words[0] in ("topic", "group") else ("--admin", cluster.admin)
         return json.loads(holdfast(cluster, *words, "--json", *place))
 
     return ask
-
-
-def write(cluster, topic, partition, records):
-    assert produce_to_leader(kafka_ports(cluster), topic, partition, records)[0] == NO_ERROR
-
-
-def values(answer):
-    return [message["value"]["data"] for message in answer["messages"]]
-
-
-def stored(api, topic, count):
-    """Waits until the node of `api` has applied this many offsets of the topic."""
-    api.until(lambda answer: sum(one["end"] for one in answer["partitions"]) == count, "/messages", topic=topic)
-
-
-def walk(api, **parameters):
-    """All messages of a search, page by page."""
-    found = []
-    given, taken = ("from_", "before") if parameters.get("order") == "oldest" else ("before", "from")
-    while True:
-        answer = api("/messages", **parameters)
-        found += answer["messages"]
-        if not answer["more"]:
-            return found
-        assert parameters.get(given) != answer[taken], "the search makes no progress"
-        parameters[given] = answer[taken]
 
 
 def test_the_description_names_exactly_the_routes_and_each_has_a_test(api):
@@ -70,18 +38,27 @@ def test_the_description_names_exactly_the_routes_and_each_has_a_test(api):
     assert status == 404 and served == sorted(api.description["paths"])
     own = Path(__file__)
     source = own.read_text() + (own.parents[1] / "rocketmq" / "test_rocketmq_operation.py").read_text()
-    for name in ("amqp/test_definitions.py", "amqp/test_policies.py", "operation/test_page_amqp.py",
-                 "operation/test_share_operation.py", "operation/test_nightly_backups.py",
-                 "operation/test_restore_topic.py", "operation/test_retention_and_transactions.py",
-                 "operation/test_doctor.py", "security/test_logins_and_audit.py"):
+    for name in (
+        "amqp/test_definitions.py",
+        "amqp/test_policies.py",
+        "operation/test_api_messages.py",
+        "operation/test_page_amqp.py",
+        "operation/test_share_operation.py",
+        "operation/test_nightly_backups.py",
+        "operation/test_restore_topic.py",
+        "operation/test_retention_and_transactions.py",
+        "operation/test_doctor.py",
+        "security/test_logins_and_audit.py",
+    ):
         source += (own.parents[1] / name).read_text()
     assert not [path for path in served if not re.search(rf'(api\(|, )"{path}"', source)]
 
 
 def test_channels_are_listed_and_a_connection_of_another_node_is_closed(api):
     other, name = next(node for node in api.node.cluster.nodes if node is not api.node), uuid.uuid4().hex
-    channel = pika.BlockingConnection(pika.ConnectionParameters(
-        other.host, other.amqp_port, client_properties={"connection_name": name})).channel()
+    channel = pika.BlockingConnection(
+        pika.ConnectionParameters(other.host, other.amqp_port, client_properties={"connection_name": name})
+    ).channel()
     channel.queue_declare(name, exclusive=True)
     channel.basic_qos(prefetch_count=7)
     channel.basic_publish("", name, b"held")
@@ -169,8 +146,15 @@ def test_the_paths_without_a_version_are_gone(api):
         assert status == 404 and "/api/v1/" in api.fits(json.loads(body), "Problem")["error"]
 
 
-@pytest.mark.parametrize("wrong", [{"token": "read"}, {"token": "root", "messages": True},
-                                   {"token": "read", "messages": 1}, {"token": "read", "messages": True, "more": 1}])
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"token": "read"},
+        {"token": "root", "messages": True},
+        {"token": "read", "messages": 1},
+        {"token": "read", "messages": True, "more": 1},
+    ],
+)
 def test_the_check_of_answers_rejects_wrong_ones(api, wrong):
     with pytest.raises(AssertionError):
         api.fits(wrong, "Access")
@@ -193,11 +177,16 @@ def test_the_overview_shows_all_nodes_and_counts_traffic(api, cluster, topic, to
     assert (first["leader"], first["node"], first["servedBy"], first["alarms"]) == (leader, leader, api.node.number, [])
     assert [(node["id"], node["role"] == "leader") for node in first["nodes"]] == [(n, n == leader) for n in (1, 2, 3)]
     assert first["leaderSince"] <= first["time"] and first["counts"]["topics"] >= 1
-    write(cluster, name, 0, batch([b"1", b"2", b"3"]))
+    write_batch(cluster, name, 0, batch([b"1", b"2", b"3"]))
     with Connection(cluster.leader().kafka_port) as connection:
         connection.fetch(name, 0, 1)
-    later = api.until(lambda answer: answer["traffic"]["messagesOut"] >= first["traffic"]["messagesOut"] + 2
-                      and answer["traffic"]["messagesIn"] >= first["traffic"]["messagesIn"] + 3, "/overview")
+    later = api.until(
+        lambda answer: (
+            answer["traffic"]["messagesOut"] >= first["traffic"]["messagesOut"] + 2
+            and answer["traffic"]["messagesIn"] >= first["traffic"]["messagesIn"] + 3
+        ),
+        "/overview",
+    )
     assert later["commits"]["count"] > first["commits"]["count"]
     size = len(batch([b"1", b"2", b"3"]))
     counts = {"messagesIn": 3, "bytesIn": size, "messagesOut": 2, "bytesOut": size}
@@ -249,126 +238,16 @@ def test_topics_are_created_listed_changed_and_deleted(api, tool):
 
 
 @pytest.mark.slow
-def test_messages_of_all_partitions_are_merged_by_time_and_paged_without_gaps(api, cluster, topic):
-    name, now = topic(3), int(time.time() * 1000) - 100_000
-    for number in range(20):
-        write(cluster, name, number % 7 % 2, batch([b"%d" % (2 * number), b"%d" % (2 * number + 1)],
-                                                   timestamp=now + number))
-    stored(api, name, 40)
-    expected = [str(number) for number in range(40)]
-    for limit in (1, 3, 50):
-        assert values({"messages": walk(api, topic=name, limit=limit)}) == expected[::-1]
-        assert values({"messages": walk(api, topic=name, limit=limit, order="oldest")}) == expected
-    assert values(api("/messages", topic=name, time=now + 17, order="oldest")) == expected[34:]
-    assert values(api("/messages", topic=name, partition=1, from_=1, before=3)) == ["6", "3"]
-    assert values(api("/messages", topic=name, time=now + 20)) == []
-
-    cursor = api("/messages", topic=name, limit=2)["before"]
-    assert values(api("/messages", topic=name, from_=cursor)) == []
-    api("/message/send", topic=name, partition=2, value="live")
-    assert values(api("/messages", topic=name, from_=cursor)) == ["live"]
-
-
-def test_messages_are_found_by_key_and_text_in_every_compression(api, cluster, topic):
-    name, pairs = topic(), records(200)
-    for codec in CODECS:
-        Confluent().write(cluster.bootstrap, name, pairs, codec)
-    stored(api, name, 1000)
-    found = walk(api, topic=name, key="key-9", order="oldest")
-    assert [one["value"]["data"].encode() for one in found] == [v for k, v in pairs if k == b"key-9"] * len(CODECS)
-    assert {one["compression"] for one in found} == set(CODECS)
-    assert [one["offset"] for one in walk(api, topic=name, contains="150 a broker")] == [950, 750, 550, 350, 150]
-
-
-def test_a_message_is_sent_shown_as_bytes_and_traced(api, cluster, topic):
-    name = topic(5)
-    sent = api("/message/send", topic=name, key="foobar", value="<i>é</i>" * 2000, headers={"a": "<b>"})
-    assert sent == {"topic": name, "partition": (-790_332_482 & 0x7FFFFFFF) % 5, "offset": 0}  # As Java's murmur2.
-    [message] = api("/messages", topic=name, maxBytes=4)["messages"]
-    assert message["value"] == {"size": 18_000, "cut": True, "encoding": "utf8", "data": "<i>"}
-    assert [(one["name"], one["value"]["data"]) for one in message["headers"]] == [("a", "<b>")]
-    data = base64.b64encode(b"\xff\0").decode()
-    api("/message/send", topic=name, partition=sent["partition"], key=data, value=None, encoding="base64")
-    message = api("/messages", topic=name)["messages"][0]
-    assert (message["key"], message["value"]) == ({"size": 2, "cut": False, "encoding": "base64", "data": data}, None)
-
-    trace = api.until(lambda answer: all(node["onDisk"] for node in answer["nodes"]), "/trace", **sent)
-    assert (trace["state"], trace["majority"], len(trace["nodes"])) == ("committed", 2, 3)
-    trace = api("/trace", **{**sent, "offset": 2})
-    assert (trace["state"], trace["index"], trace["nodes"][0]["onDisk"]) == ("absent", None, None)
-
-
-@pytest.mark.slow
-def test_transactions_are_marked_and_the_producer_leads_to_the_outcome(api, cluster, topic):
-    name = topic()
-    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name})
-    producer.init_transactions(SECONDS)
-    for end in (producer.commit_transaction, producer.abort_transaction, None):
-        producer.begin_transaction()
-        producer.produce(name, b"x")
-        assert producer.flush(SECONDS) == 0
-        if end:
-            end(SECONDS)
-    stored(api, name, 5)
-    found = api("/messages", topic=name, order="oldest")["messages"]
-    traced = [api("/trace", topic=name, offset=offset)["transaction"] for offset in range(5)]
-    producer.abort_transaction(SECONDS)
-    assert traced == ["committed", "marker", "aborted", "marker", "open"]
-    # Only a marker follows the last record.
-    stored(api, name, 6)
-    api("/group/reset-offsets", name=name, topic=name, to=5)
-    assert {"lag": 0, "lagMilliseconds": 0}.items() <= api("/group", name=name).items()
-    assert [(one["offset"], one["transaction"]) for one in found] == [(0, "committed"), (2, "aborted"), (4, "open")]
-    origin = found[0]["producer"]
-    outcome = api("/outcome", topic=name, partition=0, epoch=origin["epoch"], sequence=origin["sequence"],
-                  **{"producer-id": origin["id"]})
-    trace = api("/trace", topic=name, offset=0)
-    assert (outcome["outcome"], outcome["index"], outcome["term"]) == ("committed", trace["index"], trace["entryTerm"])
-
-
-def one_record_batch(body, attributes=0):
-    """A batch of one record whose bytes, or their compressed form, are `body`."""
-    tail = batch([b""], attributes=attributes)[21:61] + body
-    return struct.pack(">qiibI", 0, len(tail) + 9, -1, 2, crc32c(tail)) + tail
-
-
-@pytest.mark.slow
-def test_hostile_batches_are_skipped_or_cut(api, cluster, topic):
-    name = topic()
-    crowded = b"\0\0\0\1\2v" + varint(1_000_000) + b"\0\0" * 1_000_000
-    for body in (b"no gzip", gzip.compress(bytes(40 << 20)), gzip.compress(varint(len(crowded)) + crowded)):
-        write(cluster, name, 0, one_record_batch(body, attributes=1))
-    stored(api, name, 3)
-    answer = api("/messages", topic=name, order="oldest")
-    assert (answer["messages"], answer["unreadable"], answer["more"], answer["before"]) == ([], 2, True, "2")
-    [message] = api("/messages", topic=name, from_=2)["messages"]
-    assert (message["value"]["data"], message["headers"], message["headersCut"]) == ("v", [], True)
-    many = b"\0\0\0\1" + varint(50) + b"x" * 50 + varint(1000) + b"\0\0" * 1000
-    write(cluster, name, 0, one_record_batch(varint(len(many)) + many))
-    stored(api, name, 4)
-    assert [one["headersCut"] for one in api("/messages", topic=name, from_=3, contains="xx")["messages"]] == [True]
-    # The stored length of the value is the byte "d".
-    assert api("/messages", topic=name, from_=3, contains="d")["messages"] == []
-
-
-@pytest.mark.slow
-def test_a_key_is_found_among_many_partitions_and_a_queue_is_no_topic_to_delete(api, topic, amqp):
-    name = topic(100)
-    sent = api("/message/send", topic=name, key="b", value="v")
-    answer = api("/messages", topic=name, key="b")
-    assert sent["partition"] >= 64 and values(answer) == ["v"] and answer["partitionsLeftOut"] == 36
-    api("/topic/delete", 409, name=amqp.queue())
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 def test_a_group_shows_its_members_and_lag_and_is_reset(api, cluster, topic, tool, protocol):
     name, group, now = topic(2), f"<g> {uuid.uuid4().hex[:8]}", int(time.time() * 1000)
     for age in (900_000, 600_000, 300_000):
-        write(cluster, name, 0, batch([b"1", b"2"], timestamp=now - age))
+        write_batch(cluster, name, 0, batch([b"1", b"2"], timestamp=now - age))
     place = {"name": group, "topic": name}
-    assert [one["nextOffset"] for one in api("/group/reset-offsets", **place, to="latest", dryRun=True)["offsets"]] \
-        == [6, 0]
+    assert [one["nextOffset"] for one in api("/group/reset-offsets", **place, to="latest", dryRun=True)["offsets"]] == [
+        6,
+        0,
+    ]
     api("/group", 404, name=group)
     api("/group/reset-offsets", 400, **place, to=1)
     reset = api("/group/reset-offsets", **place, time=now - 700_000)["offsets"]
@@ -380,8 +259,15 @@ def test_a_group_shows_its_members_and_lag_and_is_reset(api, cluster, topic, too
     assert f'\nholdfast_group_topic_lag{{group="{group}",topic="{name}"}} 4\n' in metrics
     assert re.search(rf'\nholdfast_group_topic_lag_seconds{{group="{group}",topic="{name}"}} [678]\d\d\n', metrics)
 
-    consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "client.id": name,
-                                         "group.protocol": protocol, "enable.auto.commit": False})
+    consumer = confluent_kafka.Consumer(
+        {
+            "bootstrap.servers": cluster.bootstrap,
+            "group.id": group,
+            "client.id": name,
+            "group.protocol": protocol,
+            "enable.auto.commit": False,
+        }
+    )
     try:
         consumer.subscribe([name])
         wait_until(lambda: consumer.poll(0.1), SECONDS, "the first record")
@@ -393,16 +279,24 @@ def test_a_group_shows_its_members_and_lag_and_is_reset(api, cluster, topic, too
         [listed] = [one for one in tool("group", "list") if one["name"] == group]
         assert api.fits(listed, "GroupListing").items() <= api("/groups", search=group)["groups"][0].items()
         clients = api.until(lambda answer: not answer["missing"], "/connections", search=name)["connections"]
-        assert any(one["node"] == cluster.leader().number and one["protocol"] == "kafka" and one["client"] == name
-                   and one["bytesIn"] > 0 and one["bytesOut"] > 0 for one in clients), clients
+        assert any(
+            one["node"] == cluster.leader().number
+            and one["protocol"] == "kafka"
+            and one["client"] == name
+            and one["bytesIn"] > 0
+            and one["bytesOut"] > 0
+            for one in clients
+        ), clients
         for is_dry in (True, False):
             assert "has members" in api("/group/reset-offsets", 409, **place, to="earliest", dryRun=is_dry)["error"]
         api("/group/delete", 409, name=group)
     finally:
         consumer.close()
     api.until(lambda answer: answer["state"] == "Empty", "/group", name=group)
-    assert tool("group", "reset-offsets", group, "--topic", name, "--to", "earliest") \
+    assert (
+        tool("group", "reset-offsets", group, "--topic", name, "--to", "earliest")
         == api("/group/reset-offsets", **place, to="earliest")["offsets"]
+    )
     api("/group/delete", name=group)
     api("/group/delete", 404, name=group)
 
@@ -416,8 +310,11 @@ def test_a_queue_shows_its_messages_and_dead_letters_and_keeps_them(api, amqp, t
     held, rejected = amqp.take(name), amqp.take(name)
     amqp.channel.basic_reject(rejected.tag, requeue=False)
     answer = api.until(lambda answer: values(answer) == ["4", "3", "1"], "/messages", topic=name)
-    assert answer["messages"][1]["amqp"] == {"exchange": "amq.topic", "routingKey": "order.new",
-                                             "properties": {"contentType": "text/plain", "headers": {"n": 5}}}
+    assert answer["messages"][1]["amqp"] == {
+        "exchange": "amq.topic",
+        "routingKey": "order.new",
+        "properties": {"contentType": "text/plain", "headers": {"n": 5}},
+    }
     [letter] = api("/messages", topic=dead)["messages"]
     assert {"queue": name, "reason": "rejected", "exchange": "amq.topic", "count": 1}.items() <= letter["death"].items()
     assert [api("/trace", topic=name, offset=offset)["settled"] for offset in (0, 1)] == [False, True]
@@ -439,8 +336,10 @@ def test_a_queue_shows_its_messages_and_dead_letters_and_keeps_them(api, amqp, t
 
 def test_amqp_clients_are_shown_with_their_node_and_their_exclusive_queues(api):
     label = f"<app> {uuid.uuid4().hex[:8]}"
-    with Client(api.node.amqp_port, client_properties={"connection_name": label}) as client, \
-            Client(api.node.amqp_port, client_properties={"connection_name": label}):
+    with (
+        Client(api.node.amqp_port, client_properties={"connection_name": label}) as client,
+        Client(api.node.amqp_port, client_properties={"connection_name": label}),
+    ):
         name = client.bound_queue("amq.direct", "k", exclusive=True)
         tag = Consumer(client, name).tag
         [row] = api.until(lambda answer: not answer["missing"], "/connections", search=label)["connections"]
@@ -463,8 +362,17 @@ def test_bad_requests_are_refused_with_a_reason(api, topic):
             bad = ["[", "[]", b"\xff", '{"colour": "red"}'] + (["{}"] if "required" in schema else [])
             assert {api.exchange(right, "/api/v1" + path, body, **headers)[0] for body in bad} == {400}, path
             assert Api(api.node).exchange(right, "/api/v1" + path, "{}")[0] == 401
-    for wrong in ({"limit": 0}, {"limit": 201}, {"maxBytes": 1 << 20}, {"from_": "1,2"}, {"before": "-1"},
-                  {"time": "x"}, {"from_": 2**63}, {"order": "any"}, {"colour": "red"}):
+    for wrong in (
+        {"limit": 0},
+        {"limit": 201},
+        {"maxBytes": 1 << 20},
+        {"from_": "1,2"},
+        {"before": "-1"},
+        {"time": "x"},
+        {"from_": 2**63},
+        {"order": "any"},
+        {"colour": "red"},
+    ):
         assert f"'{next(iter(wrong)).rstrip('_')}'" in api("/messages", 400, topic=name, **wrong)["error"]
     assert api("/messages", topic=name, from_=2**63 - 1, time=2**63 - 1)["messages"] == []
     assert api("/trace", topic=name, offset=2**63 - 1)["state"] == "absent"
@@ -487,15 +395,32 @@ def test_content_needs_a_token_unless_the_caller_could_read_it_as_a_client(clust
 @pytest.mark.slow
 def test_a_guarded_cluster_with_old_segments_loses_one_node_and_then_its_leader(new_cluster):
     small = ("--segment-bytes", str(1 << 20))
-    cluster = new_cluster(format_options=small, serve_options=(
-        *small, "--max-request-bytes", str(1 << 20), "--cache-bytes", "0", "--authorization", "true",
-        "--metrics-max-topics", "1"))
+    cluster = new_cluster(
+        format_options=small,
+        serve_options=(
+            *small,
+            "--max-request-bytes",
+            str(1 << 20),
+            "--cache-bytes",
+            "0",
+            "--authorization",
+            "true",
+            "--metrics-max-topics",
+            "1",
+        ),
+    )
     target = follower(cluster)
     api, stranger = Api(target, admin_token(cluster)), Api(target)
-    reader, monitor = (Api(target, run("token", "--key-file", key_file(cluster), scope)[1].strip())
-                       for scope in ("--read-messages", "--read-only"))
-    assert [one("/access")["token"] for one in (api, reader, monitor, stranger)] \
-        == ["admin", "messages", "read", "none"]
+    reader, monitor = (
+        Api(target, run("token", "--key-file", key_file(cluster), scope)[1].strip())
+        for scope in ("--read-messages", "--read-only")
+    )
+    assert [one("/access")["token"] for one in (api, reader, monitor, stranger)] == [
+        "admin",
+        "messages",
+        "read",
+        "none",
+    ]
     assert Api(target, "admin-0")("/access", 401)["code"] == "wrong-token"
     api("/topic/create", name="old")
     api("/topic/create", name="strict", settings={"min.insync.replicas": "3"})
@@ -518,8 +443,10 @@ def test_a_guarded_cluster_with_old_segments_loses_one_node_and_then_its_leader(
     first, second = (node for node in cluster.nodes if node is not target)
     first.kill()
     overview = api.until(lambda answer: len(answer["alarms"]) == 2, "/overview")
-    assert [(one["level"], one["code"], one["node"]) for one in overview["alarms"]] \
-        == [("red", "too-few-copies", None), ("yellow", "node-down", first.number)]
+    assert [(one["level"], one["code"], one["node"]) for one in overview["alarms"]] == [
+        ("red", "too-few-copies", None),
+        ("yellow", "node-down", first.number),
+    ]
     api("/topic/delete", name="strict")
     assert api("/overview")["health"] == "yellow" and api("/connections")["missing"] == [first.number]
     trace = api("/trace", **api("/message/send", topic="old", value="last"))
@@ -529,7 +456,10 @@ def test_a_guarded_cluster_with_old_segments_loses_one_node_and_then_its_leader(
     overview = api.until(lambda answer: answer["leader"] is None, "/overview")
     assert (overview["health"], overview["alarms"][0]["code"], overview["fromLeader"]) == ("red", "no-leader", False)
     assert [(one["name"], one["records"]) for one in api("/topics")["topics"]] == [("old", 41)]
-    assert (api("/queue", name="jobs")["ready"], api("/queues")["messages"], api("/groups")["groups"][0]["lag"]) \
-        == (1, 1, 41)
+    assert (api("/queue", name="jobs")["ready"], api("/queues")["messages"], api("/groups")["groups"][0]["lag"]) == (
+        1,
+        1,
+        41,
+    )
     assert values(api("/messages", topic="old", limit=1)) == ["last"]
     assert api("/topic/create", 503, name="new")["code"] == "no-leader"

@@ -10,31 +10,24 @@ import subprocess
 import confluent_kafka
 import pytest
 
-from amqp_client import Client, bodies
-from backups import SEGMENTS, SMALL, cluster_id, damage, restore, restored
-from clients import Kcat
-from commands import holdfast
-from keys import keyed_environment
-from nodes import wait_until
-from wire import Connection, batch, crc32c, create_topic, produce_to_leader
-
-
-def ports(cluster):
-    return [node.kafka_port for node in cluster.running()]
-
-
-def write(cluster, count, size=10):
-    """Writes `count` log entries to the topic t, and returns their values."""
-    value = b"v" * size
-    records = batch([value])
-    for _ in range(count):
-        assert produce_to_leader(ports(cluster), "t", 0, records)[0] == 0
-    return [value] * count
-
-
-def read(cluster, topic="t"):
-    """Values of all committed records."""
-    return [value for _, _, _, value in Kcat().read(cluster.leader().bootstrap, topic, 1, None)]
+from holdfast_cluster.keys import keyed_environment
+from holdfast_cluster.testing.amqp_client import Client, bodies
+from holdfast_cluster.testing.backups import (
+    SEGMENTS,
+    SMALL,
+    begin,
+    cluster_id,
+    damage,
+    read,
+    restore,
+    restored,
+    transactional,
+    write,
+)
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, batch, crc32c, create_topic, produce_to_leader
 
 
 def producer_id(cluster):
@@ -44,37 +37,24 @@ def producer_id(cluster):
     return number
 
 
-def transactional(cluster):
-    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "payer"})
-    producer.list_topics("paid", 30)
-    producer.init_transactions(30)
-    return producer
-
-
-def begin(producer, value):
-    producer.begin_transaction()
-    producer.produce("paid", value)
-    assert producer.flush(30) == 0
-
-
 @pytest.fixture
 def single(new_cluster):
     cluster = new_cluster(nodes=1, **SMALL)
-    create_topic(ports(cluster), "t", 1)
+    create_topic(kafka_ports(cluster), "t", 1)
     return cluster
 
 
 @pytest.fixture
 def three(new_cluster):
     cluster = new_cluster(**SMALL)
-    create_topic(ports(cluster), "t", 1)
+    create_topic(kafka_ports(cluster), "t", 1)
     return cluster
 
 
 @pytest.mark.slow
 def test_a_restored_cluster_has_everything_and_goes_on(single, new_cluster, scratch):
     values = write(single, 60, 50_000)
-    create_topic(ports(single), "paid", 1)
+    create_topic(kafka_ports(single), "paid", 1)
     producer = transactional(single)
     begin(producer, b"committed")
     producer.commit_transaction(30)
@@ -82,8 +62,19 @@ def test_a_restored_cluster_has_everything_and_goes_on(single, new_cluster, scra
     producer.abort_transaction(30)
     begin(producer, b"open")
     holdfast(single, "user", "set", "alice", "--bootstrap", single.bootstrap, given="secret\n")
-    holdfast(single, "group", "reset-offsets", "readers", "--topic", "t", "--to", 17, "--create",
-             "--bootstrap", single.bootstrap)
+    holdfast(
+        single,
+        "group",
+        "reset-offsets",
+        "readers",
+        "--topic",
+        "t",
+        "--to",
+        17,
+        "--create",
+        "--bootstrap",
+        single.bootstrap,
+    )
     with Client(single.leader().amqp_port) as client:
         queue = client.bound_queue("amq.topic", "job.#")
         client.publish(queue, b"held", b"acked", b"ready")
@@ -229,7 +220,7 @@ def test_restored_messages_expire_only_on_the_operators_word(single, new_cluster
 def test_a_single_node_names_damaged_records_and_can_give_them_up(single):
     node = single.nodes[0]
     for value in (b"before", b"to be damaged", b"after"):
-        assert produce_to_leader(ports(single), "t", 0, batch([value]))[0] == 0
+        assert produce_to_leader(kafka_ports(single), "t", 0, batch([value]))[0] == 0
     assert node.stop() == 0
     damage(node.data, b"to be damaged")
     node.start()
@@ -264,7 +255,7 @@ def test_half_a_committed_transaction_is_restored_only_on_demand(single, scratch
 @pytest.mark.slow
 def test_the_best_survivor_becomes_a_cluster_that_grows_again(new_cluster, scratch):
     cluster = new_cluster(nodes=4, **SMALL)
-    create_topic(ports(cluster), "t", 1)
+    create_topic(kafka_ports(cluster), "t", 1)
     values = write(cluster, 30, 50_000)
     leader = cluster.leader()
     behind, best, lost = (node for node in cluster.nodes if node is not leader)
@@ -294,8 +285,9 @@ def test_the_best_survivor_becomes_a_cluster_that_grows_again(new_cluster, scrat
     best.start()
     leader.start()
     cluster.wait_ready(nodes=[best])
-    cluster.change("add", "--learner", "--node", leader.number, "--peer", f"{leader.host}:{leader.peer_port}",
-                   via=[best])
+    cluster.change(
+        "add", "--learner", "--node", leader.number, "--peer", f"{leader.host}:{leader.peer_port}", via=[best]
+    )
     wait_until(lambda: "different cluster ids" in best.log.read_text() + leader.log.read_text(), 30, "the refusal")
     assert [(other["connected"], other["matched"]) for other in best.status()["followers"]] == [(False, 0)]
     values += write(cluster, 1, 5)

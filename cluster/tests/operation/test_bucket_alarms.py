@@ -2,13 +2,13 @@
 
 import pytest
 
-from api_client import Api
-from browser import chromium
-from clusters import metric
-from commands import holdfast
-from keys import admin_token
-from nodes import wait_until
-from page_tab import Tab
+from holdfast_cluster.browser import chromium
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import metric
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.page_tab import Tab
+from holdfast_cluster.waiting import wait_until
 
 
 def codes(overview):
@@ -17,8 +17,9 @@ def codes(overview):
 
 @pytest.mark.slow
 def test_a_refusing_bucket_is_an_alarm_until_the_upload_has_caught_up(new_cluster, bucket):
-    cluster = new_cluster(serve_options=(*bucket.serve_options, "--backup-upload-interval-ms=100",
-                                         "--backup-alarm-age-ms=2000"))
+    cluster = new_cluster(
+        serve_options=(*bucket.serve_options, "--backup-upload-interval-ms=100", "--backup-alarm-age-ms=2000")
+    )
     leader = cluster.leader()
     api = Api(leader, admin_token(cluster))
     api.until(lambda overview: overview["backup"]["continuous"]["bases"] == 1, "/overview")
@@ -36,8 +37,11 @@ def test_a_refusing_bucket_is_an_alarm_until_the_upload_has_caught_up(new_cluste
 
     bucket.proxy.heal()
     api.until(lambda overview: not codes(overview) & {"backup-behind", "bucket-fails", "backup-broken"}, "/overview")
-    wait_until(lambda: all(metric(node, "holdfast_backup_age_seconds") == 0 for node in cluster.nodes), 30,
-               "the backup to catch up")
+    wait_until(
+        lambda: all(metric(node, "holdfast_backup_age_seconds") == 0 for node in cluster.nodes),
+        30,
+        "the backup to catch up",
+    )
     with chromium() as browser:
         tab = Tab(browser)
         tab.open(leader)

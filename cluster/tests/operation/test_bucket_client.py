@@ -12,13 +12,15 @@ from urllib.parse import parse_qs
 
 import pytest
 
-from buckets import KEY_ID, SECRET, Answer, Proxy, Service, error, write_key
-from certificates import make_certificates
-from clusters import kafka_ports
-from commands import run
-from nodes import ClusterError, wait_until
-from planted.main import BUILD, build
-from wire import batch, create_topic, produce_to_leader
+from holdfast_cluster.certificates import make_certificates
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.planted.main import BUILD, build
+from holdfast_cluster.seaweedfs import KEY_ID, SECRET
+from holdfast_cluster.testing.buckets import Answer, Proxy, Service, error, write_key
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import batch, create_topic, produce_to_leader
 
 pytestmark = pytest.mark.slow
 
@@ -36,8 +38,16 @@ def flags(settings):
 def failure(bucket, scratch, changes=None):
     """The output of a restore. It always fails, because the bucket has no backup."""
     settings = bucket.settings | (changes or {})
-    code, out, err = run("restore", "--from", settings.pop("object-store"), "--data", scratch / "data", "--node-id=1",
-                         "--peers=1=127.0.0.1:7001", *flags(settings))
+    code, out, err = run(
+        "restore",
+        "--from",
+        settings.pop("object-store"),
+        "--data",
+        scratch / "data",
+        "--node-id=1",
+        "--peers=1=127.0.0.1:7001",
+        *flags(settings),
+    )
     assert code == 1 and SECRET not in out + err, out + err
     return err
 
@@ -63,7 +73,7 @@ def keys(proxy):
 
 
 def assert_hidden(cluster, *secrets):
-    node, = cluster.nodes
+    (node,) = cluster.nodes
     shown = node.log.read_bytes() + json.dumps(node.status()).encode()
     assert [secret for secret in secrets if secret.encode() in shown] == []
 
@@ -169,17 +179,24 @@ def check_renewal(new_cluster, bucket, scratch, monkeypatch, kind):
         token_file.write_text(f"identity-{number + 1}\n")
         if number > 1:
             released.wait()
-        key = {"AccessKeyId": f"KEY{number}", "SecretAccessKey": "temporary-secret",
-               "SessionToken" if body else "Token": "session-token",
-               "Expiration": f"{datetime.now(UTC) + timedelta(seconds=12):%Y-%m-%dT%H:%M:%S.%fZ}"}
+        key = {
+            "AccessKeyId": f"KEY{number}",
+            "SecretAccessKey": "temporary-secret",
+            "SessionToken" if body else "Token": "session-token",
+            "Expiration": f"{datetime.now(UTC) + timedelta(seconds=12):%Y-%m-%dT%H:%M:%S.%fZ}",
+        }
         xml = "".join(f"<{name}>{value}</{name}>" for name, value in key.items())
         return Answer(200, (xml if body else json.dumps(key)).encode())
 
     token_file.write_text("identity-1\n")
     with closing(Service(give)) as service:
-        variables = {"sts": {"WEB_IDENTITY_TOKEN_FILE": token_file, "ROLE_ARN": "r", "ENDPOINT_URL_STS": service.url},
-                     "container": {"CONTAINER_CREDENTIALS_FULL_URI": f"{service.url}/v1/credentials",
-                                   "CONTAINER_AUTHORIZATION_TOKEN_FILE": token_file}}
+        variables = {
+            "sts": {"WEB_IDENTITY_TOKEN_FILE": token_file, "ROLE_ARN": "r", "ENDPOINT_URL_STS": service.url},
+            "container": {
+                "CONTAINER_CREDENTIALS_FULL_URI": f"{service.url}/v1/credentials",
+                "CONTAINER_AUTHORIZATION_TOKEN_FILE": token_file,
+            },
+        }
         for name, value in variables[kind].items():
             monkeypatch.setenv(f"AWS_{name}", str(value))
         try:
@@ -202,9 +219,14 @@ def test_a_temporary_key_is_renewed_while_uploads_go_on(kind, new_cluster, bucke
 
 @pytest.mark.long
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize(("defect", "words"), [("put-without-checksum", "lacks its checksum"),
-                                               ("renews-key-at-its-end", "uploads during the renewal"),
-                                               ("reads-token-once", "token is an old one")])
+@pytest.mark.parametrize(
+    ("defect", "words"),
+    [
+        ("put-without-checksum", "lacks its checksum"),
+        ("renews-key-at-its-end", "uploads during the renewal"),
+        ("reads-token-once", "token is an old one"),
+    ],
+)
 def test_the_checks_find_their_planted_defects(defect, words, new_cluster, bucket, scratch, monkeypatch):
     program = os.environ.get("CLUSTER_PLANTED_HOLDFAST")
     if not program:
@@ -228,9 +250,16 @@ def test_tls_needs_a_known_authority(program, new_cluster, any_bucket, scratch):
         write_until(cluster, lambda: len(any_bucket.names()) >= 4, "four objects")
 
 
-@pytest.mark.parametrize(("status", "header", "value"), [
-    (403, "transfer-encoding", "br"), (401, "www-authenticate", "Negotiate YQ=="), (403, "set-cookie", "a=b;domain=de"),
-    (407, "proxy-authenticate", "Negotiate YQ=="), (302, "location", "ldap://b\xfccher/")])
+@pytest.mark.parametrize(
+    ("status", "header", "value"),
+    [
+        (403, "transfer-encoding", "br"),
+        (401, "www-authenticate", "Negotiate YQ=="),
+        (403, "set-cookie", "a=b;domain=de"),
+        (407, "proxy-authenticate", "Negotiate YQ=="),
+        (302, "location", "ldap://b\xfccher/"),
+    ],
+)
 def test_no_answer_reaches_a_missing_library(status, header, value, program, bucket, scratch):
     bucket.proxy.fault = lambda *_: Answer(status, b"text", {header: value, "connection": "close"})
     assert f"HTTP {status}" in failure(bucket, scratch)

@@ -9,16 +9,36 @@ import subprocess
 import confluent_kafka
 import pytest
 
-from clusters import kafka_ports
-from commands import run
-from local.main import plain_name
-from nodes import require_binary, wait_until
-from wire import Connection, batch, leader_port
+from holdfast_cluster.local.options import plain_name
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, batch, leader_port
 
-
-COMMANDS = ["serve", "format", "health", "status", "topic", "group", "quota", "user", "acl", "produce", "consume",
-            "outcome", "bench", "verify", "context", "completion", "token", "queue", "exchange", "spool",
-            "transaction"]
+COMMANDS = [
+    "serve",
+    "format",
+    "health",
+    "status",
+    "topic",
+    "group",
+    "quota",
+    "user",
+    "acl",
+    "produce",
+    "consume",
+    "outcome",
+    "bench",
+    "verify",
+    "context",
+    "completion",
+    "token",
+    "queue",
+    "exchange",
+    "spool",
+    "transaction",
+]
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -29,8 +49,20 @@ def test_every_command_has_help(command):
 
 def test_serve_help_names_every_setting():
     out = run("serve", "--help")[1]
-    for name in ("data", "node-id", "kafka-listen", "kafka-advertise", "peer-listen", "admin-listen", "peers",
-                 "rack", "default-partitions", "auto-create-topics", "min-free-bytes", "config"):
+    for name in (
+        "data",
+        "node-id",
+        "kafka-listen",
+        "kafka-advertise",
+        "peer-listen",
+        "admin-listen",
+        "peers",
+        "rack",
+        "default-partitions",
+        "auto-create-topics",
+        "min-free-bytes",
+        "config",
+    ):
         assert f"--{name}" in out, f"--{name} is not explained"
 
 
@@ -43,47 +75,56 @@ def test_no_user_can_give_a_cluster_the_name_of_a_test_cluster(cluster):
 DATA, NODE, PEERS = "--data nowhere", "--node-id 1", "--peers 1=127.0.0.1:7001"
 
 
-@pytest.mark.parametrize("arguments, named", [
-    ("nonsense", ["nonsense"]),
-    (f"serve {DATA} {NODE} {PEERS} --no-such-flag 1", ["no-such-flag"]),
-    (f"serve {DATA} {PEERS}", ["node-id"]),
-    (f"serve {DATA} {PEERS} --node-id many", ["node-id", "many"]),
-    (f"serve {DATA} {PEERS} --node-id 2", ["peers", "2"]),
-    (f"serve {DATA} {NODE} {PEERS} {NODE}", ["node-id"]),
-    (f"serve {DATA} {NODE} {PEERS} --default-partitions -3", ["default-partitions", "-3"]),
-    (f"serve {DATA} {NODE} {PEERS} --auto-create-topics maybe", ["auto-create-topics", "maybe"]),
-    (f"serve {DATA} {NODE} {PEERS} --kafka-listen 127.0.0.1:99999", ["kafka-listen", "127.0.0.1:99999"]),
-    (f"serve {DATA} {NODE} {PEERS} --kafka-listen 0.0.0.0:9092", ["0.0.0.0:9092", "kafka-advertise"]),
-    (f"serve {DATA} {NODE} --peers 1=nowhere", ["peers", "1=nowhere"]),
-    (f"format {DATA} {NODE} {PEERS} --cluster-id not-a-uuid", ["cluster-id", "not-a-uuid"]),
-    (f"format {DATA} {NODE} {PEERS}", ["cluster-id"]),
-    (f"serve {DATA} {NODE} {PEERS} --group-rebalance-delay-ms -1", ["group-rebalance-delay-ms", "-1"]),
-    (f"serve {DATA} {NODE} {PEERS} --group-min-session-ms 0", ["group-min-session-ms", "0"]),
-    ("topic configure --bootstrap 127.0.0.1:1", ["NAME"]),
-    ("topic configure --bootstrap 127.0.0.1:1 t", ["nothing"]),
-    ("topic configure --bootstrap 127.0.0.1:1 t retention.ms", ["retention.ms"]),
-    ("group describe --bootstrap 127.0.0.1:1", ["group"]),
-    ("group reset-offsets --bootstrap 127.0.0.1:1 --group g --topic t --to soon", ["to", "soon"]),
-    ("quota set --bootstrap 127.0.0.1:1 producer_byte_rate=1", ["--client", "--any-user"]),
-    ("quota set --bootstrap 127.0.0.1:1 --client c", ["nothing"]),
-    ("quota set --bootstrap 127.0.0.1:1 --client c --any-client producer_byte_rate=1", ["client", "any-client"]),
-    ("quota set --bootstrap 127.0.0.1:1 --client c producer_byte_rate", ["producer_byte_rate"]),
-    ("quota set --bootstrap 127.0.0.1:1 --client c producer_byte_rate=-1", ["producer_byte_rate", "-1"]),
-    ("status --admin nowhere:port", ["admin", "nowhere"]),
-    ("health --admin nowhere:port", ["admin", "nowhere"]),
-    ("health --wait-s soon", ["wait-s", "soon"]),
-    ("topic create --bootstrap 127.0.0.1:1", ["NAME"]),
-    ("topic create --bootstrap 127.0.0.1:1 t u", ["'u'"]),
-    ("topic list --timeout soon", ["timeout", "soon"]),
-    ("topic list --login alice", ["alice", "HOLDFAST_PASSWORD", "--password-file"]),
-    ("context add", ["NAME"]),
-    ("context add test", ["bootstrap"]),
-    ("completion tcsh", ["shell", "tcsh", "bash"]),
-])
+@pytest.mark.parametrize(
+    "arguments, named",
+    [
+        ("nonsense", ["nonsense"]),
+        (f"serve {DATA} {NODE} {PEERS} --no-such-flag 1", ["no-such-flag"]),
+        (f"serve {DATA} {PEERS}", ["node-id"]),
+        (f"serve {DATA} {PEERS} --node-id many", ["node-id", "many"]),
+        (f"serve {DATA} {PEERS} --node-id 2", ["peers", "2"]),
+        (f"serve {DATA} {NODE} {PEERS} {NODE}", ["node-id"]),
+        (f"serve {DATA} {NODE} {PEERS} --default-partitions -3", ["default-partitions", "-3"]),
+        (f"serve {DATA} {NODE} {PEERS} --auto-create-topics maybe", ["auto-create-topics", "maybe"]),
+        (f"serve {DATA} {NODE} {PEERS} --kafka-listen 127.0.0.1:99999", ["kafka-listen", "127.0.0.1:99999"]),
+        (f"serve {DATA} {NODE} {PEERS} --kafka-listen 0.0.0.0:9092", ["0.0.0.0:9092", "kafka-advertise"]),
+        (f"serve {DATA} {NODE} --peers 1=nowhere", ["peers", "1=nowhere"]),
+        (f"format {DATA} {NODE} {PEERS} --cluster-id not-a-uuid", ["cluster-id", "not-a-uuid"]),
+        (f"format {DATA} {NODE} {PEERS}", ["cluster-id"]),
+        (f"serve {DATA} {NODE} {PEERS} --group-rebalance-delay-ms -1", ["group-rebalance-delay-ms", "-1"]),
+        (f"serve {DATA} {NODE} {PEERS} --group-min-session-ms 0", ["group-min-session-ms", "0"]),
+        ("topic configure --bootstrap 127.0.0.1:1", ["NAME"]),
+        ("topic configure --bootstrap 127.0.0.1:1 t", ["nothing"]),
+        ("topic configure --bootstrap 127.0.0.1:1 t retention.ms", ["retention.ms"]),
+        ("group describe --bootstrap 127.0.0.1:1", ["group"]),
+        ("group reset-offsets --bootstrap 127.0.0.1:1 --group g --topic t --to soon", ["to", "soon"]),
+        ("quota set --bootstrap 127.0.0.1:1 producer_byte_rate=1", ["--client", "--any-user"]),
+        ("quota set --bootstrap 127.0.0.1:1 --client c", ["nothing"]),
+        ("quota set --bootstrap 127.0.0.1:1 --client c --any-client producer_byte_rate=1", ["client", "any-client"]),
+        ("quota set --bootstrap 127.0.0.1:1 --client c producer_byte_rate", ["producer_byte_rate"]),
+        ("quota set --bootstrap 127.0.0.1:1 --client c producer_byte_rate=-1", ["producer_byte_rate", "-1"]),
+        ("status --admin nowhere:port", ["admin", "nowhere"]),
+        ("health --admin nowhere:port", ["admin", "nowhere"]),
+        ("health --wait-s soon", ["wait-s", "soon"]),
+        ("topic create --bootstrap 127.0.0.1:1", ["NAME"]),
+        ("topic create --bootstrap 127.0.0.1:1 t u", ["'u'"]),
+        ("topic list --timeout soon", ["timeout", "soon"]),
+        ("topic list --login alice", ["alice", "HOLDFAST_PASSWORD", "--password-file"]),
+        ("context add", ["NAME"]),
+        ("context add test", ["bootstrap"]),
+        ("completion tcsh", ["shell", "tcsh", "bash"]),
+    ],
+)
 def test_wrong_arguments_are_refused_by_name(arguments, named, scratch):
     """Exit code 2, and the first line, before any usage text, names the argument and what was wrong with it."""
-    done = subprocess.run([str(require_binary()), *arguments.split()], capture_output=True, text=True, timeout=60,
-                          cwd=scratch, stdin=subprocess.DEVNULL)
+    done = subprocess.run(
+        [str(require_binary()), *arguments.split()],
+        capture_output=True,
+        text=True,
+        timeout=60,
+        cwd=scratch,
+        stdin=subprocess.DEVNULL,
+    )
     first = done.stderr.partition("\n")[0]
     assert done.returncode == 2 and all(word in first for word in named), (done.returncode, done.stderr)
     assert list(scratch.iterdir()) == []
@@ -111,8 +152,9 @@ def test_format_takes_what_the_configuration_file_says(scratch):
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a directory away")
 def test_format_warns_if_the_owner_of_the_directory_could_not_use_it(scratch):
     os.chown(scratch, 4711, 4712)
-    code, _, err = run("format", "--data", scratch, *f"{NODE} {PEERS} --segment-bytes 1048576".split(),
-                       "--cluster-id", "1" * 32)
+    code, _, err = run(
+        "format", "--data", scratch, *f"{NODE} {PEERS} --segment-bytes 1048576".split(), "--cluster-id", "1" * 32
+    )
     assert code == 0 and f"chown -R 4711:4712 {scratch}" in err
 
 
@@ -149,8 +191,9 @@ def test_status_takes_the_members_from_the_cluster_and_repeats_itself(cluster):
     addresses = f"{follower.admin},127.0.0.1:1,127.0.0.1:2"
     code, out, _ = run("status", "--admin", addresses)
     assert code == 0 and "unreachable" not in out and "3 of 3 nodes answered" in out
-    with subprocess.Popen([cluster.binary, "status", "--watch", "--json", "--admin", follower.admin],
-                          stdout=subprocess.PIPE) as watching:
+    with subprocess.Popen(
+        [cluster.binary, "status", "--watch", "--json", "--admin", follower.admin], stdout=subprocess.PIPE
+    ) as watching:
         try:
             assert [len(json.loads(watching.stdout.readline())["nodes"]) for _ in range(2)] == [3, 3]
         finally:
@@ -162,8 +205,9 @@ def test_status_shows_which_node_is_down(cluster):
     follower.kill()
     _, out, _ = run("status", "--admin", cluster.admin, "--json")
     nodes = {node["id"]: node for node in json.loads(out)["nodes"]}
-    assert [number for number, node in nodes.items() if node["reachable"]] \
-        == [node.number for node in cluster.nodes if node is not follower]
+    assert [number for number, node in nodes.items() if node["reachable"]] == [
+        node.number for node in cluster.nodes if node is not follower
+    ]
 
 
 @pytest.mark.slow
@@ -197,11 +241,13 @@ def test_commands_take_names_without_a_flag(cluster):
     assert [topic["partitions"] for topic in topics if topic["name"] == "subject"] == [2]
     topic = json.loads(run("topic", "describe", "subject", "--json", *boot)[1])
     assert [(each["start"], each["end"]) for each in topic["partitions"]] == [(0, 0), (0, 2)]
-    code, out, err = run("group", "reset-offsets", "readers", "--topic", "subject", "--to", "latest", "--json",
-                         "--create", *boot)
+    code, out, err = run(
+        "group", "reset-offsets", "readers", "--topic", "subject", "--to", "latest", "--json", "--create", *boot
+    )
     assert code == 0 and [place["nextOffset"] for place in json.loads(out)] == [0, 2], err
     assert {"name": "readers", "state": "Empty", "protocol": ""}.items() <= next(
-        group for group in json.loads(run("group", "list", "--json", *boot)[1]) if group["name"] == "readers").items()
+        group for group in json.loads(run("group", "list", "--json", *boot)[1]) if group["name"] == "readers"
+    ).items()
     group = json.loads(run("group", "describe", "readers", "--json", *boot)[1])
     assert [(place["partition"], place["lag"]) for place in group["progress"]] == [(0, 0), (1, 0)]
     assert run("group", "delete", "readers", *boot)[0] == 0
@@ -213,8 +259,9 @@ def test_commands_take_names_without_a_flag(cluster):
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])
 def test_consume_prints_compressed_records(cluster, topic, codec):
     name = topic()
-    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "compression.type": codec,
-                                         "linger.ms": 100})
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": cluster.bootstrap, "compression.type": codec, "linger.ms": 100}
+    )
     sent = [f"{number} {'value ' * 20}" for number in range(50)]
     for value in sent:
         producer.produce(name, value)
@@ -231,8 +278,16 @@ def test_topic_configure_changes_settings(cluster):
         page = run("topic", "describe", *bootstrap, "--topic", "tuned")[1]
         return dict(line.split() for line in page.splitlines() if line.count(".ms ") or line.count(".bytes "))
 
-    code, out, err = run("topic", "configure", *bootstrap, "tuned", "retention.ms=60000", "max.message.bytes=100",
-                         "--delete", "segment.ms")
+    code, out, err = run(
+        "topic",
+        "configure",
+        *bootstrap,
+        "tuned",
+        "retention.ms=60000",
+        "max.message.bytes=100",
+        "--delete",
+        "segment.ms",
+    )
     assert code == 0 and "tuned" in out, err
     wait_until(lambda: settings() == {"retention.ms": "60000", "max.message.bytes": "100"}, 20, "the settings")
     code, _, err = run("topic", "configure", *bootstrap, "tuned", "retention.ms=soon")

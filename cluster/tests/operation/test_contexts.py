@@ -11,16 +11,31 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from commands import run
-from nodes import free_ports, require_binary
-from port_blocks import next_offset
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.ports import free_ports
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.testing.port_blocks import next_offset
 
 # Seconds within which a command must give up. It tries for 5 s, but the machine may be busy.
 SOON = 20
-KAFKA_COMMANDS = ["topic list", "topic create t", "produce t", "consume t", "group list", "user list", "acl list",
-                  "quota list", "bench t"]
-ADMIN_COMMANDS = ["status", "health", "cluster transfer --to 2", "cluster remove --node 2",
-                  "outcome --producer-id 1 --epoch 0 --sequence 0 --topic t --partition 0"]
+KAFKA_COMMANDS = [
+    "topic list",
+    "topic create t",
+    "produce t",
+    "consume t",
+    "group list",
+    "user list",
+    "acl list",
+    "quota list",
+    "bench t",
+]
+ADMIN_COMMANDS = [
+    "status",
+    "health",
+    "cluster transfer --to 2",
+    "cluster remove --node 2",
+    "outcome --producer-id 1 --epoch 0 --sequence 0 --topic t --partition 0",
+]
 
 
 def closed_address():
@@ -39,8 +54,10 @@ def attempts():
     address = closed_address()
     flags = dict.fromkeys(KAFKA_COMMANDS, "--bootstrap") | dict.fromkeys(ADMIN_COMMANDS, "--admin")
     with ThreadPoolExecutor(len(flags)) as pool:
-        return address, {command: pool.submit(run, *command.split(), flag, address, stdin="x\n", seconds=SOON)
-                         for command, flag in flags.items()}
+        return address, {
+            command: pool.submit(run, *command.split(), flag, address, stdin="x\n", seconds=SOON)
+            for command, flag in flags.items()
+        }
 
 
 @pytest.mark.slow
@@ -86,7 +103,8 @@ def test_commands_use_a_named_context(cluster, scratch):
     assert "found" in run("topic", "list", **home)[1].split()
     assert run("status", **home)[0] == 0 and run("health", **home)[1] == "ready\n"
     assert ["*", "mine", cluster.bootstrap, cluster.admin] in [
-        line.split() for line in run("context", "list", **home)[1].splitlines()]
+        line.split() for line in run("context", "list", **home)[1].splitlines()
+    ]
     # Environment variables override the context, and flags override both.
     nowhere = {"HOLDFAST_BOOTSTRAP": "127.0.0.1:1", "HOLDFAST_TIMEOUT": "0.2"}
     code, _, err = run("topic", "list", **home, **nowhere)
@@ -100,8 +118,9 @@ def test_commands_use_a_named_context(cluster, scratch):
 
 def test_passwords_in_contexts_stay_private(scratch):
     home = {"XDG_CONFIG_HOME": str(scratch)}
-    code, _, err = run("context", "add", "safe", "--bootstrap", "127.0.0.1:1", "--login", "alice", stdin="hidden\n",
-                       **home)
+    code, _, err = run(
+        "context", "add", "safe", "--bootstrap", "127.0.0.1:1", "--login", "alice", stdin="hidden\n", **home
+    )
     assert code == 0, err
     file = scratch / "holdfast" / "contexts"
     assert file.stat().st_mode & 0o777 == 0o600 and "hidden" in file.read_text()
@@ -189,8 +208,13 @@ def test_shells_complete_commands_and_flags(shell, script, scratch):
     path = f"{scratch.absolute()}:{os.environ['PATH']}"
 
     def offered(words, typed):
-        done = subprocess.run([shell, "-c", script.format(words=words, typed=typed)], capture_output=True, text=True,
-                              timeout=60, env={**os.environ, "PATH": path})
+        done = subprocess.run(
+            [shell, "-c", script.format(words=words, typed=typed)],
+            capture_output=True,
+            text=True,
+            timeout=60,
+            env={**os.environ, "PATH": path},
+        )
         assert done.returncode == 0, done.stderr
         return [line.replace("\t", ":").partition(":")[0] for line in done.stdout.splitlines()]
 

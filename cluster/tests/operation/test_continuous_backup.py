@@ -5,7 +5,6 @@ import re
 import shutil
 import threading
 import time
-import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from datetime import datetime
@@ -13,17 +12,16 @@ from datetime import datetime
 import confluent_kafka
 import pytest
 
-import remoting
-from amqp_client import Client, bodies
-from api_client import Api
-from backups import SMALL, restore, restored
-from buckets import Bucket, Proxy
-from clusters import kafka_ports, metric
-from commands import holdfast
-from keys import admin_token
-from nodes import wait_until
-from test_backup import read, transactional, write
-from wire import batch, create_topic, produce_to_leader
+from holdfast_cluster import remoting
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.testing.amqp_client import Client, bodies
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.backups import SMALL, await_upload, read, restore, restored, state, transactional, write
+from holdfast_cluster.testing.buckets import Bucket, Proxy
+from holdfast_cluster.testing.clusters import kafka_ports, metric
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import batch, create_topic, produce_to_leader
 
 pytestmark = pytest.mark.slow
 
@@ -34,22 +32,14 @@ TARGETS = {"kafka": ("paid", "billed"), "amqp": ("left", "right"), "rocketmq": (
 
 def start(new_cluster, bucket, *options, nodes=1):
     """Returns a cluster with the topic t, whose first base is stored."""
-    cluster = new_cluster(nodes=nodes, format_options=SMALL["format_options"],
-                          serve_options=(*SMALL["serve_options"], *bucket.serve_options, *options))
+    cluster = new_cluster(
+        nodes=nodes,
+        format_options=SMALL["format_options"],
+        serve_options=(*SMALL["serve_options"], *bucket.serve_options, *options),
+    )
     create_topic(kafka_ports(cluster), "t", 1)
     await_upload(cluster)
     return cluster
-
-
-def state(cluster):
-    return cluster.leader().status()["continuousBackup"]
-
-
-def await_upload(cluster):
-    """Waits until the bucket has all earlier changes. The backup's own entries cause no upload, so it adds a change."""
-    index = cluster.leader().status()["applied"]
-    create_topic(kafka_ports(cluster), uuid.uuid4().hex, 1)
-    wait_until(lambda: (backup := state(cluster))["bases"] and backup["mark"] >= index, 120, "the upload")
 
 
 def wipe(cluster):
@@ -86,8 +76,11 @@ class Load:
 
     def wait(self, seconds):
         """Waits until each client has had acknowledgements for that long."""
-        wait_until(lambda: (spans := self.check()) and all(last - first >= seconds for first, last in spans), 120,
-                   "acknowledgements")
+        wait_until(
+            lambda: (spans := self.check()) and all(last - first >= seconds for first, last in spans),
+            120,
+            "acknowledgements",
+        )
 
     def values(self, name):
         for number in itertools.count():
@@ -158,8 +151,9 @@ def test_the_loss_of_all_disks_costs_at_most_three_seconds(program, any_bucket, 
 
 def test_a_restore_lists_and_aborts_an_open_transaction(new_cluster, bucket, scratch):
     cluster = start(new_cluster, bucket, QUICK)
-    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "transfers",
-                                         "transaction.timeout.ms": 900_000})
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": cluster.bootstrap, "transactional.id": "transfers", "transaction.timeout.ms": 900_000}
+    )
     producer.list_topics("t", 30)
     producer.init_transactions(30)
     producer.begin_transaction()
@@ -177,8 +171,19 @@ def test_a_purged_queue_and_a_deleted_topic_come_back(new_cluster, bucket, scrat
     source = (bucket.url, *bucket.flags)
 
     def restore_topic(name, *flags, code=0):
-        return holdfast(cluster, "restore-topic", name, "--from", *source, "--admin", cluster.admin, "--download-dir",
-                        scratch / "download", *flags, code=code)
+        return holdfast(
+            cluster,
+            "restore-topic",
+            name,
+            "--from",
+            *source,
+            "--admin",
+            cluster.admin,
+            "--download-dir",
+            scratch / "download",
+            *flags,
+            code=code,
+        )
 
     values = write(cluster, 3)
     with Client(cluster.leader().amqp_port) as client:
@@ -222,14 +227,24 @@ def test_a_purged_queue_and_a_deleted_topic_come_back(new_cluster, bucket, scrat
     assert (read(new), read(new, queue)[-2:]) == (values, [b"one", b"two"])
 
 
-@pytest.mark.parametrize("seconds, nodes, options", [
-    pytest.param(2, 1, (QUICK, "--backup-alarm-age-ms=1000"), id="short", marks=pytest.mark.slow(seconds=15)),
-    pytest.param(600, 3, (), id="ten minutes",
-                 marks=[pytest.mark.long, pytest.mark.slow(seconds=660), pytest.mark.timeout(1200)])])
+@pytest.mark.parametrize(
+    "seconds, nodes, options",
+    [
+        pytest.param(2, 1, (QUICK, "--backup-alarm-age-ms=1000"), id="short", marks=pytest.mark.slow(seconds=15)),
+        pytest.param(
+            600,
+            3,
+            (),
+            id="ten minutes",
+            marks=[pytest.mark.long, pytest.mark.slow(seconds=660), pytest.mark.timeout(1200)],
+        ),
+    ],
+)
 def test_clients_notice_nothing_while_the_bucket_fails(new_cluster, moto, tmp_path, seconds, nodes, options):
     def await_alarm(cluster, is_raised):
         Api(cluster.leader()).until(
-            lambda found: ("backup-behind" in [one["code"] for one in found["alarms"]]) == is_raised, "/overview")
+            lambda found: ("backup-behind" in [one["code"] for one in found["alarms"]]) == is_raised, "/overview"
+        )
 
     with ExitStack() as stack:
         buckets = down, slow, refusing = [stack.enter_context(closing(Bucket(moto, tmp_path))) for _ in range(3)]
@@ -241,8 +256,11 @@ def test_clients_notice_nothing_while_the_bucket_fails(new_cluster, moto, tmp_pa
         loads = [stack.enter_context(Load(cluster, pause=0.1)) for cluster in clusters]
         for cluster, load in zip(clusters, loads, strict=True):
             load.wait(1)
-            wait_until(lambda load=load: load.check() and metric(load.leader, "holdfast_backup_age_seconds") >= seconds,
-                       seconds + 120, "the backup to fall behind")
+            wait_until(
+                lambda load=load: load.check() and metric(load.leader, "holdfast_backup_age_seconds") >= seconds,
+                seconds + 120,
+                "the backup to fall behind",
+            )
             await_alarm(cluster, True)
         for bucket, load in zip(buckets, loads, strict=True):
             load.wait(seconds - 10)
@@ -288,8 +306,10 @@ def test_damaged_and_missing_objects_are_named(new_cluster, bucket, scratch):
     [part] = [name for name, content in objects.items() if b"victim" in content]
 
     def refusals():
-        return [holdfast(cluster, "verify", bucket.url, *bucket.flags, code=1),
-                restore(cluster, bucket.url, scratch / "data", *bucket.flags, code=1)]
+        return [
+            holdfast(cluster, "verify", bucket.url, *bucket.flags, code=1),
+            restore(cluster, bucket.url, scratch / "data", *bucket.flags, code=1),
+        ]
 
     for name in (name for name in objects if "/bases/" in name):
         bucket.write(name, objects[name][:-1] + bytes([objects[name][-1] ^ 1]))
@@ -330,8 +350,13 @@ def test_a_drill_cannot_harm_the_real_cluster(new_cluster, bucket, scratch):
     history = state(real)["history"]
     with closing(Proxy(bucket.proxy.port)) as proxy:
         flags = (f"--object-store-endpoint={proxy.url}", f"--object-store-key-file={bucket.key_file}")
-        options = (f"--object-store={bucket.url}", *flags, QUICK, "--backup-base-interval-ms=100",
-                   "--backup-keep-ms=100")
+        options = (
+            f"--object-store={bucket.url}",
+            *flags,
+            QUICK,
+            "--backup-base-interval-ms=100",
+            "--backup-keep-ms=100",
+        )
         drill = restored(new_cluster, bucket.url, 1, *flags, serve_options=options)
         wait_until(lambda: write(drill, 1, 5) and any(one.method == "DELETE" for one in proxy.requests), 60, "a sweep")
         own = state(drill)["history"]
@@ -385,8 +410,17 @@ def test_recover_compares_the_survivor_with_the_backup(new_cluster, bucket):
     cluster.kill_all()
 
     def recover(node, *flags, code=1):
-        return holdfast(cluster, "recover", "--data", node.data, "--admin", cluster.admin, *SMALL["format_options"],
-                        *flags, code=code)
+        return holdfast(
+            cluster,
+            "recover",
+            "--data",
+            node.data,
+            "--admin",
+            cluster.admin,
+            *SMALL["format_options"],
+            *flags,
+            code=code,
+        )
 
     assert "may be newer" in recover(behind)
     assert "--ignore-backup" not in recover(leader, *bucket.serve_options)

@@ -11,15 +11,18 @@ from pathlib import Path
 
 import pytest
 
-from browser import address, chromium, new_tab
-from clusters import fail_if_crashed, kafka_ports, metric
-from commands import run
-from history import read_all
-from link_cuts import directions, set_cuts
-from nodes import REPOSITORY, Cluster, ClusterError, free_ports, require_binary, wait_until
-from port_blocks import next_offset
-from ports import KINDS
-from wire import NO_ERROR, RETRIABLE, Connection, batch, create_topic, produce_to_leader
+from holdfast_cluster.browser import address, chromium, new_tab
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.history import read_all
+from holdfast_cluster.link_cuts import directions, set_cuts
+from holdfast_cluster.nodes import Cluster
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.ports import KINDS, free_ports
+from holdfast_cluster.testing.clusters import fail_if_crashed, kafka_ports, metric
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, RETRIABLE, Connection, batch, create_topic, produce_to_leader
 
 SECONDS = 60
 NOBODY = 65534
@@ -38,13 +41,25 @@ class Checkout:
         self.user = {"user": NOBODY, "group": NOBODY, "extra_groups": []} if os.geteuid() == 0 else {}
         if self.user:
             os.chown(folder, NOBODY, NOBODY)
-        self.environment = {"PATH": os.environ["PATH"], "HOME": str(folder), "CLUSTER_HOLDFAST": str(program),
-                            "CLUSTER_PORT_OFFSET": str(ports.offset), "CLUSTER_VOLATILE_DATA": "1",
-                            **{f"CLUSTER_{kind.upper()}_PORT": str(getattr(ports, kind)) for kind in KINDS}}
+        self.environment = {
+            "PATH": os.environ["PATH"],
+            "HOME": str(folder),
+            "CLUSTER_HOLDFAST": str(program),
+            "CLUSTER_PORT_OFFSET": str(ports.offset),
+            "CLUSTER_VOLATILE_DATA": "1",
+            **{f"CLUSTER_{kind.upper()}_PORT": str(getattr(ports, kind)) for kind in KINDS},
+        }
 
     def shell(self, line, code=0):
-        done = subprocess.run(["bash", "-ec", line], capture_output=True, text=True, timeout=3 * SECONDS,
-                              cwd=self.folder, env=self.environment, **self.user)
+        done = subprocess.run(
+            ["bash", "-ec", line],
+            capture_output=True,
+            text=True,
+            timeout=3 * SECONDS,
+            cwd=self.folder,
+            env=self.environment,
+            **self.user,
+        )
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout + done.stderr
 
@@ -88,16 +103,19 @@ def is_acknowledged(node, value):
     return error == NO_ERROR
 
 
-@pytest.mark.parametrize("words, minority, links", [
-    ("leader", "L", []),
-    ("{A}", "A", []),
-    ("{L} {A}", "", ["between nodes {L} and {A}"]),
-    ("{A} {B}", "", ["between nodes {A} and {B}"]),
-    ("leader --one-way", "L", []),
-    ("{A} --one-way", "A", []),
-    ("leader {A} --one-way", "", ["from node {L} to node {A}"]),
-    ("{A} leader --one-way", "", ["from node {A} to node {L}"]),
-])
+@pytest.mark.parametrize(
+    "words, minority, links",
+    [
+        ("leader", "L", []),
+        ("{A}", "A", []),
+        ("{L} {A}", "", ["between nodes {L} and {A}"]),
+        ("{A} {B}", "", ["between nodes {A} and {B}"]),
+        ("leader --one-way", "L", []),
+        ("{A} --one-way", "A", []),
+        ("leader {A} --one-way", "", ["from node {L} to node {A}"]),
+        ("{A} leader --one-way", "", ["from node {A} to node {L}"]),
+    ],
+)
 def test_the_majority_goes_on_and_the_minority_acknowledges_nothing(local, words, minority, links):
     """L leads before the cut, and A and B follow. The majority cannot learn what a node that is cut off hears."""
     cluster = local.cluster
@@ -111,8 +129,10 @@ def test_the_majority_goes_on_and_the_minority_acknowledges_nothing(local, words
     assert produce_to_leader(majority, "cuts", 0, batch([words.encode()]), SECONDS)[0] == NO_ERROR
     for name in minority:
         assert not is_acknowledged(nodes[name], b"minority")
-    expected = {re.sub(r"(\d) and (\d)", lambda ends: " and ".join(sorted(ends.groups())), link.format(**numbers))
-                for link in links}
+    expected = {
+        re.sub(r"(\d) and (\d)", lambda ends: " and ".join(sorted(ends.groups())), link.format(**numbers))
+        for link in links
+    }
     status = local.shell("cluster/status", code=1)
     assert set(re.findall(r"ALARM: The link (.*) is broken", status)) == expected
     assert re.findall(r"ALARM: Node (.) is cut off", status) == [str(numbers[name]) for name in minority]
@@ -127,8 +147,13 @@ def test_the_page_names_a_cut_link_and_does_not_call_a_node_down(local):
     one, two, three = local.cluster.nodes
     local.shell("cluster/cut 1 2")
     for node in (one, two, three):
-        wait_until(lambda node=node: [alarm["text"] for alarm in overview(node)["alarms"]]
-                   == ["The link between nodes 1 and 2 is broken."], SECONDS, f"one alarm at {node}")
+        wait_until(
+            lambda node=node: (
+                [alarm["text"] for alarm in overview(node)["alarms"]] == ["The link between nodes 1 and 2 is broken."]
+            ),
+            SECONDS,
+            f"one alarm at {node}",
+        )
     assert [metric(node, "holdfast_unheard_peers") for node in (one, two, three)] == [1, 1, 0]
     with chromium() as browser:
         tab = new_tab(browser)
@@ -150,7 +175,7 @@ def test_commands_prefer_the_leaders_answer_to_that_of_a_node_that_is_cut_off(lo
     assert code == 0 and out.startswith("yellow")
     code, out, _ = run("status", "--admin", addresses)
     header, *rows = out.splitlines()
-    assert code == 0 and "red:" not in out and rows[alone.number - 1][header.index("LAG"):].startswith("- ")
+    assert code == 0 and "red:" not in out and rows[alone.number - 1][header.index("LAG") :].startswith("- ")
 
 
 def test_cuts_add_up_and_outlast_a_restart(local):
@@ -160,8 +185,9 @@ def test_cuts_add_up_and_outlast_a_restart(local):
     local.shell("cluster/cut 1 2; cluster/cut 3 2; cluster/kill 2")
     assert "stay cut" in local.shell("cluster/start 2")
     two = local.cluster.node(2)
-    assert [(link["heard"], link["cut"]) for link in wait_until(two.status, SECONDS, "node 2")["links"]] \
-        == [(False, True)] * 2
+    assert [(link["heard"], link["cut"]) for link in wait_until(two.status, SECONDS, "node 2")["links"]] == [
+        (False, True)
+    ] * 2
     assert "healed" in local.shell("cluster/up") and two.ready()
 
 
@@ -183,7 +209,9 @@ def test_idle_followers_hear_each_other_and_a_silent_node_is_not_heard(local):
 
 
 def test_a_node_without_the_setting_cannot_be_cut(cluster, monkeypatch):
-    monkeypatch.setattr("link_cuts.wait_until", lambda condition, _, what: wait_until(condition, 1, what))
+    monkeypatch.setattr(
+        "holdfast_cluster.link_cuts.wait_until", lambda condition, _, what: wait_until(condition, 1, what)
+    )
     with pytest.raises(ClusterError, match="without the setting unsafe-cut-file"):
         set_cuts(cluster, directions(cluster.node(1), cluster.nodes))
     assert not any(link["cut"] for node in cluster.nodes for link in node.status()["links"])
@@ -202,8 +230,7 @@ def test_readmes_commands_for_a_cluster_and_for_acks_run_as_written(local):
     git = r"git() { printf 'commit %s\n\n    Subject\n' {1..2000}; }"
     lines = [line for line in readme_commands("Run") + readme_commands("Choose") if not line.startswith("cluster/demo")]
     assert len(lines) >= 6
-    output = local.shell("\n".join([git, "set +e",
-                                    *(f"{line} || echo FAILED: {line.split()[0]}" for line in lines)]))
+    output = local.shell("\n".join([git, "set +e", *(f"{line} || echo FAILED: {line.split()[0]}" for line in lines)]))
     # cluster/status reports a cut with its exit code.
     assert set(re.findall("FAILED: (.*)", output)) <= {"cluster/status"}, output
     assert "is cut off" in output and "produced 1 record" in output and "note:" not in output
@@ -213,15 +240,20 @@ def test_readmes_commands_for_a_cluster_and_for_acks_run_as_written(local):
 @pytest.mark.essential
 def test_the_demo_loses_only_records_with_leader_acks():
     assert "cluster/demo" in readme_commands("Choose")
-    done = subprocess.run([REPOSITORY / "cluster" / "demo", "--port-offset", str(next_offset())],
-                          capture_output=True, text=True, timeout=400)
+    done = subprocess.run(
+        [REPOSITORY / "cluster" / "demo", "--port-offset", str(next_offset())],
+        capture_output=True,
+        text=True,
+        timeout=400,
+    )
     assert (done.returncode, done.stderr) == (0, ""), done.stdout
     assert re.search(r"^leader only .* [1-9][\d,]*\nquorum .* 0$", done.stdout, re.MULTILINE), done.stdout
 
 
 @pytest.mark.timeout(1500)
-@pytest.mark.parametrize("end", [r"^ +1/\d+ .* ok$", pytest.param(r"^Passed\.", marks=pytest.mark.long)],
-                         ids=["first round", "all rounds"])
+@pytest.mark.parametrize(
+    "end", [r"^ +1/\d+ .* ok$", pytest.param(r"^Passed\.", marks=pytest.mark.long)], ids=["first round", "all rounds"]
+)
 def test_readmes_command_for_the_fault_suite_runs_as_written(end):
     """The run takes minutes. Without --all, it is interrupted after its first round."""
     (line,) = readme_commands("Test")

@@ -11,17 +11,18 @@ from confluent_kafka.admin import AdminClient
 from kafka import KafkaProducer
 from kafka.errors import KafkaError
 
-import remoting
-import wire
-from api_client import Api
-from browser import chromium
-from clusters import delete_checked, follower, kafka_ports
-from commands import allow, holdfast, tool
-from keys import admin_token
-from nodes import ephemeral_cluster, require_binary, wait_until
-from page_tab import Tab
-from port_blocks import next_offset
-from rocketmq_clients import NEW
+from holdfast_cluster import remoting, wire
+from holdfast_cluster.browser import chromium
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import delete_checked, follower, kafka_ports
+from holdfast_cluster.testing.commands import allow, holdfast, tool
+from holdfast_cluster.testing.page_tab import Tab
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.testing.rocketmq_clients import NEW
+from holdfast_cluster.waiting import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("doctor")]
 SECONDS = 60
@@ -35,14 +36,18 @@ def cluster():
     delete_checked(cluster)
 
 
-@pytest.fixture
-def api(cluster):
-    return Api(follower(cluster), admin_token(cluster))
-
-
 def create(cluster, name, *settings):
-    holdfast(cluster, "topic", "create", name, "--partitions", 1, "--bootstrap", cluster.bootstrap,
-             *(word for setting in settings for word in ("--config", setting)))
+    holdfast(
+        cluster,
+        "topic",
+        "create",
+        name,
+        "--partitions",
+        1,
+        "--bootstrap",
+        cluster.bootstrap,
+        *(word for setting in settings for word in ("--config", setting)),
+    )
 
 
 def produce(cluster, name, count, partition=0):
@@ -50,8 +55,18 @@ def produce(cluster, name, count, partition=0):
 
 
 def consumer(cluster, group, **settings):
-    return closing(Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group, "enable.auto.commit": False,
-                             "enable.partition.eof": True, "fetch.wait.max.ms": 20, **settings}))
+    return closing(
+        Consumer(
+            {
+                "bootstrap.servers": cluster.bootstrap,
+                "group.id": group,
+                "enable.auto.commit": False,
+                "enable.partition.eof": True,
+                "fetch.wait.max.ms": 20,
+                **settings,
+            }
+        )
+    )
 
 
 def commit(cluster, name, offset):
@@ -61,7 +76,8 @@ def commit(cluster, name, offset):
 
 def connect(node, name):
     return pika.BlockingConnection(
-        pika.ConnectionParameters(node.host, node.amqp_port, heartbeat=0, client_properties={"connection_name": name}))
+        pika.ConnectionParameters(node.host, node.amqp_port, heartbeat=0, client_properties={"connection_name": name})
+    )
 
 
 def doctor(cluster, node, *flags, code=1):
@@ -74,14 +90,23 @@ def use_kafka(cluster):
     """Returns the producers, so that they stay connected."""
     producers = []
     for name, acks, settings in [
-            ("unsafe-0", 0, []), ("unsafe-1", 1, ["holdfast.acks.leader=allow"]), ("safe-1", 1, []),
-            ("safe-all", -1, ["holdfast.acks.leader=allow"]), ("unsafe-flush", -1, ["holdfast.flush=async"])]:
+        ("unsafe-0", 0, []),
+        ("unsafe-1", 1, ["holdfast.acks.leader=allow"]),
+        ("safe-1", 1, []),
+        ("safe-all", -1, ["holdfast.acks.leader=allow"]),
+        ("unsafe-flush", -1, ["holdfast.flush=async"]),
+    ]:
         create(cluster, name, *settings)
         producers.append(Producer({"bootstrap.servers": cluster.bootstrap, "client.id": name, "acks": acks}))
         producers[-1].produce(name, b"x")
         assert producers[-1].flush(SECONDS) == 0
-    old = KafkaProducer(bootstrap_servers=cluster.bootstrap.split(","), client_id="unsafe-old", api_version=(0, 10, 0),
-                        enable_idempotence=False, retries=0)
+    old = KafkaProducer(
+        bootstrap_servers=cluster.bootstrap.split(","),
+        client_id="unsafe-old",
+        api_version=(0, 10, 0),
+        enable_idempotence=False,
+        retries=0,
+    )
     with closing(old), pytest.raises(KafkaError):
         old.send("safe-all", b"x").get(SECONDS)
     for name, offset in (("unsafe-reader", 0), ("safe-reader", 80)):
@@ -99,10 +124,15 @@ def use_amqp(cluster, stack):
     transaction.tx_select()
     dead_letters = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "safe-jobs"}
     for name, arguments in {
-            "safe-jobs": {}, "unsafe-jobs": {}, "unsafe-logs": {}, "unsafe-length": {"x-max-length": 1},
-            "safe-length": {"x-max-length": 1, **dead_letters}, "unsafe-ttl": {"x-message-ttl": 10**8},
-            "unsafe-cycle": {"x-max-length": 9, "x-dead-letter-exchange": ""},
-            "safe-refusing": {"x-max-length": 9, "x-overflow": "reject-publish"}}.items():
+        "safe-jobs": {},
+        "unsafe-jobs": {},
+        "unsafe-logs": {},
+        "unsafe-length": {"x-max-length": 1},
+        "safe-length": {"x-max-length": 1, **dead_letters},
+        "unsafe-ttl": {"x-message-ttl": 10**8},
+        "unsafe-cycle": {"x-max-length": 9, "x-dead-letter-exchange": ""},
+        "safe-refusing": {"x-max-length": 9, "x-overflow": "reject-publish"},
+    }.items():
         channel.queue_declare(name, durable=True, arguments=arguments)
         for _ in range(3):
             channel.basic_publish("", name, b"x")
@@ -125,10 +155,20 @@ def test_doctor_names_each_unsafe_example_and_no_safe_one(new_cluster, rocketmq,
     assert set(doctor(cluster, api.node)) == {("no-backup", None)} and api("/overview")["health"] == "green"
     holdfast(cluster, "backup", "--to", scratch / "backup", "--admin", cluster.admin)
     assert doctor(cluster, api.node, code=0) == {}
-    expected = {("acks-0", "unsafe-0"), ("leader-acks", "unsafe-1"), ("async-flush", "unsafe-flush"),
-                ("refused-version", "unsafe-old"), ("near-retention", "unsafe-reader"), ("oneway", "unsafe-oneway"),
-                ("no-confirms", "unsafe-logs"), ("auto-ack", "unsafe-jobs"), ("unroutable", "unsafe-exchange"),
-                ("queue-drops", "unsafe-length"), ("queue-drops", "unsafe-ttl"), ("queue-drops", "unsafe-cycle")}
+    expected = {
+        ("acks-0", "unsafe-0"),
+        ("leader-acks", "unsafe-1"),
+        ("async-flush", "unsafe-flush"),
+        ("refused-version", "unsafe-old"),
+        ("near-retention", "unsafe-reader"),
+        ("oneway", "unsafe-oneway"),
+        ("no-confirms", "unsafe-logs"),
+        ("auto-ack", "unsafe-jobs"),
+        ("unroutable", "unsafe-exchange"),
+        ("queue-drops", "unsafe-length"),
+        ("queue-drops", "unsafe-ttl"),
+        ("queue-drops", "unsafe-cycle"),
+    }
     with ExitStack() as stack:
         stack.callback(use_kafka(cluster).clear)
         use_amqp(cluster, stack)
@@ -186,9 +226,18 @@ def read_to_end(client, partitions):
     return count
 
 
-@pytest.mark.parametrize("story, reset, read, skipped", [
-    ("empty", "latest", 7, 0), ("quiet", "latest", 0, 7), ("quiet", "earliest", 10, 0), ("overtaken", "latest", 0, 5),
-    ("overtaken", "earliest", 5, 0), ("new group", "latest", 0, 0), ("beyond", "latest", 0, 7)])
+@pytest.mark.parametrize(
+    "story, reset, read, skipped",
+    [
+        ("empty", "latest", 7, 0),
+        ("quiet", "latest", 0, 7),
+        ("quiet", "earliest", 10, 0),
+        ("overtaken", "latest", 0, 5),
+        ("overtaken", "earliest", 5, 0),
+        ("new group", "latest", 0, 0),
+        ("beyond", "latest", 0, 7),
+    ],
+)
 def test_a_group_reads_records_or_counts_them_as_skipped(cluster, api, topic, story, reset, read, skipped):
     """Seven records arrive while the group is stopped. A quiet partition had three before the group's first commit."""
     name, partition = topic(2), int(story not in ("overtaken", "beyond"))
@@ -208,6 +257,7 @@ def test_a_group_reads_records_or_counts_them_as_skipped(cluster, api, topic, st
         client.commit(client.poll(SECONDS), asynchronous=False)
     assert {"skipped": skipped, "unverified": 0, "waiting": 0}.items() <= api("/group", name=name)["account"].items()
     if skipped:
+
         def advice(overview):
             return [one["advice"] for one in overview["alarms"] if one["code"] == "group-skipped"]
 

@@ -8,10 +8,12 @@ import uuid
 
 import pytest
 
-from commands import holdfast
-from keys import key_file
-from nodes import REPOSITORY, Cluster, free_ports
-from port_blocks import next_offset
+from holdfast_cluster.keys import key_file
+from holdfast_cluster.nodes import Cluster
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.ports import free_ports
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.port_blocks import next_offset
 
 ARCHIVES = REPOSITORY / "Tests" / "Formats" / "earlier-builds"
 FIRST_BACKUP = "000001-2026-01-01T000000Z"
@@ -25,8 +27,10 @@ def old(request, scratch):
 
 
 def contents(folder):
-    return {path: (path.stat().st_mtime_ns, path.is_file() and hashlib.sha256(path.read_bytes()).digest())
-            for path in [folder, *folder.rglob("*")]}
+    return {
+        path: (path.stat().st_mtime_ns, path.is_file() and hashlib.sha256(path.read_bytes()).digest())
+        for path in [folder, *folder.rglob("*")]
+    }
 
 
 def check_refusal(cluster, old, *words):
@@ -67,8 +71,9 @@ def test_a_backup_is_refused(cluster, old, manifest):
     backup = old / "backup"
     (backup / "manifest").rename(backup / manifest)
     check_refusal(cluster, old, "verify", backup)
-    check_refusal(cluster, old, "restore", "--from", backup, "--data", old / "new", "--node-id", 1, "--peers",
-                  "1=127.0.0.1:1")
+    check_refusal(
+        cluster, old, "restore", "--from", backup, "--data", old / "new", "--node-id", 1, "--peers", "1=127.0.0.1:1"
+    )
     check_refusal(cluster, old, "restore-topic", "t", "--from", backup, "--admin", cluster.admin)
     check_refusal(cluster, old, "backup", "--to", backup, "--admin", cluster.admin)
     check_refusal(cluster, old, "backup", "--to", backup, "--keep", 1, "--admin", cluster.admin)

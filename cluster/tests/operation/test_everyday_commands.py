@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from clusters import wait_applied
-from commands import on_terminal
-from nodes import wait_until
+from holdfast_cluster.testing.clusters import wait_applied
+from holdfast_cluster.testing.commands import on_terminal
+from holdfast_cluster.waiting import wait_until
 
 
 @pytest.mark.slow
@@ -17,10 +17,15 @@ def test_a_terminal_asks_before_anything_is_deleted(cluster, cli, amqp, topic):
     cli("produce", name, stdin="a\n")
     cli("group", "reset-offsets", name, "--topic", name, "--to", 0, "--create")
     cli("vhost", "set", name)
-    for words, amount in ((f"group reset-offsets {name} --topic {name} --to latest", "skips 1 record\r"),
-                          (f"group delete {name}", "0 unread records?"), (f"topic delete {name}", "1 record?"),
-                          (f"exchange delete {exchange}", "1 binding?"), (f"queue purge {queue}", "2 messages"),
-                          (f"queue delete {queue}", "0 messages?"), (f"vhost delete {name}", "0 queues")):
+    for words, amount in (
+        (f"group reset-offsets {name} --topic {name} --to latest", "skips 1 record\r"),
+        (f"group delete {name}", "0 unread records?"),
+        (f"topic delete {name}", "1 record?"),
+        (f"exchange delete {exchange}", "1 binding?"),
+        (f"queue purge {queue}", "2 messages"),
+        (f"queue delete {queue}", "0 messages?"),
+        (f"vhost delete {name}", "0 queues"),
+    ):
         for answer, expected in (("", 1), ("y", 0)):
             code, shown = on_terminal(cluster, answer, *words.split())
             assert code == expected and amount in shown and f"Cluster: {cluster.bootstrap}" in shown, shown
@@ -34,12 +39,16 @@ def test_typing_errors_get_a_proposal(cli, amqp):
     cli("topic", "create", "spelling")
     cli("group", "reset-offsets", "spellers", "--topic", "spelling", "--to", 0, "--create")
     for words, code, meant in (
-            ("topics list", 2, "topic"), ("topic craete", 2, "topic create"), ("list queues", 2, "queue list"),
-            ("topic describe speling", 1, "spelling"), (f"queue purge {queue}x", 1, queue),
-            ("exchange describe amq.topik", 1, "amq.topic"),
-            ("topic create other --config retension.ms=1", 1, "retention.ms"),
-            ("group configure spellers share.auto.ofset.reset=latest", 1, "share.auto.offset.reset"),
-            ("group reset-offsets spelers --topic spelling --to 0", 1, "spellers")):
+        ("topics list", 2, "topic"),
+        ("topic craete", 2, "topic create"),
+        ("list queues", 2, "queue list"),
+        ("topic describe speling", 1, "spelling"),
+        (f"queue purge {queue}x", 1, queue),
+        ("exchange describe amq.topik", 1, "amq.topic"),
+        ("topic create other --config retension.ms=1", 1, "retention.ms"),
+        ("group configure spellers share.auto.ofset.reset=latest", 1, "share.auto.offset.reset"),
+        ("group reset-offsets spelers --topic spelling --to 0", 1, "spellers"),
+    ):
         assert f"did you mean '{meant}'?" in cli(*words.split(), code=code)
     assert "spelers" not in cli("group", "list")
 
@@ -77,8 +86,14 @@ def test_commands_show_what_the_page_shows(cli, cluster, amqp, topic):
     assert "anchor" in cli("queue", "peek", queue)
     assert amqp.ready(queue) == 1 and "committed" in cli("trace", "--queue", queue, "--offset", 0)
     cli("produce", name, stdin="rope\nchain\n")
-    wait_until(lambda: all(node["onDisk"] and node["applied"] for node in json.loads(
-        cli("trace", name, "--offset", 1, "--json"))["nodes"]), 20, "three copies")
+    wait_until(
+        lambda: all(
+            node["onDisk"] and node["applied"]
+            for node in json.loads(cli("trace", name, "--offset", 1, "--json"))["nodes"]
+        ),
+        20,
+        "three copies",
+    )
     assert "absent" in cli("trace", name, "--offset", 2, code=1)
     assert [one["offset"] for one in json.loads(cli("find", name, "--contains", "hai", "--json"))] == [1]
     assert amqp.channel.basic_consume(queue, print) in cli("queue", "consumers", queue)

@@ -9,12 +9,14 @@ from contextlib import closing
 import pika
 import pytest
 
-from clusters import kafka_ports, leader_and_followers
-from commands import holdfast, run
-from keys import key_file
-from nodes import Node, require_binary, wait_until
-from ports import port_is_free
-from wire import NO_ERROR, Connection, batch, create_topic, leader_port, produce_to_leader
+from holdfast_cluster.keys import key_file
+from holdfast_cluster.nodes import Node
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.ports import port_is_free
+from holdfast_cluster.testing.clusters import kafka_ports, leader_and_followers
+from holdfast_cluster.testing.commands import holdfast, run
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, Connection, batch, create_topic, leader_port, produce_to_leader
 
 KEY = "correct-horse-battery-staple-and-some-more"
 
@@ -131,8 +133,10 @@ def test_an_empty_node_does_not_replace_a_running_one(new_cluster):
 
 def manage(node, login, method="GET", path="whoami", body=None):
     """HTTP status of a request to the management API."""
-    headers = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode(),
-               "Content-Type": "application/json"}
+    headers = {
+        "Authorization": "Basic " + base64.b64encode(login.encode()).decode(),
+        "Content-Type": "application/json",
+    }
     with closing(http.client.HTTPConnection(node.host, node.management_port, timeout=30)) as connection:
         connection.request(method, "/api/" + path, body, headers)
         return connection.getresponse().status
@@ -180,8 +184,10 @@ def test_the_first_user_is_created_once_and_never_refused(new_cluster, scratch):
 @pytest.mark.slow
 def test_a_restarted_node_does_not_accept_the_password_in_its_snapshot(new_cluster, scratch):
     (scratch / "user").write_text("ann:old")
-    cluster = new_cluster(nodes=2, serve_options=(
-        "--plain-listener=true", f"--first-user-file={scratch}/user", f"--snapshot-bytes={1 << 20}"))
+    cluster = new_cluster(
+        nodes=2,
+        serve_options=("--plain-listener=true", f"--first-user-file={scratch}/user", f"--snapshot-bytes={1 << 20}"),
+    )
     node = cluster.wait_ready()
     create_topic(kafka_ports(cluster), "filler", 1)
     for _ in range(3):
@@ -209,22 +215,50 @@ def test_a_running_cluster_takes_the_first_user_file_node_by_node(new_cluster, s
     create_topic(kafka_ports(cluster), "of-a-client-without-login", 1)
 
 
-@pytest.mark.parametrize("host, words", [("my-queue-11.svc-3.local", "does not list this node, 12"),
-                                         ("queue", "'queue' is not NAME-N"), ("q-4294967295", "is not NAME-N")])
+@pytest.mark.parametrize(
+    "host, words",
+    [
+        ("my-queue-11.svc-3.local", "does not list this node, 12"),
+        ("queue", "'queue' is not NAME-N"),
+        ("q-4294967295", "is not NAME-N"),
+    ],
+)
 def test_the_id_comes_from_the_host_name(host, words):
     if subprocess.run(["unshare", "-ru", "hostname", "a"], capture_output=True).returncode != 0:
         pytest.skip("this machine allows no namespace for the host name")
-    done = subprocess.run(["unshare", "-ru", "sh", "-c", 'hostname "$0" && exec "$@"', host, require_binary(), "serve",
-                           "--data=none", "--id-from-hostname=true", "--peers=1=a:1"], capture_output=True, text=True)
+    done = subprocess.run(
+        [
+            "unshare",
+            "-ru",
+            "sh",
+            "-c",
+            'hostname "$0" && exec "$@"',
+            host,
+            require_binary(),
+            "serve",
+            "--data=none",
+            "--id-from-hostname=true",
+            "--peers=1=a:1",
+        ],
+        capture_output=True,
+        text=True,
+    )
     assert done.returncode == 2 and words in done.stderr
 
 
-@pytest.mark.parametrize("flag, text, words", [
-    ("cluster-key-file", "short", "32 to 1024"), ("cluster-key-file", KEY + " two", "one word"),
-    ("first-user-file", "ann", "NAME:PASSWORD"), ("first-user-file", "ann:", "a password must have"),
-    ("first-user-file", "ann:secret", "auto-format needs a cluster key")])
+@pytest.mark.parametrize(
+    "flag, text, words",
+    [
+        ("cluster-key-file", "short", "32 to 1024"),
+        ("cluster-key-file", KEY + " two", "one word"),
+        ("first-user-file", "ann", "NAME:PASSWORD"),
+        ("first-user-file", "ann:", "a password must have"),
+        ("first-user-file", "ann:secret", "auto-format needs a cluster key"),
+    ],
+)
 def test_bad_files_end_the_start_before_anything_is_written(scratch, flag, text, words):
     (scratch / "file").write_text(text)
-    code, _, error = run("serve", "--data", scratch, "--node-id=1", "--peers=1=a:1", "--auto-format=true",
-                         f"--{flag}={scratch}/file")
+    code, _, error = run(
+        "serve", "--data", scratch, "--node-id=1", "--peers=1=a:1", "--auto-format=true", f"--{flag}={scratch}/file"
+    )
     assert code != 0 and words in error and not (scratch / "first-start").exists()

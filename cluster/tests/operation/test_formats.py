@@ -6,22 +6,33 @@ import tarfile
 
 import pytest
 
-from amqp_client import Client, bodies
-from api_client import Api
-from backups import SEGMENTS, SMALL, restore
-from clusters import metric
-from commands import holdfast
-from keys import admin_token, key_file
-from nodes import REPOSITORY, wait_until
-from remoting import Connection
-from share_wire import ACCEPT, ShareMember
-from test_backup import begin, ports, read, transactional, write
-from wire import create_topic
+from holdfast_cluster.keys import admin_token, key_file
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.remoting import Connection
+from holdfast_cluster.share_wire import ACCEPT, ShareMember
+from holdfast_cluster.testing.amqp_client import Client, bodies
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.backups import SEGMENTS, SMALL, begin, read, restore, transactional, write
+from holdfast_cluster.testing.clusters import kafka_ports, metric
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import create_topic
 
 ARCHIVE = REPOSITORY / "Tests" / "Formats" / "level-1" / "files.tar.xz"
 # Nothing may expire, however old the files become.
-SERVE = (*SMALL["serve_options"], "--offset-retention-minutes", "52560000", "--authorization", "true",
-         "--super-users", "User:ANONYMOUS", "--amqp-login", "false", "--rocketmq-login", "false")
+SERVE = (
+    *SMALL["serve_options"],
+    "--offset-retention-minutes",
+    "52560000",
+    "--authorization",
+    "true",
+    "--super-users",
+    "User:ANONYMOUS",
+    "--amqp-login",
+    "false",
+    "--rocketmq-login",
+    "false",
+)
 LONGEST_WINDOW = {"x-dedup-window-ms": 315_360_000_000}
 COUNT, SIZE = 50, 50_000
 
@@ -72,13 +83,16 @@ def add_virtual_host(cluster, name):
     """Imports a virtual host with a user, a policy and a stream. Leaves a message that is due after the node's end."""
     host = {"vhost": name, "durable": True}
     definitions = {
-        "vhosts": [{"name": name}], "users": [{"name": f"{name} user", "password": "secret", "tags": ["monitoring"]}],
+        "vhosts": [{"name": name}],
+        "users": [{"name": f"{name} user", "password": "secret", "tags": ["monitoring"]}],
         "permissions": [{"user": f"{name} user", "vhost": name, "configure": "^a", "write": ".*", "read": ""}],
         "policies": [{"name": "p", "vhost": name, "pattern": "", "definition": {"max-length-bytes": 100_000}}],
         "queues": [{"name": "events", "arguments": {"x-queue-type": "stream"}, **host}],
-        "exchanges": [{"name": "later", "type": "x-delayed-message",
-                       "arguments": {"x-delayed-type": "fanout"}, **host}],
-        "bindings": [{"source": "later", "destination": "events", "destination_type": "queue", "vhost": name}]}
+        "exchanges": [
+            {"name": "later", "type": "x-delayed-message", "arguments": {"x-delayed-type": "fanout"}, **host}
+        ],
+        "bindings": [{"source": "later", "destination": "events", "destination_type": "queue", "vhost": name}],
+    }
     assert not Api(cluster.leader(), admin_token(cluster))("/definitions/import", definitions=definitions)["refusal"]
     with Client(cluster.leader().amqp_port, virtual_host=name) as client:
         client.publish("", name.encode(), exchange="later", headers={"x-delay": 20_000})
@@ -126,10 +140,16 @@ def check_rocketmq_state(cluster):
     with Connection(node.rocketmq_port) as raw:
         for name in ("early", "late"):
             assert name in keys and raw.lock(name, "t", [0]).json()["lockOKMQSet"] == []
-        wait_until(lambda: metric(node, "holdfast_delayed_messages") + raw.end_offset("waiting") == 2, 30,
-                   "both delayed messages")
-    wait_until(lambda: sum(metric(node, f"holdfast_half_messages_{kind}") for kind in ("open", "parked")) == 2, 30,
-               "both half messages")
+        wait_until(
+            lambda: metric(node, "holdfast_delayed_messages") + raw.end_offset("waiting") == 2,
+            30,
+            "both delayed messages",
+        )
+    wait_until(
+        lambda: sum(metric(node, f"holdfast_half_messages_{kind}") for kind in ("open", "parked")) == 2,
+        30,
+        "both half messages",
+    )
 
 
 def add_failed_delivery(cluster, queue):
@@ -147,8 +167,9 @@ def add_queues(cluster, name):
         channel.exchange_declare(name, "topic", durable=True, arguments={"alternate-exchange": "amq.fanout"})
         channel.exchange_bind(name, "amq.headers", arguments={"x-match": "any", "for": name})
         channel.queue_declare(f"{name} dead", durable=True)
-        channel.queue_declare(name, durable=True, arguments={
-            "x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{name} dead"})
+        channel.queue_declare(
+            name, durable=True, arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{name} dead"}
+        )
         channel.queue_bind(name, name, "job.*")
         client.publish("job.a", b"0", b"1", b"2", b"3", b"4", exchange=name, headers={"number": 7}, message_id="m")
         taken = [client.take(name) for _ in range(3)]
@@ -171,11 +192,10 @@ def check_queues(cluster, name):
 
 def write_archive(new_cluster, scratch):
     """The state named "early" is in the snapshot, and that named "late" only in the log."""
-    cluster = new_cluster(nodes=1, format_options=SEGMENTS,
-                          serve_options=(*SERVE, "--snapshot-bytes", str(2 << 20)))
+    cluster = new_cluster(nodes=1, format_options=SEGMENTS, serve_options=(*SERVE, "--snapshot-bytes", str(2 << 20)))
     data = cluster.nodes[0].data
     for topic in ("t", "paid", "waiting"):
-        create_topic(ports(cluster), topic, 1)
+        create_topic(kafka_ports(cluster), topic, 1)
         ask(cluster, "topic", "configure", topic, "retention.ms=-1")
     add_state(cluster, "early")
     # This session and its queue are in the snapshot and in the backup.

@@ -20,21 +20,31 @@ import pika
 import pytest
 from confluent_kafka import Producer
 
-import remoting
-from amqp_client import Client
-from api_client import Api
-from browser import chromium
-from clusters import QUICK_PARKING, kafka_ports, leader_and_followers
-from commands import holdfast, run
-from keys import admin_token
-from nodes import REPOSITORY, Node, wait_until
-from page_tab import Tab
-from share_wire import REJECT, ShareMember
-from wire import Connection, WireError, batch, commit, produce_to_leader
-from wrong_state import FREQUENT_SNAPSHOTS, make_state_differ
+from holdfast_cluster import remoting
+from holdfast_cluster.browser import chromium
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.nodes import Node
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.share_wire import REJECT, ShareMember
+from holdfast_cluster.testing.amqp_client import Client
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import QUICK_PARKING, kafka_ports, leader_and_followers
+from holdfast_cluster.testing.commands import holdfast, run
+from holdfast_cluster.testing.page_tab import Tab
+from holdfast_cluster.testing.wrong_state import FREQUENT_SNAPSHOTS, make_state_differ
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, WireError, batch, commit, produce_to_leader
 
-OPTIONS = (*QUICK_PARKING, "--amqp-hung-consumer-ms=5000", "--backup-max-age-hours=1", "--dedup-bytes=65536",
-           *FREQUENT_SNAPSHOTS, "--retention-check-ms=200", "--transaction-alarm-ms=1000", "--loss-alarm-ms=3600000")
+OPTIONS = (
+    *QUICK_PARKING,
+    "--amqp-hung-consumer-ms=5000",
+    "--backup-max-age-hours=1",
+    "--dedup-bytes=65536",
+    *FREQUENT_SNAPSHOTS,
+    "--retention-check-ms=200",
+    "--transaction-alarm-ms=1000",
+    "--loss-alarm-ms=3600000",
+)
 RULES = REPOSITORY / "docker" / "monitoring" / "holdfast-alerts.yml"
 SECONDS = 120
 ROWS = {}
@@ -212,8 +222,14 @@ def a_topic_keeps_records_for_a_stopped_group(scene):
 @row("transaction-blocks-readers")
 def a_transaction_stays_open(scene):
     scene.topic("ledger")
-    producer = Producer({"bootstrap.servers": f"127.0.0.1:{scene.successor.kafka_port}", "transactional.id": "stuck",
-                         "transaction.timeout.ms": 900_000, "log_level": 0})
+    producer = Producer(
+        {
+            "bootstrap.servers": f"127.0.0.1:{scene.successor.kafka_port}",
+            "transactional.id": "stuck",
+            "transaction.timeout.ms": 900_000,
+            "log_level": 0,
+        }
+    )
     producer.init_transactions(SECONDS)
     producer.begin_transaction()
     producer.produce("ledger", b"open")
@@ -322,8 +338,9 @@ def a_consumer_leaves_a_retry_behind(scene):
     client.send("parcels", b"x").ok()
     client.send_back(client.read("parcels", 1, group="couriers")[0], "couriers", level=1).ok()
     client.commit("couriers", "parcels", 0, 1).ok()
-    account = scene.api.until(lambda group: group["retries"] == group["account"]["retrying"] == 1, "/group",
-                              name="couriers")["account"]
+    account = scene.api.until(
+        lambda group: group["retries"] == group["account"]["retrying"] == 1, "/group", name="couriers"
+    )["account"]
     assert account["state"] != "caught-up"
     yield "Group 'couriers' has 1 retry that nobody reads"
     assert [one["code"] for one in scene.alarms() if "couriers" in one["text"]] == ["retries-unread"]
@@ -362,19 +379,37 @@ def unnamed(expected, lines):
 
 def raised_series(scene):
     pages = {node.number: node.get("/metrics", 30)[1].decode() for node in scene.cluster.running()}
-    return {f"holdfast_alarm{{job='holdfast',instance='{number}',{labels}}}": count for number, page in pages.items()
-            for labels, count in re.findall(r"^holdfast_alarm\{(.*)} ([1-9]\d*)$", page, re.MULTILINE)}
+    return {
+        f"holdfast_alarm{{job='holdfast',instance='{number}',{labels}}}": count
+        for number, page in pages.items()
+        for labels, count in re.findall(r"^holdfast_alarm\{(.*)} ([1-9]\d*)$", page, re.MULTILINE)
+    }
 
 
 def assert_alerts(series, codes, prometheus, folder):
-    (folder / "test.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": [{
-        "interval": "15s",
-        "input_series": [{"series": name, "values": f"{count}+0x8"} for name, count in series.items()],
-        "promql_expr_test": [{
-            "expr": f"group by (code) (ALERTS{{alertstate='firing',code=~'{'|'.join(codes)}'}})", "eval_time": "2m",
-            "exp_samples": [{"labels": f"{{code='{code}'}}", "value": 1} for code in codes]}]}]}))
-    done = subprocess.run([prometheus / "promtool", "test", "rules", folder / "test.yml"], capture_output=True,
-                          text=True, timeout=100)
+    (folder / "test.yml").write_text(
+        json.dumps(
+            {
+                "rule_files": [str(RULES)],
+                "tests": [
+                    {
+                        "interval": "15s",
+                        "input_series": [{"series": name, "values": f"{count}+0x8"} for name, count in series.items()],
+                        "promql_expr_test": [
+                            {
+                                "expr": f"group by (code) (ALERTS{{alertstate='firing',code=~'{'|'.join(codes)}'}})",
+                                "eval_time": "2m",
+                                "exp_samples": [{"labels": f"{{code='{code}'}}", "value": 1} for code in codes],
+                            }
+                        ],
+                    }
+                ],
+            }
+        )
+    )
+    done = subprocess.run(
+        [prometheus / "promtool", "test", "rules", folder / "test.yml"], capture_output=True, text=True, timeout=100
+    )
     assert done.returncode == 0, done.stdout + done.stderr
 
 
@@ -436,6 +471,7 @@ def test_a_data_directory_in_memory_is_an_alarm_unless_it_is_allowed(new_cluster
     if subprocess.run(["stat", "-f", "-c", "%T", "/dev/shm"], capture_output=True, text=True).stdout != "tmpfs\n":
         pytest.skip("/dev/shm is no tmpfs here")
     with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:
+
         class InMemory(Node):
             def __init__(self, *arguments):
                 super().__init__(*arguments)
@@ -445,8 +481,9 @@ def test_a_data_directory_in_memory_is_an_alarm_unless_it_is_allowed(new_cluster
                 return []
 
         small = ["--segment-bytes=1048576"]
-        cluster = new_cluster(nodes=1, node_type=InMemory, format_options=small,
-                              serve_options=[*small, "--max-request-bytes=1048576"])
+        cluster = new_cluster(
+            nodes=1, node_type=InMemory, format_options=small, serve_options=[*small, "--max-request-bytes=1048576"]
+        )
         [node] = cluster.nodes
         assert [(one["code"], one["node"]) for one in Api(node)("/overview")["alarms"]] == [("volatile-data", 1)]
         code, output, errors = run("health", "--admin", node.admin)

@@ -10,12 +10,14 @@ import urllib.request
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from history import QUIET, Writer, judge, read_all
-from keys import admin_token, key_file
-from nodes import ClusterError, Node, require_binary, wait_until
-from wire import Connection, create_topic
-
-PARTITIONS = 3
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.history import QUIET, Writer
+from holdfast_cluster.keys import admin_token, key_file
+from holdfast_cluster.nodes import Node
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.writers import PARTITIONS, finish_and_judge, start_writer, wait_more
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, create_topic
 
 
 @pytest.fixture
@@ -23,28 +25,6 @@ def growing(new_cluster):
     cluster = new_cluster()
     create_topic([node.kafka_port for node in cluster.nodes], "t", PARTITIONS)
     return cluster
-
-
-def start_writer(cluster, rate=6000):
-    writer = Writer(cluster.bootstrap, "t", PARTITIONS, rate=rate)
-    writer.allowed = 1 << 30
-    writer.start()
-    return writer
-
-
-def wait_more(writer, count=1500, seconds=60):
-    goal = len(writer.acknowledged) + count
-    wait_until(lambda: len(writer.acknowledged) >= goal or writer.fatal, seconds, f"{count} more acknowledgements")
-    assert writer.fatal is None
-
-
-def finish_and_judge(cluster, writer):
-    writer.allowed = len(writer.sent_at) + 500
-    writer.finish(90)
-    assert not writer.refused, list(writer.refused.items())[:3]
-    found = read_all(cluster.bootstrap, "t", PARTITIONS)
-    verdict = judge(writer.acknowledged, writer.allowed, writer.size, found)
-    assert len(writer.acknowledged) == writer.allowed and verdict.good, str(verdict)
 
 
 def brokers(node):
@@ -124,9 +104,23 @@ def test_a_node_without_its_data_runs_only_after_reseeding(growing):
     # A node that is formatted as a founder does not get in: the others know it with another data directory.
     shape = cluster.shape
     done = subprocess.run(
-        [str(require_binary()), "format", "--data", str(node.data), "--cluster-id", shape.cluster_id, "--node-id",
-         str(node.number), "--peers", shape.address_list("peer"), "--key-file", key_file(cluster)],
-        capture_output=True, text=True)
+        [
+            str(require_binary()),
+            "format",
+            "--data",
+            str(node.data),
+            "--cluster-id",
+            shape.cluster_id,
+            "--node-id",
+            str(node.number),
+            "--peers",
+            shape.address_list("peer"),
+            "--key-file",
+            key_file(cluster),
+        ],
+        capture_output=True,
+        text=True,
+    )
     assert done.returncode == 0, done.stderr
     code, log = run_to_its_end(node)
     assert code == 1 and "another data directory" in log and "format --join" in log, log
@@ -208,27 +202,38 @@ def test_leadership_goes_to_the_chosen_node(growing):
 ADDRESSES = ["--peer", "127.0.0.1:9"]
 
 
-@pytest.mark.parametrize("words, named", [
-    (["add", "--node", 1, *ADDRESSES], "already"),
-    (["remove", "--node", 9], "not a member"),
-    (["promote", "--node", 9], "not a member"),
-    (["promote", "--node", 2], "already"),
-    (["transfer", "--to", 9], "not a member"),
-    (["add", "--node", 9, "--peer", "nowhere"], "--peer 'nowhere' is not HOST:PORT"),
-    (["add", "--node", 9, "--peer", "0.0.0.0:9"], "nobody can connect"),
-    (["add", "--node", 9], "--peer is required"),
-    (["add", "--node", 0, *ADDRESSES], "--node '0'"),
-])
+@pytest.mark.parametrize(
+    "words, named",
+    [
+        (["add", "--node", 1, *ADDRESSES], "already"),
+        (["remove", "--node", 9], "not a member"),
+        (["promote", "--node", 9], "not a member"),
+        (["promote", "--node", 2], "already"),
+        (["transfer", "--to", 9], "not a member"),
+        (["add", "--node", 9, "--peer", "nowhere"], "--peer 'nowhere' is not HOST:PORT"),
+        (["add", "--node", 9, "--peer", "0.0.0.0:9"], "nobody can connect"),
+        (["add", "--node", 9], "--peer is required"),
+        (["add", "--node", 0, *ADDRESSES], "--node '0'"),
+    ],
+)
 def test_wrong_changes_are_refused_with_a_reason(cluster, words, named):
     with pytest.raises(ClusterError, match=named):
         cluster.change(*words)
     assert cluster.leader().status()["voters"] == [1, 2, 3]
 
 
-@pytest.mark.parametrize("body, status", [
-    ("", 400), ("[]", 400), ("{", 400), ('{"node": "1"}', 400), ('{"node": 1, "why": 2}', 400), ('{"node": 77}', 404),
-    ('{"node": 4294967297}', 400),
-])
+@pytest.mark.parametrize(
+    "body, status",
+    [
+        ("", 400),
+        ("[]", 400),
+        ("{", 400),
+        ('{"node": "1"}', 400),
+        ('{"node": 1, "why": 2}', 400),
+        ('{"node": 77}', 404),
+        ('{"node": 4294967297}', 400),
+    ],
+)
 def test_the_admin_port_refuses_bad_requests(cluster, body, status):
     """All nodes answer so, not only the leader."""
     for node in cluster.nodes:

@@ -9,8 +9,9 @@ import subprocess
 import confluent_kafka
 import pytest
 
-from commands import on_terminal, run
-from nodes import require_binary, wait_until
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.commands import on_terminal, run
+from holdfast_cluster.waiting import wait_until
 
 
 def without_output(cluster, *words):
@@ -30,13 +31,30 @@ def test_all_parts_of_a_record_survive_a_copy(cluster, cli, topic, scratch):
     name, copy = topic(), topic()
     for one in (name, copy):
         cli("topic", "configure", one, "retention.ms=-1")
-    cli("produce", name, "--key-separator", ":", "--encoding", "hex", "--tombstone", "--header", "h=1",
-        "--header", "h=2", "--timestamp", "2001-01-01T01:00", stdin="a:ff0a00\nb:\n", TZ="CET-1")
+    cli(
+        "produce",
+        name,
+        "--key-separator",
+        ":",
+        "--encoding",
+        "hex",
+        "--tombstone",
+        "--header",
+        "h=1",
+        "--header",
+        "h=2",
+        "--timestamp",
+        "2001-01-01T01:00",
+        stdin="a:ff0a00\nb:\n",
+        TZ="CET-1",
+    )
     (scratch / "value").write_bytes(b"\x1b[2J\n")
     done = run("produce", name, "--file", scratch / "value", "--bootstrap", cluster.bootstrap)
     assert done == (0, "", "produced 1 record\n")
     assert cli("consume", name, "--count", 2, "--format", r"%o %k %v{hex} %V %h %d{iso}%%\n").splitlines() == [
-        "0 a ff0a00 3 h=1,h=2 2001-01-01T00:00:00.000Z%", "1 b null -1 h=1,h=2 2001-01-01T00:00:00.000Z%"]
+        "0 a ff0a00 3 h=1,h=2 2001-01-01T00:00:00.000Z%",
+        "1 b null -1 h=1,h=2 2001-01-01T00:00:00.000Z%",
+    ]
     lines = cli("consume", name, "--json")
     assert [json.loads(line)["value"] for line in lines.splitlines()] == [{"base64": "/woA"}, None, "\x1b[2J\n"]
     cli("produce", copy, "--json", stdin=lines)
@@ -51,16 +69,32 @@ def test_ranges_by_time_and_from_the_end(cli, topic):
     name = topic(3)
     for hours in (7, 5, 3, 1):
         cli("produce", name, "--partition", int(hours == 3), "--timestamp", f"{hours}h", stdin=f"{hours}\n")
-    for flags, expected in (("--since 4h", "13"), ("--since 6h --until 2h", "35"), ("--last 1", "1"),
-                            ("--last 3", "135"), ("--last 9", "1357"), ("--last 2 --until 2h", "35"),
-                            ("--last 2 --partition 0", "15"), ("--since 1m", ""), ("--count 0", "")):
+    for flags, expected in (
+        ("--since 4h", "13"),
+        ("--since 6h --until 2h", "35"),
+        ("--last 1", "1"),
+        ("--last 3", "135"),
+        ("--last 9", "1357"),
+        ("--last 2 --until 2h", "35"),
+        ("--last 2 --partition 0", "15"),
+        ("--since 1m", ""),
+        ("--count 0", ""),
+    ):
         assert sorted(cli("consume", name, *flags.split()).split()) == list(expected), flags
     assert "9" in cli("consume", name, "--partition", 9, code=1)
 
 
-@pytest.mark.parametrize("flags, named", [
-    ("--since 1h --until 2h", "must be before --until"), ("--last 1 --since 1h", "not both"), ("--format %q", "'%q'"),
-    ("--group g --last 1", "not both"), ("--json --print-key", "not both"), ("--since 10", "not a time")])
+@pytest.mark.parametrize(
+    "flags, named",
+    [
+        ("--since 1h --until 2h", "must be before --until"),
+        ("--last 1 --since 1h", "not both"),
+        ("--format %q", "'%q'"),
+        ("--group g --last 1", "not both"),
+        ("--json --print-key", "not both"),
+        ("--since 10", "not a time"),
+    ],
+)
 def test_contradictions_are_refused(flags, named):
     code, _, err = run("consume", "t", "--admin", "127.0.0.1:1", *flags.split())
     assert code == 2 and named in err, err
@@ -71,8 +105,11 @@ def test_only_committed_records_are_printed(cluster, cli, topic):
     name = topic()
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name})
     producer.init_transactions(30)
-    for value, end in (("kept", producer.commit_transaction), ("aborted", producer.abort_transaction),
-                       ("open", producer.flush)):
+    for value, end in (
+        ("kept", producer.commit_transaction),
+        ("aborted", producer.abort_transaction),
+        ("open", producer.flush),
+    ):
         producer.begin_transaction()
         producer.produce(name, value)
         producer.flush(30)
@@ -90,8 +127,9 @@ def test_a_group_commits_only_what_is_printed(cluster, cli, topic):
     without_output(cluster, *words)
     assert [cli(*words, "--count", 1), cli(*words), cli(*words)] == ["a\n", "b\nc\n", ""]
     cli("produce", name, stdin="d\n")
-    with subprocess.Popen([require_binary(), *words, "--follow", "--admin", cluster.admin],
-                          stdout=subprocess.PIPE) as member:
+    with subprocess.Popen(
+        [require_binary(), *words, "--follow", "--admin", cluster.admin], stdout=subprocess.PIPE
+    ) as member:
         line = member.stdout.readline()
         member.terminate()
     group = json.loads(cli("group", "describe", name, "--json"))
@@ -121,8 +159,19 @@ def test_bench_counts_its_records(cli, topic):
 def test_messages_are_published_and_taken(cluster, cli, amqp):
     exchange, copy = amqp.exchange("direct"), amqp.queue()
     queue = amqp.bound_queue(exchange, "k", queue_type="quorum", delivery_limit=1)
-    cli("publish", exchange, "--key", "k", "--header", "h=1", "--property", "type=t", "--property", "expiration=1h",
-        stdin="a\nb\nc\n")
+    cli(
+        "publish",
+        exchange,
+        "--key",
+        "k",
+        "--header",
+        "h=1",
+        "--property",
+        "type=t",
+        "--property",
+        "expiration=1h",
+        stdin="a\nb\nc\n",
+    )
     assert cli("consume", queue, "--json").count('"h"') == 3, "each record has a copy of the header"
     assert "published 0 messages" in cli("publish", exchange, "--key", "other", stdin="x\n", code=1)
     for words in (("publish", "--queue"), ("queue", "take")):

@@ -10,10 +10,11 @@ import pytest
 import yaml
 from confluent_kafka import Consumer, TopicPartition
 
-import remoting
-from nodes import REPOSITORY, require_binary, wait_until
-from spools import Spool
-from wire import Connection, batch, commit, produce_to_leader
+from holdfast_cluster import remoting
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.spools import Spool
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, batch, commit, produce_to_leader
 
 MONITORING = REPOSITORY / "docker" / "monitoring"
 RULES = MONITORING / "holdfast-alerts.yml"
@@ -74,14 +75,17 @@ def unserved(expression, text, pages):
     return missing + [label for label in used if label not in labels]
 
 
-@pytest.mark.parametrize("expression, text, missing", [
-    ('sum by (job, a) (holdfast_x{a="1"})', "{{ $labels.a }} {{ $value }}", []),
-    ("holdfast_x + holdfast_y", "", ["holdfast_y"]),
-    ("holdfast_x{a='2'}", "", ["a='2'"]),
-    ("holdfast_x{a=~'[0-9]'} + holdfast_x{a!~'[a-z]'}", "", ["a='[a-z]'"]),
-    ("sum by(b)(holdfast_x)", "{{c}} {{ $labels.d }}", ["b", "c", "d"]),
-    ("holdfats_x", "", ["any metric"]),
-])
+@pytest.mark.parametrize(
+    "expression, text, missing",
+    [
+        ('sum by (job, a) (holdfast_x{a="1"})', "{{ $labels.a }} {{ $value }}", []),
+        ("holdfast_x + holdfast_y", "", ["holdfast_y"]),
+        ("holdfast_x{a='2'}", "", ["a='2'"]),
+        ("holdfast_x{a=~'[0-9]'} + holdfast_x{a!~'[a-z]'}", "", ["a='[a-z]'"]),
+        ("sum by(b)(holdfast_x)", "{{c}} {{ $labels.d }}", ["b", "c", "d"]),
+        ("holdfats_x", "", ["any metric"]),
+    ],
+)
 def test_the_comparison_finds_what_is_not_served(expression, text, missing):
     assert unserved(expression, text, ['holdfast_x{a="1"} 5']) == missing
 
@@ -112,8 +116,10 @@ def test_every_metric_and_label_of_rules_and_dashboard_is_served(cluster, topic,
 
 def test_all_nodes_serve_the_same_buckets(cluster):
     """Otherwise the sum of their histograms would be wrong. Only the leader has values in some of them."""
-    buckets = [[(name, labels["le"]) for name, labels in series(metrics_of(node)) if name.endswith("_bucket")]
-               for node in cluster.nodes]
+    buckets = [
+        [(name, labels["le"]) for name, labels in series(metrics_of(node)) if name.endswith("_bucket")]
+        for node in cluster.nodes
+    ]
     assert ("holdfast_commit_seconds_bucket", "+Inf") in buckets[0]
     assert buckets[0] == buckets[1] == buckets[2]
 
@@ -157,29 +163,37 @@ def test_prometheus_accepts_the_rules_and_the_queries_of_the_dashboard(prometheu
     promtool(prometheus, "check", "rules", RULES, scratch / "panels.yml")
 
 
-@pytest.mark.parametrize("up, lag, firing", [
-    ("111", 2, []),
-    ("110", 2, ["NodeDown"]),
-    ("000", 2, ["ClusterDown", "NodeDown"]),
-    ("111", 3, ["GroupFallsBehind"]),
-])
+@pytest.mark.parametrize(
+    "up, lag, firing",
+    [
+        ("111", 2, []),
+        ("110", 2, ["NodeDown"]),
+        ("000", 2, ["ClusterDown", "NodeDown"]),
+        ("111", 3, ["GroupFallsBehind"]),
+    ],
+)
 @pytest.mark.slow
 def test_the_right_alerts_fire(up, lag, firing, prometheus, scratch):
     """`up` has a digit for each node. A group has an old lag of `lag` records in two partitions."""
-    values = {"holdfast_topic_partitions{job='holdfast',topic='t'}": 2,
-              "holdfast_group_topic_lag{job='holdfast',topic='t',group='g'}": lag,
-              "holdfast_group_topic_lag_seconds{job='holdfast',topic='t',group='g'}": 5000}
+    values = {
+        "holdfast_topic_partitions{job='holdfast',topic='t'}": 2,
+        "holdfast_group_topic_lag{job='holdfast',topic='t',group='g'}": lag,
+        "holdfast_group_topic_lag_seconds{job='holdfast',topic='t',group='g'}": 5000,
+    }
     for node in range(3):
         values[f"up{{job='holdfast',instance='{node}'}}"] = up[node]
     assert_firing(firing, values, 20, prometheus, scratch)
 
 
-@pytest.mark.parametrize("job, counts, firing", [
-    ("holdfast", "000", []), ("holdfast", "010", ["Alarm"]), ("spools", "1", ["SpoolAlarm"])])
+@pytest.mark.parametrize(
+    "job, counts, firing", [("holdfast", "000", []), ("holdfast", "010", ["Alarm"]), ("spools", "1", ["SpoolAlarm"])]
+)
 @pytest.mark.slow
 def test_any_alarm_of_any_node_fires_an_alert(job, counts, firing, prometheus, scratch):
-    values = {f"holdfast_alarm{{job='{job}',instance='{node}',code='of-a-later-version',level='red'}}": count
-              for node, count in enumerate(counts)}
+    values = {
+        f"holdfast_alarm{{job='{job}',instance='{node}',code='of-a-later-version',level='red'}}": count
+        for node, count in enumerate(counts)
+    }
     assert_firing(firing, values, 5, prometheus, scratch)
 
 
@@ -195,10 +209,28 @@ def test_each_alarm_and_each_alert_has_its_section_in_the_handbook(cluster):
 
 
 def assert_firing(firing, values, minutes, prometheus, scratch):
-    (scratch / "test.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": [{
-        "interval": "15s",
-        "input_series": [{"series": name, "values": f"{value}+0x{4 * minutes}"} for name, value in values.items()],
-        "promql_expr_test": [{
-            "expr": "group by (alertname) (ALERTS{alertstate='firing'})", "eval_time": f"{minutes}m",
-            "exp_samples": [{"labels": f"{{alertname='Holdfast{name}'}}", "value": 1} for name in firing]}]}]}))
+    (scratch / "test.yml").write_text(
+        json.dumps(
+            {
+                "rule_files": [str(RULES)],
+                "tests": [
+                    {
+                        "interval": "15s",
+                        "input_series": [
+                            {"series": name, "values": f"{value}+0x{4 * minutes}"} for name, value in values.items()
+                        ],
+                        "promql_expr_test": [
+                            {
+                                "expr": "group by (alertname) (ALERTS{alertstate='firing'})",
+                                "eval_time": f"{minutes}m",
+                                "exp_samples": [
+                                    {"labels": f"{{alertname='Holdfast{name}'}}", "value": 1} for name in firing
+                                ],
+                            }
+                        ],
+                    }
+                ],
+            }
+        )
+    )
     promtool(prometheus, "test", "rules", scratch / "test.yml")

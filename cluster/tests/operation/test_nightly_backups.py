@@ -7,13 +7,13 @@ import subprocess
 
 import pytest
 
-from api_client import Api
-from backups import SMALL, restore, restored
-from commands import holdfast
-from keys import key_file
-from nodes import wait_until
-from test_backup import ports, read, write
-from wire import create_topic
+from holdfast_cluster.keys import key_file
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.backups import SMALL, read, restore, restored, write
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import create_topic
 
 
 def age(node):
@@ -21,14 +21,16 @@ def age(node):
 
 
 def await_alarm(api, text):
-    api.until(lambda overview: [one["text"] for one in overview["alarms"] if one["code"] == "backup-overdue"] == text,
-              "/overview")
+    api.until(
+        lambda overview: [one["text"] for one in overview["alarms"] if one["code"] == "backup-overdue"] == text,
+        "/overview",
+    )
 
 
 @pytest.mark.slow
 def test_a_week_of_backups(new_cluster, scratch):
     cluster = new_cluster(**SMALL | {"serve_options": (*SMALL["serve_options"], "--backup-max-age-hours", "2")})
-    create_topic(ports(cluster), "t", 1)
+    create_topic(kafka_ports(cluster), "t", 1)
     token, folder = scratch / "token", scratch / "backups"
     token.write_text(holdfast(cluster, "token", "--scope", "backup", "--key-file", key_file(cluster)))
     api = Api(cluster.nodes[0], token.read_text().strip())

@@ -8,17 +8,25 @@ from urllib.parse import quote
 import pytest
 from pamqp.commands import Exchange, Queue
 
-from amqp_wire import METHOD, RawConnection, frame, sized
-from api_client import Api
-from clusters import follower, kafka_ports
-from commands import holdfast
-from keys import admin_token
-from wire import Connection, commit, create_topic
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.testing.amqp_wire import METHOD, RawConnection, frame, sized
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import follower, kafka_ports
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.wire import Connection, commit, create_topic
 
 # Each name, with the text that the command line shows for it. A declaration removes CR and LF.
-NAMES = {b"odd\xff": r"odd\xFF", b"odd\xfe": r"odd\xFE", b"odd\\xFF": r"odd\x5CxFF", b"-odd": "-odd", b"..": "..",
-         b"odd\0\t\f\x1b[2J": r"odd\x00\x09\x0C\x1B[2J", b'odd "a" &%+#\\': 'odd "a" &%+#\\',
-         "odd\u00e9".encode(): "odd\u00e9", "odde\u0301".encode(): "odde\u0301"}
+NAMES = {
+    b"odd\xff": r"odd\xFF",
+    b"odd\xfe": r"odd\xFE",
+    b"odd\\xFF": r"odd\x5CxFF",
+    b"-odd": "-odd",
+    b"..": "..",
+    b"odd\0\t\f\x1b[2J": r"odd\x00\x09\x0C\x1B[2J",
+    b'odd "a" &%+#\\': 'odd "a" &%+#\\',
+    "odd\u00e9".encode(): "odd\u00e9",
+    "odde\u0301".encode(): "odde\u0301",
+}
 
 
 def short(text):
@@ -39,9 +47,10 @@ def declare(cluster, name):
     with RawConnection(cluster.leader().amqp_port) as client:
         client.open()
         for method, fields, answer in (
-                ((50, 10), short(name) + b"\x02" + odd_arguments(), Queue.DeclareOk),
-                ((40, 10), short(name) + short(b"direct") + b"\x02" + odd_arguments(), Exchange.DeclareOk),
-                ((50, 20), short(name) * 3 + b"\0" + odd_arguments(), Queue.BindOk)):
+            ((50, 10), short(name) + b"\x02" + odd_arguments(), Queue.DeclareOk),
+            ((40, 10), short(name) + short(b"direct") + b"\x02" + odd_arguments(), Exchange.DeclareOk),
+            ((50, 20), short(name) * 3 + b"\0" + odd_arguments(), Queue.BindOk),
+        ):
             client.send(frame(METHOD, 1, struct.pack(">HHH", *method, 0) + fields))
             # pamqp cannot decode the name in the answer.
             reply = client.input.read(int.from_bytes(client.input.read(7)[3:]) + 1)

@@ -8,11 +8,11 @@ from contextlib import contextmanager
 
 import pytest
 
-from certificates import openssl
-from clusters import leader_and_followers
-from commands import run
-from keys import key_file
-from nodes import wait_until
+from holdfast_cluster.certificates import openssl
+from holdfast_cluster.keys import key_file
+from holdfast_cluster.testing.clusters import leader_and_followers
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.waiting import wait_until
 
 
 def ok(*words, **options):
@@ -80,12 +80,16 @@ def test_another_cluster_gets_no_secret_and_no_change(cluster, new_cluster):
     for words in (("topic", "create", "astray"), ("queue", "declare", "astray")):
         assert "different clusters" in refused(*words, "--bootstrap", node.bootstrap, "--admin", foreign.admin, *key)
     # The Kafka port is a tunnel. On that host, the number of the admin port belongs to another cluster.
-    with tunnel("127.0.0.2", node.kafka_port, node.kafka_port), \
-            tunnel("127.0.0.2", node.admin_port, foreign.admin_port) as seen:
+    with (
+        tunnel("127.0.0.2", node.kafka_port, node.kafka_port),
+        tunnel("127.0.0.2", node.admin_port, foreign.admin_port) as seen,
+    ):
         said = refused("queue", "declare", "astray", "--bootstrap", f"127.0.0.2:{node.kafka_port}", *key)
     assert "belongs to another cluster" in said and b"GET /ports" in seen and b"Authorization" not in seen
-    with tunnel("127.0.0.2", node.kafka_port, node.kafka_port), \
-            tunnel("127.0.0.2", node.amqp_port, foreign.amqp_port) as seen:
+    with (
+        tunnel("127.0.0.2", node.kafka_port, node.kafka_port),
+        tunnel("127.0.0.2", node.amqp_port, foreign.amqp_port) as seen,
+    ):
         said = refused("queue", "take", "astray", "--bootstrap", f"127.0.0.2:{node.kafka_port}")
     assert "belongs to another cluster" in said and seen == b"AMQP\0\0\x09\x01"
     assert "astray" not in ok("topic", "list", "--admin", node.admin) + ok("queue", "list", "--admin", foreign.admin)
@@ -98,19 +102,46 @@ def test_an_advertised_address_of_another_cluster_gets_no_password(cluster, new_
     node = new_cluster(nodes=1, serve_options=("--listeners", listener, "--plain-listener", "true")).nodes[0]
     ok("user", "set", "ann", "--bootstrap", node.bootstrap, stdin="hidden\n")
     with tunnel("127.0.0.2", port, port) as seen:
-        said = refused("topic", "create", "astray", "--bootstrap", f"127.0.0.3:{port}", "--timeout", 2,
-                       "--login", "ann", "--sasl-mechanism", "PLAIN", HOLDFAST_PASSWORD="hidden")
+        said = refused(
+            "topic",
+            "create",
+            "astray",
+            "--bootstrap",
+            f"127.0.0.3:{port}",
+            "--timeout",
+            2,
+            "--login",
+            "ann",
+            "--sasl-mechanism",
+            "PLAIN",
+            HOLDFAST_PASSWORD="hidden",
+        )
     assert "belongs to the cluster" in said and seen and b"PLAIN" not in seen, said
 
 
 @pytest.mark.slow
 def test_logins_tls_and_refusals(cluster, new_cluster, scratch):
-    openssl(scratch, "req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", "key", "-out", "crt", "-subj", "/CN=n",
-            "-addext", "subjectAltName=IP:127.0.0.2")
+    openssl(
+        scratch,
+        "req",
+        "-x509",
+        "-newkey",
+        "ed25519",
+        "-nodes",
+        "-keyout",
+        "key",
+        "-out",
+        "crt",
+        "-subj",
+        "/CN=n",
+        "-addext",
+        "subjectAltName=IP:127.0.0.2",
+    )
     secure, plain = (f"127.0.0.{host}:{cluster.nodes[0].kafka_port}" for host in (2, 3))
     listeners = f"kafka:a={secure} tls=true certificate={scratch}/crt key={scratch}/key, kafka:b={plain}"
-    own = new_cluster(nodes=1, serve_options=(
-        "--listeners", listeners, "--authorization", "true", "--super-users", "User:ANONYMOUS"))
+    own = new_cluster(
+        nodes=1, serve_options=("--listeners", listeners, "--authorization", "true", "--super-users", "User:ANONYMOUS")
+    )
     node = own.nodes[0]
     admin = ("--admin", node.admin)
     ok("user", "set", "ann", *admin, stdin="hidden\n")
@@ -124,8 +155,12 @@ def test_logins_tls_and_refusals(cluster, new_cluster, scratch):
     ok("publish", "--queue", "mine", *admin, stdin="x\n", **ann)
     assert ok("queue", "take", "mine", *admin, **ann) == "x\n"
     assert "needs --login" in refused("queue", "take", "mine", *admin)
-    for words, right in (("topic delete orders --yes", "'delete'"), ("produce orders", "'write'"),
-                         ("consume orders", "'read'"), ("queue declare theirs", "lacks the right")):
+    for words, right in (
+        ("topic delete orders --yes", "'delete'"),
+        ("produce orders", "'write'"),
+        ("consume orders", "'read'"),
+        ("queue declare theirs", "lacks the right"),
+    ):
         assert right in refused(*words.split(), *admin, stdin="x\n", **ann)
     said = refused("status", *admin, "--login", "ann", HOLDFAST_PASSWORD="wrong")
     assert "password" in said and "unreachable" not in said and "no node answers" not in said

@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 
-from commands import run
-from nodes import require_binary
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.commands import run
 
 LINES = [f"job {number}\n" for number in range(20)]
 
@@ -51,7 +51,8 @@ def test_messages_that_the_reader_has_not_read_stay(cluster, cli, reading, kind,
 @pytest.mark.slow
 def test_a_file_gets_all_messages(cluster, reading, scratch):
     with open(scratch / "jobs", "w") as file:
-        subprocess.run([require_binary(), *reading[1], "--bootstrap", cluster.bootstrap], stdout=file, check=True,
-                       timeout=60)
+        subprocess.run(
+            [require_binary(), *reading[1], "--bootstrap", cluster.bootstrap], stdout=file, check=True, timeout=60
+        )
     assert (scratch / "jobs").read_text() == "".join(LINES)
     assert run(*reading[1], "--bootstrap", cluster.bootstrap)[1] == ""

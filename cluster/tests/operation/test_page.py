@@ -12,18 +12,20 @@ from urllib.parse import quote
 import confluent_kafka
 import pytest
 
-import remoting
-from amqp_client import Client, bodies
-from bench.open_pages import POLLS, POLL_SECONDS
-from browser import SECONDS, address, chromium, expect
-from api_client import Api
-from clients import CODECS, Confluent
-from clusters import QUICK_PARKING, delete_checked, follower, kafka_ports
-from keys import admin_token, key_file
-from nodes import ephemeral_cluster, require_binary, wait_until
-from page_tab import Tab
-from port_blocks import next_offset
-from wire import Connection, commit, committed, create_topic, create_topics
+from holdfast_cluster import remoting
+from holdfast_cluster.bench.open_pages import POLL_SECONDS, POLLS
+from holdfast_cluster.browser import SECONDS, address, chromium, expect
+from holdfast_cluster.keys import admin_token, key_file
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.amqp_client import Client, bodies
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clients import CODECS, Confluent
+from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower, kafka_ports
+from holdfast_cluster.testing.page_tab import Tab
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, commit, committed, create_topic, create_topics
 
 HTML = '<img src="x" onerror="alert(1)"><b>&amp;'
 # Time of the first record in the topic "orders", in seconds since 1970. Each further record is one second later.
@@ -31,7 +33,6 @@ BEGINNING = int(time.time()) // 60 * 60 - 3600
 ORDERS = 120
 # One worker runs all of these tests, so that they share a cluster and a browser.
 pytestmark = [pytest.mark.slow(seconds=30), pytest.mark.xdist_group("page")]
-
 
 
 def time_of_order(number):
@@ -51,8 +52,14 @@ def own_cluster():
     cluster = ephemeral_cluster("test-page", next_offset(), require_binary(), serve_options=QUICK_PARKING)
     try:
         create_topic(kafka_ports(cluster), "orders", 1)
-        produce(cluster, "orders", *({"key": f"key-{n}", "value": json.dumps({"order": n}),
-                                      "timestamp": 1000 * (BEGINNING + n)} for n in range(ORDERS)))
+        produce(
+            cluster,
+            "orders",
+            *(
+                {"key": f"key-{n}", "value": json.dumps({"order": n}), "timestamp": 1000 * (BEGINNING + n)}
+                for n in range(ORDERS)
+            ),
+        )
         yield cluster
     finally:
         delete_checked(cluster)
@@ -105,8 +112,10 @@ def test_each_view_shows_real_data_and_fits_a_phone(cluster, tab):
     leader = cluster.leader()
     with Connection(leader.kafka_port) as connection:
         commit(connection, "billing", "orders", 1, 20)
-    with Client(leader.amqp_port, client_properties={"connection_name": "mailer"}) as amqp, \
-            Client(leader.amqp_port, client_properties={"connection_name": "archiver"}):
+    with (
+        Client(leader.amqp_port, client_properties={"connection_name": "mailer"}) as amqp,
+        Client(leader.amqp_port, client_properties={"connection_name": "archiver"}),
+    ):
         amqp.channel.queue_declare("emails", durable=True, arguments={"x-max-length": 77})
         amqp.publish("emails", b"first", b"second", b"third")
         amqp.channel.basic_qos(prefetch_count=1)
@@ -354,8 +363,12 @@ def test_a_queue_is_created_filled_purged_and_deleted(cluster, tab):
 def test_text_that_looks_like_html_is_shown_as_text(cluster, tab):
     leader, name = cluster.leader(), quote(HTML, safe="")
     create_topic(kafka_ports(cluster), "markup", 1)
-    produce(cluster, "markup", {"key": HTML, "value": HTML, "headers": {HTML: HTML}},
-            {"value": json.dumps({HTML.replace('"', "'"): "</pre><b>"})})
+    produce(
+        cluster,
+        "markup",
+        {"key": HTML, "value": HTML, "headers": {HTML: HTML}},
+        {"value": json.dumps({HTML.replace('"', "'"): "</pre><b>"})},
+    )
     with Connection(leader.kafka_port) as connection:
         commit(connection, HTML, "markup", 1, 0)
     with Client(leader.amqp_port, client_properties={"connection_name": HTML}) as amqp:
@@ -363,12 +376,18 @@ def test_text_that_looks_like_html_is_shown_as_text(cluster, tab):
         amqp.publish(HTML, HTML.encode(), headers={HTML: HTML})
         amqp.channel.basic_consume(HTML, lambda *_: None, consumer_tag=HTML)
         for view, selector, text in (
-                ("topic?name=markup&open=0-0", "aside dl", HTML * 2), ("topic?name=markup", "tr", HTML * 2),
-                ("topic?name=markup&open=0-1", "aside pre", "</pre><b>"), ("queues", "td", HTML),
-                (f"queue?name={name}&open=0-0", "aside dl", HTML * 2), ("groups", "td", HTML),
-                (f"queue?name={name}&tab=consumers", "tr", HTML * 2), (f"group?name={name}", "h1", HTML),
-                ("connections", "td", HTML), (f"topics?search={name}", ".empty", HTML),
-                (f"topic?name={name}", ".empty", HTML)):
+            ("topic?name=markup&open=0-0", "aside dl", HTML * 2),
+            ("topic?name=markup", "tr", HTML * 2),
+            ("topic?name=markup&open=0-1", "aside pre", "</pre><b>"),
+            ("queues", "td", HTML),
+            (f"queue?name={name}&open=0-0", "aside dl", HTML * 2),
+            ("groups", "td", HTML),
+            (f"queue?name={name}&tab=consumers", "tr", HTML * 2),
+            (f"group?name={name}", "h1", HTML),
+            ("connections", "td", HTML),
+            (f"topics?search={name}", ".empty", HTML),
+            (f"topic?name={name}", ".empty", HTML),
+        ):
             tab.open(leader, view)
             tab.sees(selector, text)
             assert tab.page.locator("img, b").count() == 0, view
@@ -393,9 +412,16 @@ def test_invisible_characters_in_a_name_are_shown_as_escapes(cluster, tab):
         tab.open(leader, "connections")
         tab.sees("td", r"\xE2\x80\x8Badmin\xE2\x80\xAE")
     shown = {
-        "caf\u00e9 \u6771": "caf\u00e9 \u6771", "": '""', "  ": r"\x20\x20", "a\u00a0b": r"a\xC2\xA0b",
-        "\ufeffa": r"\xEF\xBB\xBFa", "a\u2800": r"a\xE2\xA0\x80", "a\u3164": r"a\xE3\x85\xA4",
-        "a\U000e0041": r"a\xF3\xA0\x81\x81", mark + "a": r"\xCC\x81a", "a" + 7 * mark: "a" + 6 * mark + r"\xCC\x81",
+        "caf\u00e9 \u6771": "caf\u00e9 \u6771",
+        "": '""',
+        "  ": r"\x20\x20",
+        "a\u00a0b": r"a\xC2\xA0b",
+        "\ufeffa": r"\xEF\xBB\xBFa",
+        "a\u2800": r"a\xE2\xA0\x80",
+        "a\u3164": r"a\xE3\x85\xA4",
+        "a\U000e0041": r"a\xF3\xA0\x81\x81",
+        mark + "a": r"\xCC\x81a",
+        "a" + 7 * mark: "a" + 6 * mark + r"\xCC\x81",
     }
     script = """async (names) => {
         const { printable } = await import(new URL("format.js", document.querySelector("script[src]").src));

@@ -5,23 +5,35 @@ import re
 import confluent_kafka
 import pytest
 
-from amqp_client import Client, Consumer, bodies
-from api_client import Api
-from browser import chromium
-from clusters import delete_checked, follower
-from commands import allow, tool
-from keys import admin_token
-from nodes import ephemeral_cluster, require_binary, wait_until
-from page_tab import Tab
-from port_blocks import next_offset
+from holdfast_cluster.browser import chromium
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.amqp_client import Client, Consumer, bodies
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import delete_checked, follower
+from holdfast_cluster.testing.commands import allow, tool
+from holdfast_cluster.testing.page_tab import Tab
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
 
 pytestmark = [pytest.mark.slow(seconds=20), pytest.mark.xdist_group("page-amqp")]
 
 
 @pytest.fixture(scope="module")
 def cluster():
-    options = ("--amqp-hung-consumer-ms", "300", "--authorization", "true", "--super-users", "User:ANONYMOUS",
-               "--amqp-login", "false", "--admin-open-reads", "true")
+    options = (
+        "--amqp-hung-consumer-ms",
+        "300",
+        "--authorization",
+        "true",
+        "--super-users",
+        "User:ANONYMOUS",
+        "--amqp-login",
+        "false",
+        "--admin-open-reads",
+        "true",
+    )
     cluster = ephemeral_cluster("test-page-amqp", next_offset(), require_binary(), serve_options=options)
     try:
         with Client(cluster.leader().amqp_port) as client:
@@ -166,8 +178,12 @@ def test_charts_begin_with_the_last_minutes(cluster, tab):
         lists = api.until(lambda answer: len(max(answer["nodes"])) > 2, "/history/named", kind=kind, name="charted")
         assert max(lists["nodes"])[-1][1:3] == [1, 0]
     topic = api("/topic", name="charted")["id"]
-    for view, name in (("overview", "messagesIn"), ("queue?name=sampled", 'queue ["/","sampled"] published'),
-                       ("topic?name=charted", f"topic {topic} bytesIn"), ("group?name=charted", "lag of charted")):
+    for view, name in (
+        ("overview", "messagesIn"),
+        ("queue?name=sampled", 'queue ["/","sampled"] published'),
+        ("topic?name=charted", f"topic {topic} bytesIn"),
+        ("group?name=charted", "lag of charted"),
+    ):
         tab.page.goto("about:blank")
         tab.open(follower(cluster), view)
         has_old_point = """async (name) =>

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from clusters import metric
-from nodes import wait_until
-from test_tiering import command
-from wire import NO_ERROR, PRODUCE, Connection, batch, batches, read_produce, string
+from holdfast_cluster.testing.clusters import metric
+from holdfast_cluster.testing.commands import command
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, PRODUCE, Connection, batch, batches, read_produce, string
 
 pytestmark = pytest.mark.slow
 
@@ -26,8 +26,10 @@ def write_backlog(cluster, partitions, *settings):
     start = struct.pack(">hhii", -1, -1, 1000 * SECONDS, 1) + string("backlog") + struct.pack(">i", PER_REQUEST)
     with Connection(cluster.nodes[0].kafka_port, seconds=SECONDS) as link:
         for first in range(0, BATCHES, PER_REQUEST):
-            parts = (struct.pack(">ii", number % partitions, len(records)) + records
-                     for number in range(first, first + PER_REQUEST))
+            parts = (
+                struct.pack(">ii", number % partitions, len(records)) + records
+                for number in range(first, first + PER_REQUEST)
+            )
             assert read_produce(link.ask(PRODUCE, 7, start + b"".join(parts)))[0] == NO_ERROR
     return BATCHES * len(records)
 
@@ -65,8 +67,16 @@ def test_a_backlog_costs_at_most_three_times_its_size_in_file_reads(new_cluster,
 @pytest.mark.parametrize("partitions", [1, *(pytest.param(count, marks=pytest.mark.long) for count in (50, 1000))])
 def test_a_backlog_costs_at_most_twice_its_size_in_downloads(new_cluster, bucket, partitions):
     pack_bytes = min(BATCHES // partitions * 12_000, 8 << 20)
-    cluster = new_cluster(nodes=1, format_options=SEGMENTS, serve_options=(
-        *OPTIONS, *bucket.serve_options, f"--pack-bytes={pack_bytes}", "--backup-upload-interval-ms=100"))
+    cluster = new_cluster(
+        nodes=1,
+        format_options=SEGMENTS,
+        serve_options=(
+            *OPTIONS,
+            *bucket.serve_options,
+            f"--pack-bytes={pack_bytes}",
+            "--backup-upload-interval-ms=100",
+        ),
+    )
     node = cluster.wait_ready(SECONDS)
     wait_until(lambda: node.status()["continuousBackup"]["history"], SECONDS, "the history")
     size = write_backlog(cluster, partitions, "--config=remote.storage.enable=true", "--config=local.retention.bytes=1")

@@ -11,25 +11,33 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from amqp_client import Client, bodies
-from api_client import Api
-from clusters import wait_applied
-from commands import allow, holdfast, tool
-from keys import admin_token, keyed_environment
-from nodes import wait_until
-from remoting import Connection
-from share_wire import ACCEPT, ShareMember
-from test_backup import ports, read
-from wire import batch, create_topic, produce_to_leader
+from holdfast_cluster.keys import admin_token, keyed_environment
+from holdfast_cluster.remoting import Connection
+from holdfast_cluster.share_wire import ACCEPT, ShareMember
+from holdfast_cluster.testing.amqp_client import Client, bodies
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.backups import read
+from holdfast_cluster.testing.clusters import kafka_ports, wait_applied
+from holdfast_cluster.testing.commands import allow, holdfast, tool
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import batch, create_topic, produce_to_leader
 
 pytestmark = pytest.mark.slow
 
 
 def records(cluster, topic, partitions=1):
     """(partition, key, value, headers, timestamp) of all records, committed or not."""
-    consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": uuid.uuid4().hex, "check.crcs": True,
-                         "enable.partition.eof": True, "isolation.level": "read_uncommitted", "fetch.wait.max.ms": 10,
-                         "enable.auto.commit": False})
+    consumer = Consumer(
+        {
+            "bootstrap.servers": cluster.bootstrap,
+            "group.id": uuid.uuid4().hex,
+            "check.crcs": True,
+            "enable.partition.eof": True,
+            "isolation.level": "read_uncommitted",
+            "fetch.wait.max.ms": 10,
+            "enable.auto.commit": False,
+        }
+    )
     consumer.assign([TopicPartition(topic, number, -2) for number in range(partitions)])
     found = []
     while partitions:
@@ -53,14 +61,29 @@ def test_a_topic_gets_its_committed_records_and_its_settings(new_cluster, scratc
     compact = {"cleanup.policy": "compact", "segment.ms": "1", "message.timestamp.type": "LogAppendTime"}
     for done in admin.create_topics([NewTopic("t", 2), NewTopic("c", 1, config=compact)]).values():
         done.result(30)
-    producers = [Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name, "linger.ms": 1000,
-                           "compression.type": "gzip"}) for name in "ab"]
+    producers = [
+        Producer(
+            {
+                "bootstrap.servers": cluster.bootstrap,
+                "transactional.id": name,
+                "linger.ms": 1000,
+                "compression.type": "gzip",
+            }
+        )
+        for name in "ab"
+    ]
 
     def send(producer, topic, value, keys):
         producer.begin_transaction()
         for number, key in enumerate(keys):
-            producer.produce(topic, value * 50, key, partition=number % 2 * (topic == "t"), timestamp=1000 + number,
-                             headers=[("h", key), ("h", None)])
+            producer.produce(
+                topic,
+                value * 50,
+                key,
+                partition=number % 2 * (topic == "t"),
+                timestamp=1000 + number,
+                headers=[("h", key), ("h", None)],
+            )
         assert producer.flush(30) == 0
         return producer
 
@@ -96,8 +119,19 @@ def test_groups_continue_at_the_same_records(new_cluster, scratch):
     assert produce_to_leader([port], "t", 0, batch([b"%d" % number for number in range(6)]))[0] == 0
     groups = {"behind": 1, "between": 3, "done": 6}
     for group, offset in groups.items():
-        holdfast(cluster, "group", "reset-offsets", group, "--topic", "t", "--to", offset, "--create", "--bootstrap",
-                 cluster.bootstrap)
+        holdfast(
+            cluster,
+            "group",
+            "reset-offsets",
+            group,
+            "--topic",
+            "t",
+            "--to",
+            offset,
+            "--create",
+            "--bootstrap",
+            cluster.bootstrap,
+        )
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     [deletion] = admin.delete_records([TopicPartition("t", 0, 2)]).values()
     deletion.result(30)
@@ -126,7 +160,7 @@ def test_a_queue_gets_its_unacknowledged_messages(new_cluster, scratch):
         queue, *_ = [client.bound_queue("amq.topic", "job.#") for _ in range(3)]
         contents = [word * 2000 for word in (b"acked", b"held", b"acked too", b"ready")]
         client.publish("job.new", *contents, exchange="amq.topic", headers={"a": 1})
-        assert produce_to_leader(ports(cluster), queue, 0, batch([b"acked of a batch", b"rest"]))[0] == 0
+        assert produce_to_leader(kafka_ports(cluster), queue, 0, batch([b"acked of a batch", b"rest"]))[0] == 0
         for message in [client.take(queue) for _ in range(5)][::2]:
             client.channel.basic_ack(message.tag)
         timed = client.queue()
@@ -149,8 +183,8 @@ def test_a_queue_gets_its_unacknowledged_messages(new_cluster, scratch):
 def test_restored_dead_letters_need_the_right_on_their_source(new_cluster, scratch):
     options = ("--authorization", "true", "--super-users", "User:ANONYMOUS", "--sasl-port-offset", "10")
     cluster = new_cluster(nodes=1, serve_options=options)
-    create_topic(ports(cluster), "t", 1)
-    assert produce_to_leader(ports(cluster), "t", 0, batch([b"private"]))[0] == 0
+    create_topic(kafka_ports(cluster), "t", 1)
+    assert produce_to_leader(kafka_ports(cluster), "t", 0, batch([b"private"]))[0] == 0
     for user in ("ann", "eve"):
         tool(cluster, "user", "set", user, stdin="top-secret\n")
         allow(cluster, "--user", user, "--group", "*", "--operation", "read")
@@ -170,7 +204,7 @@ def test_a_topic_and_its_group_count_for_their_user_again(new_cluster, scratch):
     def owners():
         return {row["name"]: [one["owner"] for one in row["largestOwners"]] for row in api("/limits")["limits"]}
 
-    create_topic(ports(cluster), "t", 1)
+    create_topic(kafka_ports(cluster), "t", 1)
     with Connection(cluster.leader().rocketmq_port) as raw:
         raw.commit("billing", "t", 0, 0).ok()
     before = owners()
@@ -184,10 +218,10 @@ def test_a_topic_and_its_group_count_for_their_user_again(new_cluster, scratch):
 
 def test_an_interrupted_restore_is_shown_and_continues_without_duplicates(new_cluster, scratch):
     cluster = new_cluster()
-    create_topic(ports(cluster), "t", 1)
+    create_topic(kafka_ports(cluster), "t", 1)
     values = [b"%05d" % number * 1000 for number in range(100)]
     for value in values:
-        assert produce_to_leader(ports(cluster), "t", 0, batch([value]))[0] == 0
+        assert produce_to_leader(kafka_ports(cluster), "t", 0, batch([value]))[0] == 0
     holdfast(cluster, "backup", "--to", scratch, "--admin", cluster.admin)
     api = Api(next(node for node in cluster.nodes if node is not cluster.leader()), admin_token(cluster))
     api("/restore/begin", 415)
@@ -229,6 +263,7 @@ def test_an_interrupted_restore_is_shown_and_continues_without_duplicates(new_cl
 @contextmanager
 def gate(cluster, allows_attachment):
     """An address that leads to the cluster's only admin port. It asks before it passes a binding or a position on."""
+
     class Handler(BaseHTTPRequestHandler):
         def forward(self):
             body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
@@ -274,12 +309,23 @@ def test_a_restore_continues_after_a_client_has_used_its_first_binding(new_clust
 
 def test_a_group_that_reads_during_the_restore_is_named_and_not_counted(new_cluster, scratch):
     cluster = new_cluster(nodes=1)
-    create_topic(ports(cluster), "t", 1)
-    assert produce_to_leader(ports(cluster), "t", 0, batch([b"0", b"1", b"2"]))[0] == 0
+    create_topic(kafka_ports(cluster), "t", 1)
+    assert produce_to_leader(kafka_ports(cluster), "t", 0, batch([b"0", b"1", b"2"]))[0] == 0
 
     def move(group, topic, offset):
-        holdfast(cluster, "group", "reset-offsets", group, "--topic", topic, "--to", offset, "--create", "--bootstrap",
-                 cluster.bootstrap)
+        holdfast(
+            cluster,
+            "group",
+            "reset-offsets",
+            group,
+            "--topic",
+            topic,
+            "--to",
+            offset,
+            "--create",
+            "--bootstrap",
+            cluster.bootstrap,
+        )
         return True
 
     move("busy", "t", 1)

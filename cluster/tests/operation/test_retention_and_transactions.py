@@ -8,16 +8,15 @@ from confluent_kafka import Consumer, KafkaException, Producer
 from kafka import KafkaAdminClient, TopicPartition
 from kafka.admin import AbortTransactionSpec
 
-import remoting
-import wire
-from api_client import Api
-from browser import chromium
-from clusters import delete_checked, follower, kafka_ports, wait_applied
-from commands import holdfast
-from keys import admin_token
-from nodes import ephemeral_cluster, require_binary, wait_until
-from page_tab import Tab
-from port_blocks import next_offset
+from holdfast_cluster import remoting, wire
+from holdfast_cluster.browser import chromium
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.clusters import delete_checked, kafka_ports, wait_applied
+from holdfast_cluster.testing.commands import command
+from holdfast_cluster.testing.page_tab import Tab
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
 
 # These tests raise alarms, so they share a cluster of their own.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("retention-and-transactions")]
@@ -32,22 +31,13 @@ def cluster():
     delete_checked(cluster)
 
 
-@pytest.fixture
-def api(cluster):
-    return Api(follower(cluster), admin_token(cluster))
-
-
-def tool(cluster, *words, code=0):
-    return holdfast(cluster, *words, "--bootstrap", cluster.bootstrap, code=code)
-
-
 def produce(cluster, name, count):
     assert wire.produce_to_leader(kafka_ports(cluster), name, 0, wire.batch([b"x" * 1000] * count))[0] == 0
     wait_applied(cluster)
 
 
 def move(cluster, group, name, place):
-    tool(cluster, "group", "reset-offsets", group, "--topic", name, "--to", place, "--create")
+    command(cluster, "group", "reset-offsets", group, "--topic", name, "--to", place, "--create")
 
 
 def alarm_texts(overview, code):
@@ -80,10 +70,12 @@ def test_retention_warns_of_each_stopped_group_and_waits_if_the_topic_says_so(cl
 
     texts = wait_for_alarms(api, "retention-nears-group", "billing", "pullers", "poppers")
     assert "begins to lose records of topic 'sized' when a partition gets" in texts["billing"]
-    assert "keeps 9 records beyond its retention, because group 'archive'" \
+    assert (
+        "keeps 9 records beyond its retention, because group 'archive'"
         in wait_for_alarms(api, "group-holds-records", "kept")["kept"]
+    )
     assert api("/topic", name="kept")["heldBy"] == {"group": "archive", "unread": 9, "beyondRetention": 9}
-    assert "kept for group 'archive': 9 unread records" in tool(cluster, "topic", "describe", "kept")
+    assert "kept for group 'archive': 9 unread records" in command(cluster, "topic", "describe", "kept")
     assert "compact" in api("/topic/configure", 400, name="kept", settings={"cleanup.policy": "compact"})["error"]
     with chromium() as browser:
         tab = Tab(browser)
@@ -127,15 +119,20 @@ def test_an_operator_finds_and_aborts_the_transaction_that_blocks_a_group(cluste
     produce(cluster, "invoices", 1)
 
     assert "topic 'invoices'" in wait_for_alarms(api, "transaction-blocks-readers", "invoices")["invoices"]
-    [row] = json.loads(tool(cluster, "transaction", "list", "--json"))
+    [row] = json.loads(command(cluster, "transaction", "list", "--json"))
     assert (row["name"], row["owner"], row["topics"]) == ("invoices", "User:ANONYMOUS", ["invoices"])
     assert row["ageMilliseconds"] >= 1000
-    words = tool(cluster, "topic", "describe", "invoices").split()
+    words = command(cluster, "topic", "describe", "invoices").split()
     assert f"invoices {row['number']} User:ANONYMOUS" in " ".join(words)
-    wait_until(lambda: re.search(rb"\nholdfast_oldest_open_transaction_seconds [1-9]",
-                                 cluster.leader().get("/metrics", 30)[1]), 30, "the age in the metrics")
+    wait_until(
+        lambda: re.search(
+            rb"\nholdfast_oldest_open_transaction_seconds [1-9]", cluster.leader().get("/metrics", 30)[1]
+        ),
+        30,
+        "the age in the metrics",
+    )
     api("/transaction/abort", 404, name="invoices", number=earlier["number"])
-    tool(cluster, "transaction", "abort", "invoices", "--number", row["number"])
+    command(cluster, "transaction", "abort", "invoices", "--number", row["number"])
 
     with pytest.raises(KafkaException):
         producer.commit_transaction(30)

@@ -11,17 +11,16 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-import remoting
-import wire
-from api_client import Api
-from browser import chromium
-from clusters import delete_checked, follower, kafka_ports, wait_applied
-from commands import holdfast
-from keys import admin_token, keyed_environment
-from nodes import REPOSITORY, ephemeral_cluster, require_binary
-from page_tab import Tab
-from port_blocks import next_offset
-from share_wire import REJECT, ShareMember
+from holdfast_cluster import remoting, wire
+from holdfast_cluster.browser import chromium
+from holdfast_cluster.keys import keyed_environment
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.share_wire import REJECT, ShareMember
+from holdfast_cluster.testing.clusters import delete_checked, kafka_ports, wait_applied
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.page_tab import Tab
+from holdfast_cluster.testing.port_blocks import next_offset
 
 # These tests raise alarms, so they share a cluster of their own.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("share-operation")]
@@ -33,11 +32,6 @@ def cluster():
     cluster = ephemeral_cluster("test-share-operation", next_offset(), require_binary())
     yield cluster
     delete_checked(cluster)
-
-
-@pytest.fixture
-def api(cluster):
-    return Api(follower(cluster), admin_token(cluster))
 
 
 @pytest.fixture
@@ -64,6 +58,7 @@ def delete_records(cluster, name, before):
 
 def wait_for(api, name, *expected):
     """Waits for these numbers of waiting, in flight, retrying and dead messages."""
+
     def numbers(found):
         return *(found["shared"][state] for state in ("waiting", "inFlight", "retrying")), found["deadLetters"]
 
@@ -93,8 +88,10 @@ def test_all_tools_show_the_states_of_messages(cluster, api, client, topic):
     assert json.loads(group(api, "describe", name, "--json"))["progress"][0]["lag"] == 9
     assert re.search(rf"{name} +Empty +share", group(api, "list"))
     assert re.search(rf"{name} +0 +1 +9 +2 +1\n", holdfast(cluster, "status", "--admin", cluster.admin))
-    assert {f'holdfast_group_messages{{group="{name}",topic="{name}",state="in_flight"}} 3',
-            f'holdfast_group_dead_letters{{group="{name}"}} 1'} <= set(metrics(cluster))
+    assert {
+        f'holdfast_group_messages{{group="{name}",topic="{name}",state="in_flight"}} 3',
+        f'holdfast_group_dead_letters{{group="{name}"}} 1',
+    } <= set(metrics(cluster))
     with chromium() as browser:
         tab = Tab(browser)
         tab.open(api.node, f"group?name={name}&tab=settings")
@@ -157,8 +154,11 @@ def test_a_group_that_stalls_or_misses_messages_raises_alarms(cluster, api, topi
     for _ in range(10):
         wire.produce_to_leader(kafka_ports(cluster), name, 0, batch)
     api("/topic/create", name=".DLQ." + name, settings={"max.message.bytes": "100"})
-    api("/group/configure", name=name,
-        settings={"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": "600000"})
+    api(
+        "/group/configure",
+        name=name,
+        settings={"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": "600000"},
+    )
     while held < 250_000:
         members.append(ShareMember(cluster.leader().kafka_port, name, name, f"member-{len(members)}"))
         fetched = members[-1].share_fetch(count=16_000, wait_ms=20_000)
@@ -187,8 +187,11 @@ def test_the_examples_of_the_handbook_print_what_they_promise(cluster, api):
     page = (REPOSITORY / "Sources/Handbook/Use/SharedConsumption.md").read_text()
     page = re.sub("9092|5672", lambda port: str(api.node.kafka_port if port[0] == "9092" else api.node.amqp_port), page)
     setup, *programs, operation, condition = re.findall(r"^```\w+\n(.*?)^```", page, re.M | re.S)
-    variables = keyed_environment(cluster) | {"PATH": f"{cluster.binary.parent}:{os.environ['PATH']}",
-                                              "HOLDFAST_BOOTSTRAP": cluster.bootstrap, "HOLDFAST_ADMIN": cluster.admin}
+    variables = keyed_environment(cluster) | {
+        "PATH": f"{cluster.binary.parent}:{os.environ['PATH']}",
+        "HOLDFAST_BOOTSTRAP": cluster.bootstrap,
+        "HOLDFAST_ADMIN": cluster.admin,
+    }
     run(setup, "bash", "-ec")
     with ThreadPoolExecutor() as pool:
         assert len(list(pool.map(lambda program: run(program, sys.executable, "-c"), programs))) == 3

@@ -5,17 +5,19 @@ import re
 
 import pytest
 
-from amqp_client import Client
-from backups import SEGMENTS, SMALL, cluster_id
-from clients import Kcat
-from clusters import kafka_ports
-from commands import holdfast
-from nodes import wait_until
-from planted.main import BUILD, build
-from wire import PRODUCE, Connection, batch, create_topic, produce_body, produce_to_leader
+from holdfast_cluster.planted.main import BUILD, build
+from holdfast_cluster.testing.amqp_client import Client
+from holdfast_cluster.testing.backups import SEGMENTS, SMALL, cluster_id
+from holdfast_cluster.testing.clients import Kcat
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import PRODUCE, Connection, batch, create_topic, produce_body, produce_to_leader
 
-CRASH = re.compile(r"crashed while it applied log entry (\d+) \(term (\d+), kind records\.produce\)"
-                   r".*'holdfast help skip-entry', and use --entry \1:\2\n")
+CRASH = re.compile(
+    r"crashed while it applied log entry (\d+) \(term (\d+), kind records\.produce\)"
+    r".*'holdfast help skip-entry', and use --entry \1:\2\n"
+)
 
 
 @pytest.fixture
@@ -82,10 +84,12 @@ def test_skip_entry_brings_back_a_cluster_that_crashes_at_every_start(planted, n
     # The operator has forgotten to empty one node.
     forgotten = others[0]
     forgotten.start()
-    cluster.change("add", "--learner", "--node", forgotten.number, "--peer", f"{forgotten.host}:{forgotten.peer_port}",
-                   via=[best])
-    wait_until(lambda: any("different cluster ids" in node.log_tail(100) for node in (best, forgotten)), 30,
-               "the refusal")
+    cluster.change(
+        "add", "--learner", "--node", forgotten.number, "--peer", f"{forgotten.host}:{forgotten.peer_port}", via=[best]
+    )
+    wait_until(
+        lambda: any("different cluster ids" in node.log_tail(100) for node in (best, forgotten)), 30, "the refusal"
+    )
     assert [(other["connected"], other["matched"]) for other in best.status()["followers"]] == [(False, 0)]
 
     for node in others:

@@ -4,13 +4,14 @@ import re
 
 import pytest
 
-from amqp_client import Client, bodies
-from clusters import wait_applied
-from commands import holdfast
-from faults.proxied import ProxyNetwork
-from history import read_all
-from nodes import Node, wait_until
-from wire import NO_ERROR, Connection, batch, commit, committed, create_topic, leader_port
+from holdfast_cluster.faults.proxied import ProxyNetwork
+from holdfast_cluster.history import read_all
+from holdfast_cluster.nodes import Node
+from holdfast_cluster.testing.amqp_client import Client, bodies
+from holdfast_cluster.testing.clusters import wait_applied
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, Connection, batch, commit, committed, create_topic, leader_port
 
 STANDBY = 4
 PAIRS = [pair for n in (1, 2, 3) for pair in ((f"n{n}", f"n{STANDBY}"), (f"n{STANDBY}", f"n{n}"))]
@@ -27,11 +28,13 @@ def network():
 
 def add_standby(cluster, network):
     """Starts the learner. Its connections go through the proxy in both directions."""
+
     class Standby(Node):
         def serve_command(self):
             command = super().serve_command()
             command[command.index("--peers") + 1] = ",".join(
-                f"{one.number}={network.peer_address(STANDBY, one.number, one.peer_port)}" for one in [*voters, self])
+                f"{one.number}={network.peer_address(STANDBY, one.number, one.peer_port)}" for one in [*voters, self]
+            )
             return command
 
     voters = list(cluster.nodes)

@@ -9,14 +9,14 @@ from urllib.request import urlopen
 
 import pytest
 
-import remoting
-from amqp_client import Client
-from commands import run
-from nodes import require_binary
-from port_blocks import next_offset
-from ports import BROKER_OFFSET, free_ports
-from processes import session
-from wire import NO_ERROR, Connection, batch
+from holdfast_cluster import remoting
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.ports import BROKER_OFFSET, free_ports
+from holdfast_cluster.processes import session
+from holdfast_cluster.testing.amqp_client import Client
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.wire import NO_ERROR, Connection, batch
 
 
 @pytest.fixture
@@ -95,8 +95,10 @@ def systemd():
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"\0holdfast-test-{os.getpid()}")
         manager.settimeout(60)
-        yield ({"NOTIFY_SOCKET": f"@holdfast-test-{os.getpid()}"},
-               lambda line: next(text for text in iter(lambda: manager.recv(999).decode(), "") if line in text.split()))
+        yield (
+            {"NOTIFY_SOCKET": f"@holdfast-test-{os.getpid()}"},
+            lambda line: next(text for text in iter(lambda: manager.recv(999).decode(), "") if line in text.split()),
+        )
 
 
 @pytest.mark.slow
@@ -114,8 +116,17 @@ def test_a_node_tells_systemd_whether_it_is_ready(new_cluster, systemd):
 @pytest.mark.slow
 def test_a_spool_is_ready_without_its_cluster(scratch, port, systemd):
     variables, wait_for = systemd
-    with session([require_binary(), "spool", f"--data={scratch}", "--to=127.0.0.1:1",
-                  f"--listen=127.0.0.1:{port['kafka']}", f"--admin-listen=127.0.0.1:{port['admin']}"], env=variables):
+    with session(
+        [
+            require_binary(),
+            "spool",
+            f"--data={scratch}",
+            "--to=127.0.0.1:1",
+            f"--listen=127.0.0.1:{port['kafka']}",
+            f"--admin-listen=127.0.0.1:{port['admin']}",
+        ],
+        env=variables,
+    ):
         assert "STATUS=ready" in wait_for("READY=1")
         with Connection(port["kafka"]) as kafka:
             assert kafka.metadata()["controller"] == 1

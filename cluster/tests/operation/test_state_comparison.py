@@ -2,10 +2,10 @@
 
 import pytest
 
-from api_client import Api
-from clusters import leader_and_followers, metric
-from nodes import wait_until
-from wrong_state import FREQUENT_SNAPSHOTS, make_state_differ
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import leader_and_followers, metric
+from holdfast_cluster.testing.wrong_state import FREQUENT_SNAPSHOTS, make_state_differ
+from holdfast_cluster.waiting import wait_until
 
 
 def alarms(node):

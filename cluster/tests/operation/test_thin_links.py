@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from faults import links
+from holdfast_cluster.faults import links
 
 STORY = Path(__file__).with_name("thin_links_story.py")
 

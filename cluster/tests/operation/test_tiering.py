@@ -6,75 +6,47 @@ import struct
 import time
 from contextlib import closing
 
-import confluent_kafka
 import pytest
 from kafka import KafkaAdminClient
-from pika.exceptions import AMQPConnectionError
 
-import buckets
-import remoting
-from amqp_client import Client, Consumer
-from api_client import Api
-from backups import SMALL, restore, restored
-from browser import chromium
-from clusters import metric
-from commands import holdfast
-from history import QUIET
-from keys import admin_token
-from nodes import wait_until
-from page_tab import Tab
-from rocketmq_clients import NEW
-from share_wire import REJECT, ShareMember
-from small_disks import on_small_disks
-from test_api_v1 import walk
-from test_continuous_backup import await_upload
-from wire import NO_ERROR, Connection, batch, batches, commit, committed, string
+from holdfast_cluster import remoting
+from holdfast_cluster.browser import chromium
+from holdfast_cluster.share_wire import REJECT, ShareMember
+from holdfast_cluster.testing import buckets
+from holdfast_cluster.testing.amqp_client import Client, Consumer
+from holdfast_cluster.testing.api_client import walk
+from holdfast_cluster.testing.backups import SMALL, await_upload, restore, restored
+from holdfast_cluster.testing.clusters import metric
+from holdfast_cluster.testing.commands import command, holdfast
+from holdfast_cluster.testing.page_tab import Tab
+from holdfast_cluster.testing.rocketmq_clients import NEW
+from holdfast_cluster.testing.small_disks import on_small_disks
+from holdfast_cluster.testing.tiering import (
+    BEGINNING,
+    COUNT,
+    LOCAL,
+    QUICK,
+    SECONDS,
+    VALUE_BYTES,
+    KafkaReader,
+    PullReader,
+    StreamReader,
+    Writer,
+    api_of,
+    await_local_start,
+    create,
+    read_all,
+    restart_leader,
+    timestamp,
+    value,
+)
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, Connection, batch, batches, commit, committed, string
 
 pytestmark = pytest.mark.slow
 
-SECONDS = 120
 KAFKA_STORAGE_ERROR, DELETE_RECORDS = 56, 21
-QUICK = ("--backup-upload-interval-ms=100", "--backup-alarm-age-ms=1000", "--retention-check-ms=200")
 SWEEPS = ("--backup-base-interval-ms=300", "--backup-keep-ms=300")
-VALUE_BYTES = 10_000
-# Number of records of `tiered`. The last `LOCAL` of them are sure to be on the disk.
-COUNT, LOCAL = 220, 20
-# Time of record 0, in seconds since 1970. Each further record is one second later.
-BEGINNING = int(time.time()) - 86_400
-
-
-def value(number):
-    return b"%09d " % number * (VALUE_BYTES // 10)
-
-
-def timestamp(number):
-    return 1000 * (BEGINNING + number)
-
-
-def command(cluster, *words, code=0):
-    return holdfast(cluster, *words, "--bootstrap", cluster.bootstrap, code=code)
-
-
-def create(cluster, *settings, is_stream=False):
-    """Creates the topic old. The cluster refuses that until it has logged the history of its bucket."""
-    wait_until(lambda: cluster.nodes[0].status()["continuousBackup"]["history"], SECONDS, "the history")
-    settings = ("remote.storage.enable=true", *settings)
-    if is_stream:
-        with Client(cluster.wait_ready(SECONDS).amqp_port) as client:
-            client.channel.queue_declare("old", durable=True, arguments={"x-queue-type": "stream"})
-        command(cluster, "topic", "configure", "old", *settings)
-    else:
-        command(cluster, "topic", "create", "old", *(f"--config={setting}" for setting in settings))
-
-
-def api_of(cluster):
-    return Api(cluster.wait_ready(SECONDS), admin_token(cluster))
-
-
-def await_local_start(cluster, least):
-    """Returns the description of partition 0, once the disks have no record before `least`."""
-    answer = api_of(cluster).until(lambda topic: topic["partitions"][0]["localStart"] >= least, "/topic", name="old")
-    return answer["partitions"][0]
 
 
 def alarms(cluster):
@@ -85,158 +57,11 @@ def alarms(cluster):
 
 
 def await_alarms_end(cluster):
-    wait_until(lambda: not any(code.startswith(("pack-", "no-leader")) for code in alarms(cluster)), SECONDS,
-               "the alarms to end")
-
-
-def restart_leader(cluster):
-    leader = cluster.wait_ready(SECONDS)
-    leader.kill()
-    leader.start()
-    cluster.wait_ready(SECONDS)
-
-
-class Writer:
-    """Writes the records 0, 1, 2 and so on to the topic old."""
-
-    def __init__(self, cluster):
-        self.count, self.errors = 0, []
-        self.producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True,
-                                                  "batch.size": 50_000, **QUIET})
-
-    def send(self, count):
-        for number in range(self.count, self.count + count):
-            self.producer.produce("old", value(number), timestamp=timestamp(number),
-                                  on_delivery=lambda error, _: error and self.errors.append(error))
-        self.count += count
-
-    def write(self, count):
-        self.send(count)
-        assert self.producer.flush(SECONDS) == 0 and not self.errors, self.errors[:3]
-
-
-class Reader:
-    """Reads the topic old from its start, and checks each record. `count` is the next offset."""
-
-    count = 0
-
-    def check(self, offset, body):
-        assert offset == self.count and body == value(offset), (self.count, offset, body[:20])
-        self.count += 1
-
-    def until(self, condition, what):
-        def is_met():
-            while self.step():
-                if condition():
-                    return True
-            return condition()
-
-        wait_until(is_met, SECONDS, what)
-
-    def read_to(self, count):
-        self.until(lambda: self.count >= count, f"record {count - 1}")
-
-
-class KafkaReader(Reader):
-    def __init__(self, cluster):
-        # The consumer reads only a little ahead, so that a fault meets it where the test wants that.
-        self.consumer = confluent_kafka.Consumer({
-            "bootstrap.servers": cluster.bootstrap, "group.id": "reader", "enable.auto.commit": False,
-            "check.crcs": True, "auto.offset.reset": "error", "queued.max.messages.kbytes": 4096,
-            "fetch.queue.backoff.ms": 5, "fetch.wait.max.ms": 100, **QUIET})
-        self.consumer.assign([confluent_kafka.TopicPartition("old", 0, confluent_kafka.OFFSET_BEGINNING)])
-
-    def step(self):
-        messages = self.consumer.consume(50, 0.05)
-        for message in messages:
-            assert message.error() is None, message.error()
-            self.check(message.offset(), message.value())
-        return messages
-
-    def close(self):
-        self.consumer.close()
-
-
-class PullReader(Reader):
-    """Pulls from the leader, as a RocketMQ consumer does. `refusals` counts the retriable errors."""
-
-    def __init__(self, cluster):
-        self.cluster, self.connection, self.refusals = cluster, None, 0
-
-    def step(self):
-        try:
-            self.connection = self.connection or remoting.Connection(self.cluster.wait_ready(SECONDS).rocketmq_port)
-            pulled = self.connection.pull("old", offset=self.count)
-        except (ConnectionError, remoting.Closed):
-            self.close()
-            return []
-        if pulled.code == remoting.NOT_AVAILABLE:
-            self.refusals += 1
-            return []
-        assert pulled.code in (remoting.SUCCESS, remoting.NO_NEW_MESSAGE, remoting.PULL_AGAIN), pulled.remark
-        messages = pulled.messages()
-        for message in messages:
-            self.check(message.offset, message.body)
-        assert pulled.number("nextBeginOffset") == self.count
-        return messages
-
-    def close(self):
-        if self.connection:
-            self.connection.close()
-        self.connection = None
-
-
-class StreamReader(Reader):
-    """Consumes the stream old by AMQP, at `node` or at the leader."""
-
-    def __init__(self, cluster, node=None):
-        self.cluster, self.node, self.client, self.consumer = cluster, node, None, None
-
-    def step(self):
-        try:
-            if not self.client:
-                self.client = Client((self.node or self.cluster.wait_ready(SECONDS)).amqp_port)
-                self.consumer = Consumer(self.client, "old", prefetch=200,
-                                         arguments={"x-stream-offset": self.count or "first"})
-            self.client.connection.process_data_events(0.05)
-            messages, self.consumer.received = self.consumer.received, []
-            if messages:
-                self.consumer.channel.basic_ack(messages[-1].tag, multiple=True)
-        except AMQPConnectionError:
-            self.close()
-            return []
-        for message in messages:
-            self.check(message.headers["x-stream-offset"], message.body)
-        return messages
-
-    def close(self):
-        if self.client:
-            self.client.__exit__()
-        self.client = None
-
-
-def read_all(cluster, count=COUNT):
-    with closing(KafkaReader(cluster)) as reader:
-        reader.read_to(count)
-
-
-@pytest.fixture
-def tiered(bucket, new_cluster):
-    """Function that starts one node with the topic old, in at least four packs and on the disk."""
-    def make(*options):
-        cluster = new_cluster(nodes=1, format_options=SMALL["format_options"], serve_options=(
-            *SMALL["serve_options"], *bucket.serve_options, *QUICK, "--pack-bytes=64KiB", *options))
-        create(cluster, "local.retention.ms=60000")
-        writer = Writer(cluster)
-        while writer.count < COUNT - LOCAL:
-            writer.write(50)
-            await_local_start(cluster, writer.count - 20)
-        command(cluster, "topic", "configure", "old", "remote.log.copy.disable=true")
-        writer.write(LOCAL)
-        api_of(cluster).until(lambda topic: topic["records"] == COUNT, "/topic", name="old")
-        return cluster
-
-    return make
+    wait_until(
+        lambda: not any(code.startswith(("pack-", "no-leader")) for code in alarms(cluster)),
+        SECONDS,
+        "the alarms to end",
+    )
 
 
 def packs(bucket):
@@ -282,15 +107,28 @@ def read_through_faults(reader, cluster, bucket, count):
 
 
 @pytest.mark.parametrize("kind", ["topic", pytest.param("stream", marks=pytest.mark.long)])
-@pytest.mark.parametrize("megabytes", [pytest.param(16, marks=pytest.mark.slow(seconds=40)),
-                                       pytest.param(64, marks=[pytest.mark.long, pytest.mark.slow(seconds=120)])])
+@pytest.mark.parametrize(
+    "megabytes",
+    [
+        pytest.param(16, marks=pytest.mark.slow(seconds=40)),
+        pytest.param(64, marks=[pytest.mark.long, pytest.mark.slow(seconds=120)]),
+    ],
+)
 def test_a_topic_of_ten_times_the_disks_survives_faults(megabytes, kind, bucket, small_disk, new_cluster):
     is_stream = kind == "stream"
     disk = megabytes << 20
     count = 10 * disk // VALUE_BYTES + 1
     cluster, _ = on_small_disks(
-        new_cluster, small_disk, megabytes, *bucket.serve_options, *QUICK, f"--pack-bytes={disk // 16}",
-        f"--min-free-bytes={disk // 4}", f"--snapshot-bytes={disk // 8}", segment_bytes=disk // 16)
+        new_cluster,
+        small_disk,
+        megabytes,
+        *bucket.serve_options,
+        *QUICK,
+        f"--pack-bytes={disk // 16}",
+        f"--min-free-bytes={disk // 4}",
+        f"--snapshot-bytes={disk // 8}",
+        segment_bytes=disk // 16,
+    )
     create(cluster, f"local.retention.bytes={disk // 16}", is_stream=is_stream)
     write_through_faults(cluster, bucket, count)
     partition = await_local_start(cluster, count - disk // 3 // VALUE_BYTES)
@@ -390,8 +228,11 @@ def test_consumers_wait_for_a_failing_bucket_and_other_topics_go_on(tiered, buck
 
         bucket.proxy.heal()
         popped = []
-        wait_until(lambda: popped.extend(raw.pop("old", "popped", wait_ms=200).messages()) or len(popped) >= COUNT,
-                   SECONDS, "the popped messages")
+        wait_until(
+            lambda: popped.extend(raw.pop("old", "popped", wait_ms=200).messages()) or len(popped) >= COUNT,
+            SECONDS,
+            "the popped messages",
+        )
     expected = [(number, value(number), 0) for number in range(COUNT)]
     assert sorted((one.offset, one.body, one.retries) for one in popped) == expected
     pushed_messages = pushed.wait_for(*(value(number).decode() for number in range(COUNT)))
@@ -424,9 +265,15 @@ def test_no_reader_passes_a_lost_pack(fault, tiered, bucket):
     await_alarms_end(cluster)
 
 
-@pytest.mark.parametrize("words", [
-    ("configure", "old", "retention.ms=1"), ("delete", "old", "--yes"),
-    ("configure", "old", "remote.storage.enable=false", "remote.log.delete.on.disable=true")], ids=" ".join)
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("configure", "old", "retention.ms=1"),
+        ("delete", "old", "--yes"),
+        ("configure", "old", "remote.storage.enable=false", "remote.log.delete.on.disable=true"),
+    ],
+    ids=" ".join,
+)
 def test_deleted_records_leave_the_bucket(words, tiered, bucket):
     cluster = tiered(*SWEEPS)
     assert len(packs(bucket)) >= 4
@@ -441,8 +288,10 @@ def test_a_pack_whose_upload_was_given_up_leaves_the_bucket(tiered, bucket):
     logged = set(packs(bucket))
     # The bucket takes packs, but does not return them, so the leader cannot log them.
     bucket.proxy.fault = lambda request, body: (
-        buckets.error(503, "SlowDown") if request.method == "GET" and "/packs/" in request.path.partition("?")[0]
-        else bucket.proxy.forward(request, body))
+        buckets.error(503, "SlowDown")
+        if request.method == "GET" and "/packs/" in request.path.partition("?")[0]
+        else bucket.proxy.forward(request, body)
+    )
     command(cluster, "topic", "configure", "old", "remote.log.copy.disable=false")
     wait_until(lambda: set(packs(bucket)) - logged, SECONDS, "a further pack")
     command(cluster, "topic", "delete", "old", "--yes")
@@ -452,12 +301,14 @@ def test_a_pack_whose_upload_was_given_up_leaves_the_bucket(tiered, bucket):
 def test_settings_that_would_lose_old_records_are_refused(cluster, bucket, new_cluster):
     on = "remote.storage.enable=true"
     assert "has no bucket" in command(cluster, "topic", "create", "never-tiered", "--config", on, code=1)
-    own = new_cluster(nodes=1, format_options=SMALL["format_options"],
-                      serve_options=(*SMALL["serve_options"], *bucket.serve_options))
+    own = new_cluster(
+        nodes=1, format_options=SMALL["format_options"], serve_options=(*SMALL["serve_options"], *bucket.serve_options)
+    )
     create(own)
     assert "no record moves" in command(own, "topic", "describe", "old")
-    assert "compacted" in command(own, "topic", "create", "keys", "--config", on, "--config=cleanup.policy=compact",
-                                  code=1)
+    assert "compacted" in command(
+        own, "topic", "create", "keys", "--config", on, "--config=cleanup.policy=compact", code=1
+    )
     assert "compacted" in command(own, "topic", "configure", "old", "cleanup.policy=compact", code=1)
     for off in ("remote.storage.enable=false", "--delete=remote.storage.enable"):
         assert "remote.log.delete.on.disable" in command(own, "topic", "configure", "old", off, code=1)
@@ -469,14 +320,29 @@ def test_settings_that_would_lose_old_records_are_refused(cluster, bucket, new_c
 
 
 def test_a_restored_stream_has_its_old_messages_and_its_settings(bucket, new_cluster, scratch):
-    cluster = new_cluster(nodes=1, format_options=SMALL["format_options"], serve_options=(
-        *SMALL["serve_options"], *bucket.serve_options, *QUICK, "--pack-bytes=64KiB"))
+    cluster = new_cluster(
+        nodes=1,
+        format_options=SMALL["format_options"],
+        serve_options=(*SMALL["serve_options"], *bucket.serve_options, *QUICK, "--pack-bytes=64KiB"),
+    )
     create(cluster, "local.retention.bytes=1", is_stream=True)
     Writer(cluster).write(50)
     await_local_start(cluster, 20)
     await_upload(cluster)
-    holdfast(cluster, "restore-topic", "old", "--as", "copy", "--from", bucket.url, *bucket.flags, "--download-dir",
-             scratch / "download", "--admin", cluster.admin)
+    holdfast(
+        cluster,
+        "restore-topic",
+        "old",
+        "--as",
+        "copy",
+        "--from",
+        bucket.url,
+        *bucket.flags,
+        "--download-dir",
+        scratch / "download",
+        "--admin",
+        cluster.admin,
+    )
     api_of(cluster).until(lambda topic: topic["partitions"][0]["localStart"] > 0, "/topic", name="copy")
     with Client(cluster.leader().amqp_port) as client:
         messages = Consumer(client, "copy", arguments={"x-stream-offset": "first"}).wait(50)
@@ -490,8 +356,20 @@ def test_restores_copy_no_packs_and_read_the_old_ones(tiered, bucket, new_cluste
     warning = "old records were not copied"
     assert warning in holdfast(cluster, "backup", "--to", scratch / "backup", "--admin", cluster.admin)
     assert warning in restore(cluster, bucket.url, scratch / "data", *bucket.flags)
-    holdfast(cluster, "restore-topic", "old", "--as", "copy", "--from", bucket.url, *bucket.flags, "--download-dir",
-             scratch / "download", "--admin", cluster.admin)
+    holdfast(
+        cluster,
+        "restore-topic",
+        "old",
+        "--as",
+        "copy",
+        "--from",
+        bucket.url,
+        *bucket.flags,
+        "--download-dir",
+        scratch / "download",
+        "--admin",
+        cluster.admin,
+    )
     with remoting.Connection(cluster.leader().rocketmq_port) as connection:
         assert [one.body for one in connection.read("copy", COUNT)] == [value(number) for number in range(COUNT)]
     cluster.kill_all()
@@ -520,7 +398,8 @@ def test_a_restore_claims_its_packs_or_is_told_not_to(tiered, bucket, scratch):
     holdfast(cluster, "backup", "--to", scratch / "backup", "--admin", cluster.admin)
     cluster.kill_all()
     bucket.proxy.fault = lambda request, body: (
-        bucket.proxy.forward(request, body) if request.method == "GET" else buckets.error(403, "AccessDenied"))
+        bucket.proxy.forward(request, body) if request.method == "GET" else buckets.error(403, "AccessDenied")
+    )
     assert "--without-claim" in restore(cluster, bucket.url, scratch / "drill", *bucket.flags, code=1)
     restore(cluster, bucket.url, scratch / "drill", *bucket.flags, "--without-claim")
     bucket.proxy.heal()
@@ -535,9 +414,24 @@ def test_a_restore_claims_its_packs_or_is_told_not_to(tiered, bucket, scratch):
 
 def test_a_deleted_topic_comes_back_with_its_old_records_and_its_groups(tiered, bucket, scratch):
     def restore_as(name, *flags, code=0):
-        return holdfast(cluster, "restore-topic", "old", "--as", name, "--from", bucket.url, *bucket.flags, "--admin",
-                        cluster.admin, "--download-dir", scratch / "download", "--until-entry", entry, *flags,
-                        code=code)
+        return holdfast(
+            cluster,
+            "restore-topic",
+            "old",
+            "--as",
+            name,
+            "--from",
+            bucket.url,
+            *bucket.flags,
+            "--admin",
+            cluster.admin,
+            "--download-dir",
+            scratch / "download",
+            "--until-entry",
+            entry,
+            *flags,
+            code=code,
+        )
 
     cluster = tiered()
     node, local_start = cluster.leader(), await_local_start(cluster, 100)["localStart"]

@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from nodes import wait_until
-from test_tiering import QUICK, SECONDS, Writer, await_local_start, command, create, restart_leader
-from test_tiering import tiered  # noqa: F401
+from holdfast_cluster.testing.commands import command
+from holdfast_cluster.testing.tiering import QUICK, SECONDS, Writer, await_local_start, create, restart_leader
+from holdfast_cluster.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
 
-def test_consume_keeps_its_timeout_while_the_bucket_hangs(tiered, bucket):  # noqa: F811
+def test_consume_keeps_its_timeout_while_the_bucket_hangs(tiered, bucket):
     cluster = tiered()
     bucket.proxy.slow(SECONDS)
     restart_leader(cluster)
@@ -40,6 +40,7 @@ def unsent_bytes(port):
 
 def test_little_of_an_upload_waits_in_the_kernel(bucket, new_cluster, monkeypatch):
     """The node sees no progress while the kernel sends. On a thin link, 4 MiB take longer than a request may stall."""
+
     def put(handler):
         if "/packs/" in handler.path:
             held.set()

@@ -6,13 +6,14 @@ import threading
 import pytest
 from pika.exceptions import AMQPError
 
-from amqp_client import Client, Consumer, bodies
-from clusters import kafka_ports
-from commands import holdfast
-from nodes import ClusterError, wait_until
-from remoting import SUCCESS, Connection
-from test_membership import PARTITIONS, finish_and_judge, start_writer, wait_more
-from wire import WireError, create_topic
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.remoting import SUCCESS, Connection
+from holdfast_cluster.testing.amqp_client import Client, Consumer, bodies
+from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.writers import PARTITIONS, finish_and_judge, start_writer, wait_more
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import WireError, create_topic
 
 OLD = ("--snapshot-bytes", str(1 << 20))
 NEW = (*OLD, "--unsafe-test-level", "true")
@@ -69,8 +70,9 @@ def loaded(new_cluster):
     with Client(cluster.leader().amqp_port) as client:
         client.channel.queue_declare("jobs", durable=True)
     amqp = Sender(cluster, lambda node: Client(node.amqp_port), publish)
-    rocketmq = Sender(cluster, lambda node: Connection(node.rocketmq_port),
-                      lambda raw, body: raw.send("orders", body).code == SUCCESS)
+    rocketmq = Sender(
+        cluster, lambda node: Connection(node.rocketmq_port), lambda raw, body: raw.send("orders", body).code == SUCCESS
+    )
     yield cluster, start_writer(cluster), amqp, rocketmq
     amqp.finish()
     rocketmq.finish()
@@ -137,5 +139,6 @@ def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(loaded):
         amqp.judge(bodies(Consumer(client, "jobs").wait(count)))
     with Connection(cluster.leader().rocketmq_port) as raw:
         rocketmq.judge(message.body for message in raw.read("orders", raw.end_offset("orders")))
-    wait_until(lambda: (first := late.digest()) and all(node.digest() == first for node in cluster.nodes), 30,
-               "equal states")
+    wait_until(
+        lambda: (first := late.digest()) and all(node.digest() == first for node in cluster.nodes), 30, "equal states"
+    )

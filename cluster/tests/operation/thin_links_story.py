@@ -5,13 +5,13 @@ import struct
 import sys
 import time
 
-from faults import amqp_link as amqp
-from faults.bulk import patient_link, write_records
-from faults.cuts import place
-from faults.measurements import change_topics, figure, leader_and_followers, linked_cluster
-from faults.placed import highest_term
-from faults.spaces import run_inside
-from nodes import wait_until
+from holdfast_cluster.faults import amqp_link as amqp
+from holdfast_cluster.faults.bulk import patient_link, write_records
+from holdfast_cluster.faults.cuts import place
+from holdfast_cluster.faults.measurements import change_topics, figure, leader_and_followers, linked_cluster
+from holdfast_cluster.faults.placed import highest_term
+from holdfast_cluster.faults.spaces import run_inside
+from holdfast_cluster.waiting import wait_until
 
 
 def publish(link, queue, body):

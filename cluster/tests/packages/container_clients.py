@@ -8,12 +8,12 @@ from functools import partial
 import confluent_kafka
 from pika.adapters.utils.connection_workflow import AMQPConnectorException
 from pika.exceptions import AMQPError
-
-import remoting
-from amqp_client import Client
-from nodes import wait_until
 from podman import SECONDS
-from wire import WireError
+
+from holdfast_cluster import remoting
+from holdfast_cluster.testing.amqp_client import Client
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import WireError
 
 KAFKA = "127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094"
 AMQP, ROCKETMQ = (5672, 5673, 5674), (9876, 9877, 9878)
@@ -22,8 +22,15 @@ AMQP, ROCKETMQ = (5672, 5673, 5674), (9876, 9877, 9878)
 @contextmanager
 def kafka_sender():
     """One producer lives through all faults, and finds the leader by itself."""
-    producer = confluent_kafka.Producer({"bootstrap.servers": KAFKA, "acks": "all", "enable.idempotence": True,
-                                         "socket.timeout.ms": 5000, "log_level": 0})
+    producer = confluent_kafka.Producer(
+        {
+            "bootstrap.servers": KAFKA,
+            "acks": "all",
+            "enable.idempotence": True,
+            "socket.timeout.ms": 5000,
+            "log_level": 0,
+        }
+    )
 
     def send(body):
         errors = []
@@ -77,14 +84,19 @@ class Writers:
 
     def __init__(self, first):
         order = [(first - 1 + step) % 3 for step in range(3)]
-        self.all = [Writer("kafka", [kafka_sender]),
-                    Writer("amqp", [partial(amqp_sender, AMQP[index]) for index in order]),
-                    Writer("rocketmq", [partial(rocketmq_sender, ROCKETMQ[index]) for index in order])]
+        self.all = [
+            Writer("kafka", [kafka_sender]),
+            Writer("amqp", [partial(amqp_sender, AMQP[index]) for index in order]),
+            Writer("rocketmq", [partial(rocketmq_sender, ROCKETMQ[index]) for index in order]),
+        ]
 
     def wait_for_progress(self):
         for writer, wanted in [(writer, len(writer.acknowledged) + 50) for writer in self.all]:
-            wait_until(lambda writer=writer, wanted=wanted: len(writer.acknowledged) >= wanted, SECONDS,
-                       f"acknowledgements for {writer.name}")
+            wait_until(
+                lambda writer=writer, wanted=wanted: len(writer.acknowledged) >= wanted,
+                SECONDS,
+                f"acknowledgements for {writer.name}",
+            )
 
     def stop_and_check(self):
         for writer in self.all:

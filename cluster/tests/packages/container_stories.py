@@ -11,14 +11,15 @@ import time
 from pathlib import Path
 from urllib.request import urlopen
 
-import remoting
-import wire
-from amqp_client import Client
-from certificates import make_certificates
 from container_clients import Writers
-from management import Management
-from nodes import REPOSITORY, wait_until
 from podman import SECONDS, engine, shell, succeeds, wait_healthy
+
+from holdfast_cluster import remoting, wire
+from holdfast_cluster.certificates import make_certificates
+from holdfast_cluster.management import Management
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.testing.amqp_client import Client
+from holdfast_cluster.waiting import wait_until
 
 RELEASE = Path(sys.argv[2])
 LOAD = f"podman load --input {RELEASE}/holdfast_*.image.tar"
@@ -28,8 +29,12 @@ NODES = {number: f"holdfast-node{number}-1" for number in (1, 2, 3)}
 def make_release():
     """Makes the release. Ends with 77 if podman cannot even run a program of this system."""
     shell("mkdir probe probe/usr; ln -s usr/lib usr/lib64 probe")
-    probe = subprocess.run("podman run --rm --publish 1:1 --volume /usr:/usr:ro --rootfs $PWD/probe /usr/bin/true",
-                           shell=True, capture_output=True, text=True)
+    probe = subprocess.run(
+        "podman run --rm --publish 1:1 --volume /usr:/usr:ro --rootfs $PWD/probe /usr/bin/true",
+        shell=True,
+        capture_output=True,
+        text=True,
+    )
     if probe.returncode != 0:
         print(probe.stderr)
         sys.exit(77)
@@ -40,16 +45,23 @@ def use_the_archive():
     began = time.monotonic()
     shell(f"tar -xzf {RELEASE}/holdfast-*.tar.gz --strip-components 1")
     subprocess.Popen(["bin/holdfast", "dev", "--data=data"], env={})
-    assert shell("PATH=bin; holdfast health --wait-s 60 >&2; echo hello | holdfast produce greetings >&2; "
-                 "holdfast consume greetings") == "hello"
+    assert (
+        shell(
+            "PATH=bin; holdfast health --wait-s 60 >&2; echo hello | holdfast produce greetings >&2; "
+            "holdfast consume greetings"
+        )
+        == "hello"
+    )
     print(f"a first message after {time.monotonic() - began:.1f} s")
 
 
 def use_the_image():
     began = time.monotonic()
     shell(LOAD)
-    shell("podman run -d --name dev -p 29092:9092 -p 25672:5672 -p 35672:15672 -p 28081:8081 -p 29876:9876 "
-          "-p 30911:10911 holdfast dev --kafka-advertise 127.0.0.1:29092 --rocketmq-advertise 127.0.0.1:29876")
+    shell(
+        "podman run -d --name dev -p 29092:9092 -p 25672:5672 -p 35672:15672 -p 28081:8081 -p 29876:9876 "
+        "-p 30911:10911 holdfast dev --kafka-advertise 127.0.0.1:29092 --rocketmq-advertise 127.0.0.1:29876"
+    )
     wait_healthy("dev")
     shell("kcat -P -b 127.0.0.1:29092 -t orders", stdin="kafka\n")
     print(f"a first message after {time.monotonic() - began:.1f} s")
@@ -92,8 +104,10 @@ def use_testcontainers():
     page = (REPOSITORY / "Sources/Handbook/Use/LocalCluster.md").read_text()
     (example,) = re.findall(r"^```python\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
     # Ryuk removes forgotten containers. Its image is in a registry.
-    shell(f"TESTCONTAINERS_RYUK_DISABLED=true PYTHONPATH={REPOSITORY}/.build/testcontainers {sys.executable} -",
-          stdin=example)
+    shell(
+        f"TESTCONTAINERS_RYUK_DISABLED=true PYTHONPATH={REPOSITORY}/.build/testcontainers {sys.executable} -",
+        stdin=example,
+    )
 
 
 def leader(numbers=NODES):
@@ -140,14 +154,19 @@ def break_the_compose_cluster():
 
 def upgrade_the_debian_package():
     """There is no earlier release, so the old package is this one with a lower version."""
+
     def machine(script, code=0):
         return shell("podman exec -i debian bash -eo pipefail", code, stdin=script)
 
-    shell(f"mkdir packages; cp {RELEASE}/*.deb packages/new.deb; dpkg-deb --raw-extract packages/new.deb old; "
-          "sed -i 's/^Version: /&0~/' old/DEBIAN/control; dpkg-deb -Znone --build old packages/old.deb")
+    shell(
+        f"mkdir packages; cp {RELEASE}/*.deb packages/new.deb; dpkg-deb --raw-extract packages/new.deb old; "
+        "sed -i 's/^Version: /&0~/' old/DEBIAN/control; dpkg-deb -Znone --build old packages/old.deb"
+    )
     # With SYS_ADMIN, systemd can make the mounts that protect the system from the unit.
-    shell("podman run -d --name debian --systemd always --cap-add SYS_ADMIN "
-          f"-v $PWD/packages:/packages -v /var/lib/holdfast --rootfs {REPOSITORY}/.build/debian:O /lib/systemd/systemd")
+    shell(
+        "podman run -d --name debian --systemd always --cap-add SYS_ADMIN "
+        f"-v $PWD/packages:/packages -v /var/lib/holdfast --rootfs {REPOSITORY}/.build/debian:O /lib/systemd/systemd"
+    )
     wait_until(lambda: succeeds("podman exec debian systemctl is-active multi-user.target"), SECONDS, "systemd")
     if succeeds("ldd old/usr/bin/holdfast"):
         # CLUSTER_HOLDFAST names a program that could not be linked statically.

@@ -18,9 +18,9 @@ import threading
 import time
 from pathlib import Path
 
-import wire
-from management import Management
-from remoting import Connection
+from holdfast_cluster import wire
+from holdfast_cluster.management import Management
+from holdfast_cluster.remoting import Connection
 
 PLAN = json.load(sys.stdin)
 PATIENCE = 30
@@ -29,7 +29,7 @@ SETTINGS = ("KAFKA_LISTEN", "AMQP_LISTEN", "ROCKETMQ_LISTEN", "PEER_LISTEN", "AD
 
 def address(name):
     """Address of a node: node2 has 127.0.1.2. The nodes share one network, so each needs its own."""
-    return f"127.0.1.{name[len('node'):]}"
+    return f"127.0.1.{name[len('node') :]}"
 
 
 def bring_up_loopback():
@@ -42,15 +42,15 @@ def answer(question):
     """Reply to one DNS question (RFC 1035, section 4): an address, no address of that type, or no such name."""
     end, labels = 12, []
     while question[end]:
-        labels.append(question[end + 1:end + 1 + question[end]].decode())
+        labels.append(question[end + 1 : end + 1 + question[end]].decode())
         end += 1 + question[end]
-    name, (kind,) = ".".join(labels), struct.unpack(">H", question[end + 1:end + 3])
-    asked = question[12:end + 5]
+    name, (kind,) = ".".join(labels), struct.unpack(">H", question[end + 1 : end + 3])
+    asked = question[12 : end + 5]
     if name not in PLAN["nodes"]:
         return question[:2] + struct.pack(">5H", 0x8183, 1, 0, 0, 0) + asked
     if kind != 1:
         return question[:2] + struct.pack(">5H", 0x8180, 1, 0, 0, 0) + asked
-    record = struct.pack(">HHHIH", 0xc00c, 1, 1, 600, 4) + socket.inet_aton(address(name))
+    record = struct.pack(">HHHIH", 0xC00C, 1, 1, 600, 4) + socket.inet_aton(address(name))
     return question[:2] + struct.pack(">5H", 0x8180, 1, 1, 0, 0) + asked + record
 
 
@@ -87,8 +87,12 @@ class Container:
 
     def start(self, words, **options):
         command = [shutil.which("chroot"), f"--userspec={PLAN['user']}", "--groups=", str(self.root), *words]
-        return subprocess.Popen(command, text=True, stdout=subprocess.PIPE,
-                                **{"env": self.environment, "stderr": subprocess.PIPE, **options})
+        return subprocess.Popen(
+            command,
+            text=True,
+            stdout=subprocess.PIPE,
+            **{"env": self.environment, "stderr": subprocess.PIPE, **options},
+        )
 
     def run(self, words, stdin="", **options):
         process = self.start(words, stdin=subprocess.PIPE, **options)
@@ -153,8 +157,9 @@ def main():
     wait_healthy(containers)
     sent = [f"record {number}" for number in range(2000)]
     client = [*PLAN["entrypoint"]]
-    code, _, errors = containers[0].run([*client, "produce", "--bootstrap", "node2:9092", "--topic", "jail"],
-                                        "".join(f"{line}\n" for line in sent))
+    code, _, errors = containers[0].run(
+        [*client, "produce", "--bootstrap", "node2:9092", "--topic", "jail"], "".join(f"{line}\n" for line in sent)
+    )
     check(code == 0, "produce", code, errors)
     code, _, errors = containers[0].run([*client, "cluster", "remove", "--node", "9", "--admin", "node2:8081"])
     check(code == 1 and "not a member" in errors, "a command with the key of the volume", code, errors)
@@ -169,8 +174,12 @@ def main():
     check(code == 0 and output.splitlines() == sent, "consume", code, errors, output[:200])
     with Connection(9876, address("node2")) as rocketmq:
         brokers, first = rocketmq.brokers("jail"), rocketmq.pull("jail").messages()[0]
-    check(brokers == {"holdfast-0": f"{address('node2')}:10911"} and first.body == b"record 0", "a RocketMQ client",
-          brokers, first)
+    check(
+        brokers == {"holdfast-0": f"{address('node2')}:10911"} and first.body == b"record 0",
+        "a RocketMQ client",
+        brokers,
+        first,
+    )
     with wire.Connection(19092, address("node2")) as kafka, Connection(19876, address("node2")) as rocketmq:
         told = kafka.metadata()["addresses"][1], rocketmq.brokers("jail")["holdfast-0"]
     check(told == ("127.0.0.1:9092", "127.0.0.1:10912"), "clients outside the network", told)

@@ -19,8 +19,9 @@ import requests
 import urllib3
 import yaml
 
-from certificates import openssl
-from nodes import REPOSITORY, require_binary, wait_until
+from holdfast_cluster.certificates import openssl
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.waiting import wait_until
 
 SERVER, TOKEN, NAMESPACE = "https://127.0.0.1:6443", "only-for-this-test", "shop"
 CORE = f"/api/v1/namespaces/{NAMESPACE}"
@@ -39,8 +40,14 @@ def shell(script, code=0):
 def api(path, method="GET", body=None):
     """Response of the API server; None if the object is gone or has been replaced."""
     kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-    response = session.request(method, SERVER + path, json=body, verify=False, timeout=60,
-                               headers={"Authorization": f"Bearer {TOKEN}", "Content-Type": kind})
+    response = session.request(
+        method,
+        SERVER + path,
+        json=body,
+        verify=False,
+        timeout=60,
+        headers={"Authorization": f"Bearer {TOKEN}", "Content-Type": kind},
+    )
     assert response.ok or response.status_code in (404, 409), response.text
     return response.json() if response.ok else None
 
@@ -54,6 +61,7 @@ def answers(url, **headers):
 
 def start_control_plane():
     """Starts Kubernetes in the current folder. This process must be process 1 of new namespaces."""
+
     def start(command):
         with open(f"{command.split()[0]}.out", "w") as log:
             subprocess.Popen(command.split(), stdout=log, stderr=log)
@@ -64,18 +72,27 @@ def start_control_plane():
     openssl(".", "ecparam", "-genkey", "-name", "prime256v1", "-out", "accounts.key")
     Path("tokens").write_text(f"{TOKEN},admin,1,system:masters\n")
     os.environ["KUBECONFIG"] = os.path.abspath("kubeconfig")
-    Path("kubeconfig").write_text(yaml.dump({
-        "clusters": [{"name": "c", "cluster": {"server": SERVER, "insecure-skip-tls-verify": True}}],
-        "users": [{"name": "u", "user": {"token": TOKEN}}], "current-context": "x",
-        "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u", "namespace": NAMESPACE}}]}))
+    Path("kubeconfig").write_text(
+        yaml.dump(
+            {
+                "clusters": [{"name": "c", "cluster": {"server": SERVER, "insecure-skip-tls-verify": True}}],
+                "users": [{"name": "u", "user": {"token": TOKEN}}],
+                "current-context": "x",
+                "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u", "namespace": NAMESPACE}}],
+            }
+        )
+    )
     start("etcd --data-dir /run/etcd")
     start("""kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir api --token-auth-file tokens
         --advertise-address 10.79.0.1 --service-cluster-ip-range 10.80.0.0/24 --service-account-issuer https://test
         --service-account-key-file accounts.key --service-account-signing-key-file accounts.key""")
     wait_until(lambda: answers(SERVER + "/readyz", Authorization=f"Bearer {TOKEN}"), 120, "the API server")
     api("/api/v1/nodes", "POST", {"metadata": {"name": "machine"}})
-    api("/api/v1/namespaces", "POST",
-        {"metadata": {"name": NAMESPACE, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
+    api(
+        "/api/v1/namespaces",
+        "POST",
+        {"metadata": {"name": NAMESPACE, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}},
+    )
     start("""kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --controllers
         statefulset,job,endpointslice,disruption,serviceaccount,pvc-protection,garbagecollector""")
 
@@ -137,10 +154,21 @@ class Pod:
         self.environment = {**IMAGE_VARIABLES, **own}
         # Unlike the image's program, this build needs the system's libraries.
         libraries = re.findall(r"(/\S+)/\S+ \(", shell(f"ldd {require_binary()} || true"))
-        mounts = [(require_binary(), "/holdfast", "ro"), ("/etc/hosts", "/etc/hosts", "ro"), ("/proc", "/proc", "rw"),
-                  ("/dev", "/dev", "rw"), *((path, path, "ro") for path in sorted({"/usr/lib", *libraries})),
-                  *((self.volumes[one["name"]] / expand(one.get("subPathExpr", "")), one["mountPath"],
-                     "ro" if one.get("readOnly") else "rw") for one in container.get("volumeMounts", []))]
+        mounts = [
+            (require_binary(), "/holdfast", "ro"),
+            ("/etc/hosts", "/etc/hosts", "ro"),
+            ("/proc", "/proc", "rw"),
+            ("/dev", "/dev", "rw"),
+            *((path, path, "ro") for path in sorted({"/usr/lib", *libraries})),
+            *(
+                (
+                    self.volumes[one["name"]] / expand(one.get("subPathExpr", "")),
+                    one["mountPath"],
+                    "ro" if one.get("readOnly") else "rw",
+                )
+                for one in container.get("volumeMounts", [])
+            ),
+        ]
         script = f"hostname {self.spec.get('hostname', self.name)}; mkdir -p root; mount -t tmpfs none root\n"
         for source, target, mode in mounts:
             make = "mkdir -p" if os.path.isdir(source) else "install -D /dev/null"
@@ -149,15 +177,33 @@ class Pod:
             exec chroot --userspec={runAsUser}:{runAsGroup} --groups={fsGroup} root "$@" """.format(**self.user)
         with open(self.folder / "log", "a") as log:
             self.process = subprocess.Popen(
-                ["nsenter", f"--net=/run/netns/{self.net}", "unshare", "--mount", "--uts", "sh", "-ec", script, "sh",
-                 "/holdfast", *map(expand, container["args"])],
-                cwd=self.folder, stdout=log, stderr=log, env={"PATH": os.environ["PATH"], **self.environment})
+                [
+                    "nsenter",
+                    f"--net=/run/netns/{self.net}",
+                    "unshare",
+                    "--mount",
+                    "--uts",
+                    "sh",
+                    "-ec",
+                    script,
+                    "sh",
+                    "/holdfast",
+                    *map(expand, container["args"]),
+                ],
+                cwd=self.folder,
+                stdout=log,
+                stderr=log,
+                env={"PATH": os.environ["PATH"], **self.environment},
+            )
 
     def execute(self, words, code=0):
         """Does what `kubectl exec` would."""
         variables = shlex.join(f"{name}={value}" for name, value in self.environment.items())
-        return shell(f"env {variables} nsenter -t {self.process.pid} -n -m -u -r -S {self.user['runAsUser']} "
-                     f"-G {self.user['fsGroup']} {words}", code)
+        return shell(
+            f"env {variables} nsenter -t {self.process.pid} -n -m -u -r -S {self.user['runAsUser']} "
+            f"-G {self.user['fsGroup']} {words}",
+            code,
+        )
 
     def passes(self, probe):
         get = self.container[probe]["httpGet"]
@@ -174,8 +220,12 @@ class Pod:
         is_ready = code is None and not is_deleted and "ports" in self.container and self.passes("readinessProbe")
         self.was_ready |= is_ready
         has_ended = code is not None and (is_deleted or self.spec["restartPolicy"] == "Never")
-        status = {"phase": "Running" if not has_ended else "Failed" if code else "Succeeded", "podIP": self.address,
-                  "podIPs": [{"ip": self.address}], "conditions": [{"type": "Ready", "status": str(is_ready)}]}
+        status = {
+            "phase": "Running" if not has_ended else "Failed" if code else "Succeeded",
+            "podIP": self.address,
+            "podIPs": [{"ip": self.address}],
+            "conditions": [{"type": "Ready", "status": str(is_ready)}],
+        }
         if status != self.status:
             now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
             conditions = [{**status["conditions"][0], "lastTransitionTime": now}]
@@ -202,8 +252,10 @@ class Kubelet:
     def run(self):
         while True:
             pods = api(CORE + "/pods")["items"]
-            secrets = {one["metadata"]["name"]: one.get("data")
-                       for one in api(CORE + "/secrets?labelSelector=owner!=helm")["items"]}
+            secrets = {
+                one["metadata"]["name"]: one.get("data")
+                for one in api(CORE + "/secrets?labelSelector=owner!=helm")["items"]
+            }
             for pod in pods:
                 if "nodeName" not in pod["spec"]:
                     self.schedule(pod)
@@ -217,8 +269,11 @@ class Kubelet:
 
     def schedule(self, pod):
         name = pod["metadata"]["name"]
-        claims = {volume["name"]: api(f"{CORE}/persistentvolumeclaims/{volume['persistentVolumeClaim']['claimName']}")
-                  for volume in pod["spec"].get("volumes", []) if "persistentVolumeClaim" in volume}
+        claims = {
+            volume["name"]: api(f"{CORE}/persistentvolumeclaims/{volume['persistentVolumeClaim']['claimName']}")
+            for volume in pod["spec"].get("volumes", [])
+            if "persistentVolumeClaim" in volume
+        }
         if all(claim and "deletionTimestamp" not in claim["metadata"] for claim in claims.values()):
             if api(f"{CORE}/pods/{name}/binding", "POST", {"metadata": {"name": name}, "target": {"name": "machine"}}):
                 self.pods[name] = Pod(pod, claims)

@@ -17,16 +17,23 @@ import yaml
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from kubelet import CORE, NAMESPACE, Kubelet, api, session, shell, start_control_plane
 
-from certificates import make_node_certificates, openssl
-from nodes import REPOSITORY, require_binary, wait_until
+from holdfast_cluster.certificates import make_node_certificates, openssl
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.waiting import wait_until
 
 PAGE = (REPOSITORY / "Sources/Handbook/Run/Kubernetes.md").read_text()
 SUFFIX = f"{NAMESPACE}.svc.cluster.local"
 VALUES = {
-    "image": "holdfast", "minReadySeconds": 0, "tlsSecret": "tls", "peerTLSSecret": "peer",
-    "backup": {"claim": "backups"}, "external": {"domain": "example.com"}, "monitoring": {"enabled": True},
+    "image": "holdfast",
+    "minReadySeconds": 0,
+    "tlsSecret": "tls",
+    "peerTLSSecret": "peer",
+    "backup": {"claim": "backups"},
+    "external": {"domain": "example.com"},
+    "monitoring": {"enabled": True},
     "settings": {"cache-bytes": 1 << 25, "election-ms": 1000, "admin-open-reads": True},
-    "podLabels": {"team": "shop"}, "priorityClassName": "broker",
+    "podLabels": {"team": "shop"},
+    "priorityClassName": "broker",
     "podSecurityContext": {"runAsUser": 20002, "runAsGroup": 0, "fsGroup": 20003},
 }
 UPGRADE = "helm upgrade holdfast docker/helm -f my.yaml"
@@ -60,11 +67,14 @@ def status(number):
 
 def settle(replaced=(), count=3):
     """Waits until the pods `replaced` are gone, and `count` ready voters agree. Returns cluster id and leading pod."""
+
     def agreement():
         pods = [kubelet.pods.get(f"holdfast-{number}") for number in range(count)]
         if all(one and one.is_ready and one not in replaced for one in pods):
-            seen = {(one["cluster"], one["leader"] - 1) if one.get("voters") == voters and one["leader"] else None
-                    for one in map(status, range(count))}
+            seen = {
+                (one["cluster"], one["leader"] - 1) if one.get("voters") == voters and one["leader"] else None
+                for one in map(status, range(count))
+            }
             return len(seen) == 1 and seen.pop()
 
     voters = list(range(1, count + 1))
@@ -77,9 +87,16 @@ class Load:
     def __init__(self, release, login, topic, protocol="SASL_SSL"):
         user, password = login.split(":")
         self.settings = {
-            "bootstrap.servers": f"{release}.{SUFFIX}:9092", "security.protocol": protocol, "sasl.username": user,
-            "sasl.password": password, "sasl.mechanism": "SCRAM-SHA-512", "ssl.ca.location": "ca.crt", "log_level": 2,
-            "socket.connection.setup.timeout.ms": 3000, "reconnect.backoff.max.ms": 200, "broker.address.ttl": 0,
+            "bootstrap.servers": f"{release}.{SUFFIX}:9092",
+            "security.protocol": protocol,
+            "sasl.username": user,
+            "sasl.password": password,
+            "sasl.mechanism": "SCRAM-SHA-512",
+            "ssl.ca.location": "ca.crt",
+            "log_level": 2,
+            "socket.connection.setup.timeout.ms": 3000,
+            "reconnect.backoff.max.ms": 200,
+            "broker.address.ttl": 0,
         }
         self.topic, self.acknowledged, self.errors, self.runs = topic, [], [], True
         self.thread = threading.Thread(target=self.run, daemon=True)
@@ -114,7 +131,7 @@ class Load:
         consumer.close()
         wanted = self.acknowledged[:count]
         assert message.error().code() == KafkaError._PARTITION_EOF, message.error()
-        assert found[:len(wanted)] == wanted, (len(found), len(wanted))
+        assert found[: len(wanted)] == wanted, (len(found), len(wanted))
 
 
 def prepare():
@@ -122,23 +139,54 @@ def prepare():
     Path("docker").symlink_to(REPOSITORY / "docker")
     Path("my.yaml").write_text(yaml.dump(VALUES))
     make_node_certificates(Path("."), 5)
-    openssl(".", "req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", "tls.key", "-out", "tls.crt",
-            "-subj", "/CN=x", "-CA", "ca.crt", "-CAkey", "ca.key", "-addext",
-            f"subjectAltName=DNS:holdfast.{SUFFIX},DNS:holdfast-nodes.{SUFFIX},DNS:*.holdfast-nodes.{SUFFIX},"
-            "DNS:*.example.com")
+    openssl(
+        ".",
+        "req",
+        "-x509",
+        "-newkey",
+        "ed25519",
+        "-nodes",
+        "-keyout",
+        "tls.key",
+        "-out",
+        "tls.crt",
+        "-subj",
+        "/CN=x",
+        "-CA",
+        "ca.crt",
+        "-CAkey",
+        "ca.key",
+        "-addext",
+        f"subjectAltName=DNS:holdfast.{SUFFIX},DNS:holdfast-nodes.{SUFFIX},DNS:*.holdfast-nodes.{SUFFIX},"
+        "DNS:*.example.com",
+    )
     pairs = ",".join(f"holdfast-{n}.{kind}=node-{n + 1}.{kind}" for n in range(5) for kind in ("crt", "key"))
     shell(f"""kubectl create secret generic tls --from-file=ca.crt,tls.crt,tls.key
         kubectl create secret generic peer --from-file=ca.crt,{pairs}
         kubectl create priorityclass broker --value=1000""")
-    api(CORE + "/persistentvolumeclaims", "POST", {"metadata": {"name": "backups"}, "spec": {
-        "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}})
+    api(
+        CORE + "/persistentvolumeclaims",
+        "POST",
+        {
+            "metadata": {"name": "backups"},
+            "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+        },
+    )
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     for kind in ("ServiceMonitor", "PrometheusRule"):
-        api("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", "POST", {
-            "metadata": {"name": f"{kind.lower()}s.monitoring.coreos.com"},
-            "spec": {"group": "monitoring.coreos.com", "names": {"kind": kind, "plural": f"{kind.lower()}s"},
-                     "scope": "Namespaced",
-                     "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}]}})
+        api(
+            "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
+            "POST",
+            {
+                "metadata": {"name": f"{kind.lower()}s.monitoring.coreos.com"},
+                "spec": {
+                    "group": "monitoring.coreos.com",
+                    "names": {"kind": kind, "plural": f"{kind.lower()}s"},
+                    "scope": "Namespaced",
+                    "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+                },
+            },
+        )
 
 
 def default_values():
@@ -165,16 +213,25 @@ def access(load, login):
     outside = {port["name"]: port["targetPort"] for port in api(CORE + "/services/holdfast-1")["spec"]["ports"]}
     producer = Producer({**load.settings, "bootstrap.servers": f"holdfast-1.example.com:{outside['kafka']}"})
     # A node that answers the leader late is left out for a moment.
-    wait_until(lambda: {(one.host, one.port) for one in producer.list_topics(timeout=PATIENCE).brokers.values()}
-               == {(f"holdfast-{n}.example.com", 9094) for n in range(3)}, PATIENCE, "the addresses for outside")
+    wait_until(
+        lambda: (
+            {(one.host, one.port) for one in producer.list_topics(timeout=PATIENCE).brokers.values()}
+            == {(f"holdfast-{n}.example.com", 9094) for n in range(3)}
+        ),
+        PATIENCE,
+        "the addresses for outside",
+    )
     errors = []
     producer.produce("outside", "x", on_delivery=lambda error, _: errors.append(error))
     assert producer.flush(PATIENCE) == 0 and errors == [None], errors
     context, user = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), tuple(login.split(":"))
     context.load_verify_locations("ca.crt")
     for address in ((f"holdfast.{SUFFIX}", 5672), ("holdfast-1.example.com", outside["amqp"])):
-        with pika.BlockingConnection(pika.ConnectionParameters(
-                *address, credentials=pika.PlainCredentials(*user), ssl_options=pika.SSLOptions(context))) as client:
+        with pika.BlockingConnection(
+            pika.ConnectionParameters(
+                *address, credentials=pika.PlainCredentials(*user), ssl_options=pika.SSLOptions(context)
+            )
+        ) as client:
             client.channel().queue_declare("jobs", durable=True)
     for url in ("15672/api/queues", "8081/api/v1/queues"):
         assert "jobs" in requests.get(f"https://holdfast.{SUFFIX}:{url}", auth=user, verify=False, timeout=30).text
@@ -197,12 +254,25 @@ def confinement():
 
 def page_without_a_leader():
     path = f"/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices?labelSelector=kubernetes.io/service-name"
-    wait_until(lambda: not any(end["conditions"]["ready"] for part in api(path + "=holdfast")["items"]
-                               for end in part["endpoints"] or []), PATIENCE, "a Service without ready pods")
+    wait_until(
+        lambda: (
+            not any(
+                end["conditions"]["ready"]
+                for part in api(path + "=holdfast")["items"]
+                for end in part["endpoints"] or []
+            )
+        ),
+        PATIENCE,
+        "a Service without ready pods",
+    )
     token = shell(f"{require_binary()} token --key-file {pod(0).volumes['key']}/cluster.key").strip()
     for path, words in (("/", "<title>"), ("/api/v1/overview", '"red"')):
-        response = session.get(f"https://holdfast-nodes.{SUFFIX}:8081{path}", verify=False, timeout=30,
-                               headers={"Authorization": f"Bearer {token}"})
+        response = session.get(
+            f"https://holdfast-nodes.{SUFFIX}:8081{path}",
+            verify=False,
+            timeout=30,
+            headers={"Authorization": f"Bearer {token}"},
+        )
         assert response.ok and words in response.text, response.text
 
 
@@ -280,8 +350,11 @@ def main():
     _, leader = settle()
     others = [number for number in range(3) if number != leader]
     lost = lose(*others)
-    wait_until(lambda: all(pod(number) not in lost and "recover" in get(number, "/health/ready") for number in others),
-               PATIENCE, "the empty pods to find the survivor")
+    wait_until(
+        lambda: all(pod(number) not in lost and "recover" in get(number, "/health/ready") for number in others),
+        PATIENCE,
+        "the empty pods to find the survivor",
+    )
     load.stop()
     assert [status(number).get("cluster", cluster) for number in range(3)] == [cluster] * 3
     follow("Two lost volumes", SURVIVOR=leader)

@@ -52,8 +52,18 @@ def home(name):
 def enter(name):
     """Words that run a command as root on a machine, with nothing of the caller's environment."""
     holder = (home(name) / "holder").read_text().strip()
-    return ["nsenter", f"--target={holder}", "--net", "--mount", "--wd",
-            "env", "-i", f"PATH={PATH}", f"HOME={home(name)}", f"MACHINES={os.environ['MACHINES']}"]
+    return [
+        "nsenter",
+        f"--target={holder}",
+        "--net",
+        "--mount",
+        "--wd",
+        "env",
+        "-i",
+        f"PATH={PATH}",
+        f"HOME={home(name)}",
+        f"MACHINES={os.environ['MACHINES']}",
+    ]
 
 
 def boot(name):
@@ -66,20 +76,24 @@ def boot(name):
     for program in STAND_INS:
         (folder / program).write_text(f'#!/bin/sh\nexec {shlex.join([sys.executable, "-S", __file__, program])} "$@"\n')
     setup = f"""
-        for top in {' '.join(SYSTEM)}; do
+        for top in {" ".join(SYSTEM)}; do
             mkdir -p "layers$top" "spare$top"
             mount -t overlay overlay -o "lowerdir=$top,upperdir=layers$top,workdir=spare$top" $top
         done
         mount -t tmpfs tmpfs /run
-        install -D -t /run/bin {' '.join(STAND_INS)}
+        install -D -t /run/bin {" ".join(STAND_INS)}
         rm -rf /etc/hosts /etc/holdfast /var/lib/holdfast /var/lib/dpkg/triggers/File
         install -m 0644 hosts /etc/hosts
         # The program must not depend on this file: a static program cannot load the sources that it names.
         [ {name} = desk ] || sed -i 's/^hosts:.*/hosts: unknown [UNAVAIL=return] files/' /etc/nsswitch.conf
         echo $$ > starting && mv starting holder
         exec sleep infinity"""
-    holder = subprocess.Popen(["unshare", "--net", "--mount", "sh", "-ec", setup], cwd=folder,
-                              stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+    holder = subprocess.Popen(
+        ["unshare", "--net", "--mount", "sh", "-ec", setup],
+        cwd=folder,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+    )
     wait_for(lambda: holder.poll() is not None or (folder / "holder").exists(), name)
     if holder.poll() is not None:
         sys.exit(f"{name} could not be made")
@@ -144,18 +158,23 @@ def start_unit(name):
     command = string.Template(service["ExecStart"]).substitute(variables)
     script = f"""
         exec 3> ended 4> node
-        [ -d {state} ] || install -d -o {service['User']} -m {service['StateDirectoryMode']} {state}
+        [ -d {state} ] || install -d -o {service["User"]} -m {service["StateDirectoryMode"]} {state}
         mount --bind {state} {state}
-        for top in {' '.join(SYSTEM)} /run; do mount -o remount,bind,ro $top; done
-        umask {service['UMask']}
+        for top in {" ".join(SYSTEM)} /run; do mount -o remount,bind,ro $top; done
+        umask {service["UMask"]}
         cd /
-        setpriv --reuid {service['User']} --regid {service['Group']} --init-groups --no-new-privs --bounding-set -all \
-            env -i NOTIFY_SOCKET=/run/notify {service['Environment']} {command} 3>&- 4>&- &
+        setpriv --reuid {service["User"]} --regid {service["Group"]} --init-groups --no-new-privs --bounding-set -all \
+            env -i NOTIFY_SOCKET=/run/notify {service["Environment"]} {command} 3>&- 4>&- &
         echo $! >&4
         wait $! && echo 0 >&3 || echo $? >&3"""
     with open("journal", "ab") as journal:
-        subprocess.Popen(["unshare", "--mount", "sh", "-ec", script], stdin=subprocess.DEVNULL, stdout=journal,
-                         stderr=journal, start_new_session=True)
+        subprocess.Popen(
+            ["unshare", "--mount", "sh", "-ec", script],
+            stdin=subprocess.DEVNULL,
+            stdout=journal,
+            stderr=journal,
+            start_new_session=True,
+        )
     wait_for(lambda: Path("node").exists() and Path("node").read_text(), "the start of the node")
     while b"READY=1" not in notices.recv(4096).split():
         pass
@@ -192,5 +211,12 @@ def run(folder):
 
 # The umask of the desk must not reach other machines.
 os.umask(0o022)
-{"run": run, "boot": boot, "ssh": ssh, "scp": scp, "ssh-keygen": ssh_keygen, "systemctl": systemctl,
- "replace-machine": replace_machine}[sys.argv[1]](*sys.argv[2:])
+{
+    "run": run,
+    "boot": boot,
+    "ssh": ssh,
+    "scp": scp,
+    "ssh-keygen": ssh_keygen,
+    "systemctl": systemctl,
+    "replace-machine": replace_machine,
+}[sys.argv[1]](*sys.argv[2:])

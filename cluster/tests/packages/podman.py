@@ -6,7 +6,7 @@ import sys
 from contextlib import contextmanager
 from pathlib import Path
 
-from nodes import wait_until
+from holdfast_cluster.waiting import wait_until
 
 SECONDS = 120
 SETTINGS = """
@@ -33,8 +33,9 @@ graphroot = "{folder}/storage"
 def shell(script, code=0, stdin=""):
     """Runs a script, checks its exit code, and returns its output. After an expected failure, returns its errors."""
     print("$", script)
-    done = subprocess.run(["bash", "-eo", "pipefail", "-c", script], input=stdin, capture_output=True, text=True,
-                          timeout=5 * SECONDS)
+    done = subprocess.run(
+        ["bash", "-eo", "pipefail", "-c", script], input=stdin, capture_output=True, text=True, timeout=5 * SECONDS
+    )
     assert done.returncode == code, f"exit code {done.returncode}\n{done.stdout}{done.stderr}"
     return (done.stderr if code else done.stdout).strip()
 
@@ -56,15 +57,18 @@ def engine():
         Path(name).write_text(text.format(folder=Path.cwd()))
         os.environ[name] = str(Path(name).resolve())
     os.environ["DOCKER_HOST"] = "unix:///run/podman.sock"
-    shell("ip link set lo up; for path in /run /dev/shm /var/lib/cni /var/lib/containers; do "
-          "mkdir -p $path; mount -t tmpfs none $path; done")
+    shell(
+        "ip link set lo up; for path in /run /dev/shm /var/lib/cni /var/lib/containers; do "
+        "mkdir -p $path; mount -t tmpfs none $path; done"
+    )
     subprocess.Popen(["podman", "--log-level=fatal", "system", "service", "--time=0", os.environ["DOCKER_HOST"]])
     try:
         yield
     except Exception:
         sys.stdout.flush()
-        subprocess.run("podman ps --all; for id in $(podman ps -aq); do podman logs --names --tail=15 $id; done",
-                       shell=True)
+        subprocess.run(
+            "podman ps --all; for id in $(podman ps -aq); do podman logs --names --tail=15 $id; done", shell=True
+        )
         raise
     finally:
         # The end of the namespaces would leave the containers' control groups behind.

@@ -10,12 +10,16 @@ from pathlib import Path
 import pytest
 import yaml
 
-from nodes import REPOSITORY
+from holdfast_cluster.paths import REPOSITORY
 
 DOCKER = REPOSITORY / "docker"
 JAIL = Path(__file__).resolve().parent / "jail.py"
-pytestmark = [pytest.mark.optimised, pytest.mark.long, pytest.mark.slow(seconds=30),
-              pytest.mark.xdist_group("packages")]
+pytestmark = [
+    pytest.mark.optimised,
+    pytest.mark.long,
+    pytest.mark.slow(seconds=30),
+    pytest.mark.xdist_group("packages"),
+]
 NODES = ("node1", "node2", "node3")
 
 
@@ -44,7 +48,7 @@ def image():
 
 def in_exec_form(words):
     """Words of a command in exec form, which no shell splits."""
-    return json.loads(words[words.index("["):])
+    return json.loads(words[words.index("[") :])
 
 
 def compose():
@@ -85,8 +89,12 @@ def test_compose_and_image_agree():
         assert node["volumes"] == [f"data{number}:{volume}", "key:/key:ro"]
         assert {"read_only": True, "cap_drop": ["ALL"]}.items() <= node.items()
         published = [port.rpartition(":")[2] for port in node["ports"]]
-        outside = {protocol.upper(): rest for protocol, *rest in re.findall(
-            r"(\w+):outside=0.0.0.0:(\d+) advertise=([\d.:]+)", node["environment"]["HOLDFAST_LISTENERS"])}
+        outside = {
+            protocol.upper(): rest
+            for protocol, *rest in re.findall(
+                r"(\w+):outside=0.0.0.0:(\d+) advertise=([\d.:]+)", node["environment"]["HOLDFAST_LISTENERS"]
+            )
+        }
         name_server, told = outside["ROCKETMQ"]
         outside["BROKER"] = [str(int(name_server) + 1035), f"127.0.0.1:{int(told.rpartition(':')[2]) + 1035}"]
         assert ":".join(reversed(outside["BROKER"])) in node["ports"] and "10911" in stated["EXPOSE"].split()
@@ -105,11 +113,17 @@ def test_three_nodes_run_with_nothing_but_the_image(static_binary, scratch):
         pytest.skip("namespaces cannot be made here: that takes root")
     stated, services = image(), compose()["services"]
     plan = {
-        "binary": str(static_binary), "directory": str(scratch), "user": stated["USER"], "environment": stated["ENV"],
-        "entrypoint": in_exec_form(stated["ENTRYPOINT"]), "command": in_exec_form(stated["CMD"]),
+        "binary": str(static_binary),
+        "directory": str(scratch),
+        "user": stated["USER"],
+        "environment": stated["ENV"],
+        "entrypoint": in_exec_form(stated["ENTRYPOINT"]),
+        "command": in_exec_form(stated["CMD"]),
         "health": in_exec_form(stated["HEALTHCHECK"]),
-        "key": services["key"]["command"], "nodes": {name: services[name]["environment"] for name in NODES},
+        "key": services["key"]["command"],
+        "nodes": {name: services[name]["environment"] for name in NODES},
     }
-    done = subprocess.run([*namespaces, sys.executable, str(JAIL)], input=json.dumps(plan), capture_output=True,
-                          text=True, timeout=200)
+    done = subprocess.run(
+        [*namespaces, sys.executable, str(JAIL)], input=json.dumps(plan), capture_output=True, text=True, timeout=200
+    )
     assert done.returncode == 0, done.stderr

@@ -8,13 +8,15 @@ from pathlib import Path
 import pytest
 import yaml
 
-from commands import run
-from nodes import REPOSITORY
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.testing.commands import run
 
 HELM, KUBERNETES = REPOSITORY / ".build/helm/bin", REPOSITORY / ".build/kubernetes/bin"
 CHART = REPOSITORY / "docker/helm"
-pytestmark = [pytest.mark.slow,
-              pytest.mark.skipif(not HELM.is_dir(), reason="Helm is missing; --release gets it with micromamba")]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not HELM.is_dir(), reason="Helm is missing; --release gets it with micromamba"),
+]
 
 
 def helm(*words):
@@ -27,13 +29,18 @@ def test_the_chart_passes_lint_and_refuses_wrong_values():
     for values in ("replicas=1", f"tlsSecret=t,external.domain=d,{monitoring},monitoring.tokenSecret=m,backup.claim=b"):
         done = helm("lint", "--strict", CHART, "--set", f"image=i,{values}")
         assert done.returncode == 0, done.stdout + done.stderr
-    for values, words in (("image=", "set image"), ("external.domain=d", "needs tlsSecret"), ("replicas=0", "at least"),
-                          ("repair.action=restore", "needs backup.claim"), ("tlsSecrets=t", "no value tlsSecrets"),
-                          ("external.sourceRange=r", "no value external.sourceRange;"),
-                          ("objectStore.bucket=b", "no value objectStore.bucket;"),
-                          ("settings.object-store=s3://b", "as objectStore.url"),
-                          ("settings.rocketmq-broker-port-offset=0", "the chart chooses"),
-                          (monitoring, "needs monitoring.")):
+    for values, words in (
+        ("image=", "set image"),
+        ("external.domain=d", "needs tlsSecret"),
+        ("replicas=0", "at least"),
+        ("repair.action=restore", "needs backup.claim"),
+        ("tlsSecrets=t", "no value tlsSecrets"),
+        ("external.sourceRange=r", "no value external.sourceRange;"),
+        ("objectStore.bucket=b", "no value objectStore.bucket;"),
+        ("settings.object-store=s3://b", "as objectStore.url"),
+        ("settings.rocketmq-broker-port-offset=0", "the chart chooses"),
+        (monitoring, "needs monitoring."),
+    ):
         assert words in helm("template", CHART, "--set", f"image=i,{values}").stderr
     rendered = helm("template", CHART, "--set", "image=i,keySecret=k,userSecret=u").stdout
     assert "kind: StatefulSet" in rendered and "helm.sh/hook" not in rendered
@@ -43,8 +50,14 @@ def test_the_chart_passes_lint_and_refuses_wrong_values():
 @pytest.mark.slow
 def test_a_release_gets_the_settings_and_the_tokens_of_a_shard(tmp_path):
     shards = "0=https://a:8081,https://b:8081;2=https://c:8081"
-    values = {"image": "i", "shardsTokenSecret": "others", "settings": {"shard": 1, "shards": shards},
-              "tlsSecret": "t", "external": {"domain": "example.com"}, "networkPolicy": {"enabled": True}}
+    values = {
+        "image": "i",
+        "shardsTokenSecret": "others",
+        "settings": {"shard": 1, "shards": shards},
+        "tlsSecret": "t",
+        "external": {"domain": "example.com"},
+        "networkPolicy": {"enabled": True},
+    }
     (tmp_path / "values").write_text(yaml.safe_dump(values))
     text = helm("template", CHART, "--values", tmp_path / "values").stdout
     assert [text.count(f"ort: {port}}}") for port in (10911, 10912, 10921, 10922)] == [0, 0, 3, 4]
@@ -62,13 +75,21 @@ def test_the_network_policy_lets_each_pod_reach_only_its_ports(tmp_path):
         return [{"podSelector": {"matchLabels": {"app": name}}}]
 
     def open_ports(labels):
-        rules = [rule for rule in made["NetworkPolicy"]["ingress"] if not rule.get("from") or any(
-            source["podSelector"]["matchLabels"].items() <= labels.items() for source in rule["from"])]
+        rules = [
+            rule
+            for rule in made["NetworkPolicy"]["ingress"]
+            if not rule.get("from")
+            or any(source["podSelector"]["matchLabels"].items() <= labels.items() for source in rule["from"])
+        ]
         return {one["port"] for rule in rules for one in rule.get("ports", [{"port": "all"}])}
 
     # A user's label must not make a Job look like a node.
-    values = {"image": "i", "backup": {"claim": "b"}, "podLabels": {"app.kubernetes.io/component": "node"},
-              "networkPolicy": {"clients": selected("shop"), "admins": selected("prometheus")}}
+    values = {
+        "image": "i",
+        "backup": {"claim": "b"},
+        "podLabels": {"app.kubernetes.io/component": "node"},
+        "networkPolicy": {"clients": selected("shop"), "admins": selected("prometheus")},
+    }
     (tmp_path / "values").write_text(yaml.dump(values))
     rendered = helm("template", CHART, "-f", tmp_path / "values").stdout
     made = {one["kind"]: one.get("spec") for one in yaml.safe_load_all(rendered)}
@@ -85,20 +106,28 @@ def test_the_network_policy_lets_each_pod_reach_only_its_ports(tmp_path):
 @pytest.mark.slow
 def test_nodes_and_the_restore_job_reach_the_bucket_in_the_same_way(tmp_path):
     role = {"eks.amazonaws.com/role-arn": "arn"}
-    values = {"image": "i", "keySecret": "k", "userSecret": "u", "serviceAccountAnnotations": role,
-              "objectStore": {"url": "s3://b/p", "keySecret": "key-of-b", "caSecret": "ca-of-b"},
-              "settings": {"object-store-endpoint": "https://s3:9000", "object-store-path-style": False},
-              "repair": {"action": "restore", "args": ["--until-entry=7"]}}
+    values = {
+        "image": "i",
+        "keySecret": "k",
+        "userSecret": "u",
+        "serviceAccountAnnotations": role,
+        "objectStore": {"url": "s3://b/p", "keySecret": "key-of-b", "caSecret": "ca-of-b"},
+        "settings": {"object-store-endpoint": "https://s3:9000", "object-store-path-style": False},
+        "repair": {"action": "restore", "args": ["--until-entry=7"]},
+    }
     (tmp_path / "values").write_text(yaml.dump(values))
     done = helm("template", CHART, "-f", tmp_path / "values")
     assert done.returncode == 0, done.stderr
-    made = {one["kind"]: one for one in yaml.safe_load_all(done.stdout)
-            if one["kind"] != "Job" or one["metadata"]["name"].endswith("-repair")}
+    made = {
+        one["kind"]: one
+        for one in yaml.safe_load_all(done.stdout)
+        if one["kind"] != "Job" or one["metadata"]["name"].endswith("-repair")
+    }
     assert made["ServiceAccount"]["metadata"]["annotations"] == role
     assert "Egress" not in made["NetworkPolicy"]["spec"]["policyTypes"] and "PersistentVolumeClaim" in made
     for kind, flags in (("StatefulSet", {"--object-store=s3://b/p"}), ("Job", {"--from=s3://b/p", "--until-entry=7"})):
         pod = made[kind]["spec"]["template"]["spec"]
-        container, = pod["containers"]
+        (container,) = pod["containers"]
         secrets = {one["name"]: one.get("secret", {}).get("secretName") for one in pod["volumes"]}
         mounted = {one["mountPath"]: secrets.get(one["name"]) for one in container["volumeMounts"]}
         given = {one["name"].removeprefix("HOLDFAST_OBJECT_STORE_"): one.get("value") for one in container["env"]}
@@ -118,9 +147,13 @@ def test_a_release_outlives_upgrades_and_lost_volumes(scratch):
         pytest.skip("namespaces with a bridge cannot be made here: that takes root and iproute2")
     environment = {name: os.environ[name] for name in ("PYTHONPATH", "CLUSTER_HOLDFAST")}
     try:
-        subprocess.run([*namespaces, sys.executable, "-u", Path(__file__).with_name("kubernetes_story.py")], check=True,
-                       cwd=scratch, timeout=720,
-                       env={**environment, "PATH": f"{HELM}:{KUBERNETES}:{os.environ['PATH']}", "HOME": str(scratch)})
+        subprocess.run(
+            [*namespaces, sys.executable, "-u", Path(__file__).with_name("kubernetes_story.py")],
+            check=True,
+            cwd=scratch,
+            timeout=720,
+            env={**environment, "PATH": f"{HELM}:{KUBERNETES}:{os.environ['PATH']}", "HOME": str(scratch)},
+        )
     finally:
         for log in [*scratch.glob("*.out"), *sorted(scratch.glob("pods/*/log"))[-6:]]:
             print(f"\n{log.relative_to(scratch)}:", *log.read_text().splitlines()[-10:], sep="\n")

@@ -11,12 +11,16 @@ from pathlib import Path
 
 import pytest
 
-from nodes import REPOSITORY
+from holdfast_cluster.paths import REPOSITORY
 
 PAGE = REPOSITORY / "Sources" / "Handbook" / "Run" / "ThreeMachines.md"
 # One worker runs all tests of the packages, so that they are made once.
-pytestmark = [pytest.mark.optimised, pytest.mark.long, pytest.mark.slow(seconds=30),
-              pytest.mark.xdist_group("packages")]
+pytestmark = [
+    pytest.mark.optimised,
+    pytest.mark.long,
+    pytest.mark.slow(seconds=30),
+    pytest.mark.xdist_group("packages"),
+]
 MACHINES = Path(__file__).resolve().parent / "machines.py"
 UNIT = "lib/systemd/system/holdfast.service"
 SETTINGS = "etc/holdfast/holdfast.conf"
@@ -31,8 +35,9 @@ def output(*command):
 def completions(packages, *words):
     """{word: help} of what may follow `words`. The manual page and the settings are made from another text."""
     # With an unknown context the program asks no cluster for names.
-    lines = output("env", "HOLDFAST_CONTEXT=unknown", packages.files / "usr/bin/holdfast", "completion", "bash", "--",
-                   *words)
+    lines = output(
+        "env", "HOLDFAST_CONTEXT=unknown", packages.files / "usr/bin/holdfast", "completion", "bash", "--", *words
+    )
     return dict(line.split("\t") for line in lines.splitlines())
 
 
@@ -42,9 +47,20 @@ def test_the_configuration_file_has_every_setting_and_true_defaults(packages, sc
     defaults = {name: value for name, value in lines if not re.search(r"[A-Z|]", value)}
     assert defaults["election-ms"] == "300" and defaults["data"] == "/var/lib/holdfast"
     (scratch / "all.conf").write_text("".join(f"{name} = {value}\n" for name, value in defaults.items()))
-    done = subprocess.run([packages.files / "usr/bin/holdfast", "serve", "--config", scratch / "all.conf",
-                           "--node-id=1", "--peers=1=a:1", f"--data={scratch}"],
-                          capture_output=True, text=True, timeout=60)
+    done = subprocess.run(
+        [
+            packages.files / "usr/bin/holdfast",
+            "serve",
+            "--config",
+            scratch / "all.conf",
+            "--node-id=1",
+            "--peers=1=a:1",
+            f"--data={scratch}",
+        ],
+        capture_output=True,
+        text=True,
+        timeout=60,
+    )
     assert done.returncode == 1 and "not formatted" in done.stderr, "the node accepts all settings"
 
 
@@ -53,7 +69,7 @@ def test_the_manual_page_has_every_command_and_flag(packages, scratch):
     (scratch / "holdfast.1").write_bytes(gzip.decompress(packed))
     text = output("groff", "-man", "-ww", "-Tascii", "-P-cbou", "-rLL=400n", scratch / "holdfast.1")
     sections = dict(re.findall(r"^   (\S.*)\n((?:(?: {4}.*)?\n)*)", text, re.MULTILINE))
-    shared = text[text.index("\nCLUSTER FLAGS"):]
+    shared = text[text.index("\nCLUSTER FLAGS") :]
     commands = []
     for first, summary in completions(packages, "").items():
         seconds = [word for word in completions(packages, first, "") if f"{first} {word}" in sections]
@@ -62,8 +78,9 @@ def test_the_manual_page_has_every_command_and_flag(packages, scratch):
     assert len(commands) > 50
     for command in set(commands) - {"help"}:
         for flag, words in completions(packages, *command.split(), "--").items():
-            assert any(flag in part and words.replace("…", "...") in part for part in (sections[command], shared)), \
+            assert any(flag in part and words.replace("…", "...") in part for part in (sections[command], shared)), (
                 f"{command} {flag}"
+            )
 
 
 @pytest.mark.parametrize("name", ["holdfast.service", "holdfast-spool.service"])
@@ -87,8 +104,9 @@ def test_the_unit_starts_again_after_a_fault_or_sighup_but_not_after_a_wrong_set
 
 def test_the_archive_has_the_same_program_and_a_unit_for_usr_local(packages):
     with tarfile.open(packages.archive) as archive:
-        files = {member.name.split("/", 1)[1]: archive.extractfile(member).read()
-                 for member in archive if member.isfile()}
+        files = {
+            member.name.split("/", 1)[1]: archive.extractfile(member).read() for member in archive if member.isfile()
+        }
     assert files["bin/holdfast"] == (packages.files / "usr/bin/holdfast").read_bytes()
     assert b"\nExecStart=/usr/local/bin/holdfast serve" in files[UNIT]
     assert {SETTINGS, "share/man/man1/holdfast.1.gz", "share/bash-completion/completions/holdfast"} <= set(files)
@@ -108,8 +126,10 @@ def provide_clients(folder):
     """The machines have no internet. So `pip` only checks that the Python of the tests has these versions."""
     folder.mkdir(parents=True)
     installed = shlex.quote(str(REPOSITORY / "cluster" / "lib" / "requirements.txt"))
-    for name, script in (("pip", f'shift; for one; do grep -Fx "$one" {installed}; done'),
-                         ("python3", f'exec {shlex.quote(sys.executable)} "$@"')):
+    for name, script in (
+        ("pip", f'shift; for one; do grep -Fx "$one" {installed}; done'),
+        ("python3", f'exec {shlex.quote(sys.executable)} "$@"'),
+    ):
         (folder / name).write_text(f"#!/bin/sh -e\n{script}\n")
         (folder / name).chmod(0o755)
 

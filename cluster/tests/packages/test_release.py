@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from nodes import REPOSITORY, require_binary
-from processes import session
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.processes import session
 
 HERE = Path(__file__).resolve().parent
 BUILD = REPOSITORY / ".build"
@@ -19,12 +19,20 @@ NAMESPACES = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", 
 CANNOT_RUN = 77
 # Functions of container_stories.py, and what they need besides podman.
 STORIES = {
-    "use_the_archive": [], "use_the_image": [], "use_testcontainers": [BUILD / "testcontainers"],
-    "break_the_compose_cluster": [TOOLS / "docker-compose"], "upgrade_the_debian_package": [BUILD / "debian"],
+    "use_the_archive": [],
+    "use_the_image": [],
+    "use_testcontainers": [BUILD / "testcontainers"],
+    "break_the_compose_cluster": [TOOLS / "docker-compose"],
+    "upgrade_the_debian_package": [BUILD / "debian"],
 }
 # One worker runs these tests, so that the release is made once.
-pytestmark = [pytest.mark.long, pytest.mark.optimised, pytest.mark.slow(seconds=90), pytest.mark.timeout(1500),
-              pytest.mark.xdist_group("release")]
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.optimised,
+    pytest.mark.slow(seconds=90),
+    pytest.mark.timeout(1500),
+    pytest.mark.xdist_group("release"),
+]
 
 
 def require(*needs):
@@ -36,12 +44,17 @@ def require(*needs):
 
 def tell(story, folder, release):
     """Runs a function of container_stories.py in namespaces of its own."""
-    paths = [REPOSITORY / "cluster/lib", HERE.parent / "support"]
-    variables = {"PATH": f"{TOOLS}:/usr/sbin:/sbin:{os.environ['PATH']}", "HOME": str(folder),
-                 "PYTHONPATH": ":".join(map(str, paths)), "CLUSTER_HOLDFAST": str(require_binary())}
+    variables = {
+        "PATH": f"{TOOLS}:/usr/sbin:/sbin:{os.environ['PATH']}",
+        "HOME": str(folder),
+        "PYTHONPATH": str(REPOSITORY / "cluster"),
+        "CLUSTER_HOLDFAST": str(require_binary()),
+    }
     command = [*NAMESPACES, sys.executable, "-u", HERE / "container_stories.py", story, release]
-    with open(folder / "output", "w") as log, session(command, cwd=folder, env=variables, stdout=log,
-                                                      stderr=log) as process:
+    with (
+        open(folder / "output", "w") as log,
+        session(command, cwd=folder, env=variables, stdout=log, stderr=log) as process,
+    ):
         try:
             code = process.wait(700)
         finally:
@@ -94,9 +107,25 @@ def test_arm64_uses_the_crc_instructions_only_if_the_processor_has_them(scratch)
     # The release is built with the C compiler of Swift's toolchain, too.
     clang = Path(shutil.which("swiftc") or "/opt/swift/usr/bin/swiftc").resolve().with_name("clang")
     module, program, log = REPOSITORY / "Sources/System/CChecksum", scratch / "check", scratch / "instructions"
-    subprocess.run([clang, "--target=aarch64-linux-gnu", "-march=armv8-a", "-O2", "-Wall", "-Werror", "-static",
-                    "-fuse-ld=lld", "-Wl,--wrap=getauxval", f"-I{module}/include", module / "crc32c.c",
-                    HERE / "checksum_on_arm.c", "-o", program], check=True)
+    subprocess.run(
+        [
+            clang,
+            "--target=aarch64-linux-gnu",
+            "-march=armv8-a",
+            "-O2",
+            "-Wall",
+            "-Werror",
+            "-static",
+            "-fuse-ld=lld",
+            "-Wl,--wrap=getauxval",
+            f"-I{module}/include",
+            module / "crc32c.c",
+            HERE / "checksum_on_arm.c",
+            "-o",
+            program,
+        ],
+        check=True,
+    )
     for arguments, uses_instructions in (((), True), (("without",), False)):
         subprocess.run(["qemu-aarch64", "-d", "in_asm", "-D", log, program, *arguments], check=True)
         assert ("crc32cx" in log.read_text()) == uses_instructions

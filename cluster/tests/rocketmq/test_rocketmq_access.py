@@ -5,13 +5,13 @@ import time
 
 import pytest
 
-from certificates import TLSNode, make_certificates
-from clusters import follower, kafka_ports, wait_applied
-from commands import allow, holdfast, tool
-from nodes import wait_until
-from remoting import NO_PERMISSION, SEND, Connection, send_fields
-from rocketmq_clients import NEW, OLD, PACKAGES, QUICK_TIMERS, SECONDS, ClientError, bodies
-from wire import Closed, WireError, create_topic
+from holdfast_cluster.certificates import TLSNode, make_certificates
+from holdfast_cluster.remoting import NO_PERMISSION, SEND, Connection, send_fields
+from holdfast_cluster.testing.clusters import follower, kafka_ports, wait_applied
+from holdfast_cluster.testing.commands import allow, holdfast, tool
+from holdfast_cluster.testing.rocketmq_clients import NEW, OLD, PACKAGES, QUICK_TIMERS, SECONDS, ClientError, bodies
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Closed, WireError, create_topic
 
 pytestmark = pytest.mark.slow
 ALICE, BOB = ("alice", "secret-of-alice"), ("bob", "secret-of-bob")
@@ -34,13 +34,17 @@ def start_secured(new_cluster, *options, **details):
 
 def test_both_packages_sign_their_requests(new_cluster, rocketmq):
     node = follower(start_secured(new_cluster))
-    consumers = [rocketmq.consumer(package, node, f"bob-{package}", "orders", credentials=BOB, failures={OLD: 1})
-                 for package in PACKAGES]
+    consumers = [
+        rocketmq.consumer(package, node, f"bob-{package}", "orders", credentials=BOB, failures={OLD: 1})
+        for package in PACKAGES
+    ]
     orderly = rocketmq.consumer(NEW, node, "bob-orderly", "orders", credentials=BOB, orderly=True)
     producers = [rocketmq.producer(package, node, credentials=ALICE) for package in PACKAGES]
     transactional = rocketmq.producer(NEW, node, credentials=ALICE, checks={"checked": ["COMMIT"]})
-    strangers = [rocketmq.producer(package, node, credentials=wrong)
-                 for package, wrong in zip(PACKAGES, (("alice", "guess"), BOB))]
+    strangers = [
+        rocketmq.producer(package, node, credentials=wrong)
+        for package, wrong in zip(PACKAGES, (("alice", "guess"), BOB))
+    ]
     transactional.call("send_in_transaction", "orders", "checked", "UNKNOWN")
     for producer in producers:
         producer.send("orders", producer.package, keys="schlüssel")
@@ -56,8 +60,14 @@ def test_both_packages_sign_their_requests(new_cluster, rocketmq):
 
 def test_tls_rights_and_quotas_hold_at_a_follower(new_cluster, scratch):
     make_certificates(scratch)
-    secured = start_secured(new_cluster, "--tls-certificate", str(scratch / "server.crt"),
-                            "--tls-key", str(scratch / "server.key"), node_type=TLSNode)
+    secured = start_secured(
+        new_cluster,
+        "--tls-certificate",
+        str(scratch / "server.crt"),
+        "--tls-key",
+        str(scratch / "server.key"),
+        node_type=TLSNode,
+    )
     node = follower(secured)
     context = ssl.create_default_context(cafile=scratch / "ca.crt")
     for wrong in (None, ("alice", "guess"), ("alice", "password"), ("nobody", ALICE[1])):
@@ -71,8 +81,10 @@ def test_tls_rights_and_quotas_hold_at_a_follower(new_cluster, scratch):
     with Connection(node.rocketmq_tls_port) as plain, pytest.raises(Closed):
         plain.route("orders")
 
-    with Connection(node.rocketmq_tls_port, credentials=ALICE, tls=context) as alice, \
-            Connection(node.rocketmq_port, credentials=BOB) as bob:
+    with (
+        Connection(node.rocketmq_tls_port, credentials=ALICE, tls=context) as alice,
+        Connection(node.rocketmq_port, credentials=BOB) as bob,
+    ):
         [port] = {int(address.rpartition(":")[2]) for address in alice.brokers("orders").values()}
         assert port in {one.broker_port + 10 for one in secured.nodes}
         with Connection(port) as plain, pytest.raises(Closed):
@@ -80,13 +92,25 @@ def test_tls_rights_and_quotas_hold_at_a_follower(new_cluster, scratch):
         alice.send("orders", b"allowed").ok()
         [message] = bob.read("orders", 1, group="bob")
         assert message.body == b"allowed"
-        refused = [alice.pull("orders", group="bob"), alice.send("other", b"x"), alice.send("%DLQ%bob", b"x"),
-                   alice.send_back(message, "bob"), bob.send("orders", b"x"), bob.pull("orders", group="carol"),
-                   bob.send("orders", b"x", 0, {"DELAY": 1}), bob.commit("carol", "orders", 0, 1),
-                   bob.send_back(message, "carol")]
+        refused = [
+            alice.pull("orders", group="bob"),
+            alice.send("other", b"x"),
+            alice.send("%DLQ%bob", b"x"),
+            alice.send_back(message, "bob"),
+            bob.send("orders", b"x"),
+            bob.pull("orders", group="carol"),
+            bob.send("orders", b"x", 0, {"DELAY": 1}),
+            bob.commit("carol", "orders", 0, 1),
+            bob.send_back(message, "carol"),
+        ]
         [popped] = bob.pop("orders", "bob").messages()
-        refused += [alice.pop("orders", "bob"), bob.pop("orders", "carol"), bob.pop("other", "bob"),
-                    alice.ack(popped, "bob"), alice.ack(popped, "bob", 0)]
+        refused += [
+            alice.pop("orders", "bob"),
+            bob.pop("orders", "carol"),
+            bob.pop("other", "bob"),
+            alice.ack(popped, "bob"),
+            alice.ack(popped, "bob", 0),
+        ]
         assert [one.code for one in refused] == [NO_PERMISSION] * len(refused)
 
         holdfast(secured, "quota", "set", "--user", "alice", "producer_byte_rate=20000", "--bootstrap", node.bootstrap)

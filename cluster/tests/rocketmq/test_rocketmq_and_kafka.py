@@ -5,10 +5,10 @@ import time
 import confluent_kafka
 import pytest
 
-from clusters import follower
-from history import QUIET
-from nodes import wait_until
-from rocketmq_clients import PACKAGES, SECONDS, numbered
+from holdfast_cluster.history import QUIET
+from holdfast_cluster.testing.clusters import follower
+from holdfast_cluster.testing.rocketmq_clients import PACKAGES, SECONDS, numbered
+from holdfast_cluster.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -22,8 +22,9 @@ def test_body_key_headers_and_time_are_the_same_in_both_protocols(package, clust
     created_ms = int(time.time() * 1000) - 60_000
     writer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "compression.type": "zstd", **QUIET})
     for tag in ("unpaid", "paid"):
-        writer.produce(name, f"from Kafka, {tag}" * 20, "order-2", timestamp=created_ms,
-                       headers={"TAGS": tag, "colour": "blau"})
+        writer.produce(
+            name, f"from Kafka, {tag}" * 20, "order-2", timestamp=created_ms, headers={"TAGS": tag, "colour": "blau"}
+        )
     assert writer.flush(SECONDS) == 0
 
     first, second = sorted(consumer.wait(2), key=lambda one: one.offset)

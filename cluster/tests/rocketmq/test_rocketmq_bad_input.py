@@ -7,12 +7,25 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
-import remoting
-from clusters import follower, neighbour
-from remoting import (COMPRESSED, MESSAGE_ILLEGAL, NO_TOPIC, NOT_SUPPORTED, OFFSET_MOVED, PULL, SEND, SYSTEM_ERROR,
-                      Connection, encode_batch, pull_fields, raw_frame, send_fields)
-from rocketmq_clients import bodies, stored
-from wire import Closed
+from holdfast_cluster import remoting
+from holdfast_cluster.remoting import (
+    COMPRESSED,
+    MESSAGE_ILLEGAL,
+    NO_TOPIC,
+    NOT_SUPPORTED,
+    OFFSET_MOVED,
+    PULL,
+    SEND,
+    SYSTEM_ERROR,
+    Connection,
+    encode_batch,
+    pull_fields,
+    raw_frame,
+    send_fields,
+)
+from holdfast_cluster.testing.clusters import follower, neighbour
+from holdfast_cluster.testing.rocketmq_clients import bodies, stored
+from holdfast_cluster.wire import Closed
 
 FRAMES = {
     "empty frame": bytes(4),

@@ -5,12 +5,24 @@ from collections import Counter
 
 import pytest
 
-from clusters import follower, kafka_ports, leader_and_followers, wait_applied
-from nodes import wait_until
-from remoting import Connection
-from rocketmq_clients import (CHECKS, NEW, OLD, PACKAGES, QUICK_TIMERS, SECONDS, bodies, committed, numbered, stored,
-                              wait_division, wait_route)
-from wire import create_topic
+from holdfast_cluster.remoting import Connection
+from holdfast_cluster.testing.clusters import follower, kafka_ports, leader_and_followers, wait_applied
+from holdfast_cluster.testing.rocketmq_clients import (
+    CHECKS,
+    NEW,
+    OLD,
+    PACKAGES,
+    QUICK_TIMERS,
+    SECONDS,
+    bodies,
+    committed,
+    numbered,
+    stored,
+    wait_division,
+    wait_route,
+)
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import create_topic
 
 pytestmark = pytest.mark.slow
 PARKED = "TRANS_CHECK_MAX_TIME_TOPIC"
@@ -101,11 +113,15 @@ def test_an_orderly_consumer_gets_each_key_in_order(package, cluster, topic, roc
 def test_each_broadcasting_consumer_gets_all_messages_with_its_tags(package, cluster, topic, rocketmq):
     """A broadcasting consumer starts at the end of each partition, so probes show when it has started."""
     (_, first, second), name = leader_and_followers(cluster), topic(1)
-    consumers = [rocketmq.consumer(package, node, name, name, broadcasting=True, tags="red || blue")
-                 for node in (first, second)]
+    consumers = [
+        rocketmq.consumer(package, node, name, name, broadcasting=True, tags="red || blue") for node in (first, second)
+    ]
     with Connection(first.rocketmq_port) as raw:
-        wait_until(lambda: raw.send(name, b"probe ", 0, {"TAGS": "red"}).ok() and all(one.events for one in consumers),
-                   SECONDS, "both consumers")
+        wait_until(
+            lambda: raw.send(name, b"probe ", 0, {"TAGS": "red"}).ok() and all(one.events for one in consumers),
+            SECONDS,
+            "both consumers",
+        )
         for tag in ("red", "green", None, "redder", "blue"):
             raw.send(name, str(tag).encode(), 0, tag and {"TAGS": tag}).ok()
     for consumer in consumers:
@@ -126,8 +142,10 @@ def test_consumers_at_two_nodes_divide_the_partitions_and_take_them_over(cluster
 def test_a_failed_message_returns_16_times_and_then_is_a_dead_letter(cluster, topic, rocketmq):
     """The package returns all messages of a pull if one fails. So there is one message, and three groups."""
     node, name = follower(cluster), topic(2)
-    consumers = {count: rocketmq.consumer(NEW, node, group, name, failures={"poison": failures}, properties=["colour"])
-                 for group, failures, count in ((name, 99, 17), (f"{name}-twice", 2, 3), (f"{name}-never", 0, 1))}
+    consumers = {
+        count: rocketmq.consumer(NEW, node, group, name, failures={"poison": failures}, properties=["colour"])
+        for group, failures, count in ((name, 99, 17), (f"{name}-twice", 2, 3), (f"{name}-never", 0, 1))
+    }
     details = {"tags": "t", "keys": "k", "properties": {"colour": "red"}}
     rocketmq.producer(NEW, node).send(name, "poison", **details)
     for count, consumer in consumers.items():
@@ -155,7 +173,9 @@ def test_transactions_end_by_the_producer_by_a_check_or_are_parked(new_cluster, 
     wait_route(node, PARKED)
     wait_until(lambda: never.encode() in bodies(stored(node, PARKED)), SECONDS, "the parked message")
     assert sorted((one.body, one.properties["TAGS"]) for one in stored(node, name)) == [
-        (b"COMMIT", "t"), (b"checked commit", "t")]
+        (b"COMMIT", "t"),
+        (b"checked commit", "t"),
+    ]
     # A busy machine can delay an end until a further check has begun.
     checked = Counter(bodies(producer.events))
     assert checked[never] == CHECKS and checked["checked commit"] >= 2 and checked["checked rollback"] >= 1

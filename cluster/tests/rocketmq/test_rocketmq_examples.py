@@ -10,10 +10,10 @@ from contextlib import suppress
 
 import pytest
 
-from keys import keyed_environment
-from nodes import REPOSITORY
-from rocketmq_clients import NEW, SECONDS, package_folder
-from spools import Spool
+from holdfast_cluster.keys import keyed_environment
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.spools import Spool
+from holdfast_cluster.testing.rocketmq_clients import NEW, SECONDS, package_folder
 
 
 def examples(page, language):
@@ -70,11 +70,20 @@ def test_the_commands_work_and_the_spool_bridges_an_outage(new_cluster, scratch)
     script = "\n".join([flush, copies, "echo cluster/down; read", outage, "echo cluster/up; read", delivery, backup])
     script = with_ports(script, cluster).replace("9192", str(spool.kafka_port)).replace("8181", str(spool.admin_port))
     variables = keyed_environment(cluster) | {
-        "PATH": f"{cluster.binary.parent}:{os.environ['PATH']}", "HOLDFAST_BOOTSTRAP": cluster.bootstrap,
-        "HOLDFAST_ADMIN": ",".join(f"{node.host}:{node.admin_port}" for node in cluster.nodes)}
+        "PATH": f"{cluster.binary.parent}:{os.environ['PATH']}",
+        "HOLDFAST_BOOTSTRAP": cluster.bootstrap,
+        "HOLDFAST_ADMIN": ",".join(f"{node.host}:{node.admin_port}" for node in cluster.nodes),
+    }
     output = ""
-    with subprocess.Popen(["timeout", str(2 * SECONDS), "bash", "-ec", script], cwd=scratch, env=variables, text=True,
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as shell:
+    with subprocess.Popen(
+        ["timeout", str(2 * SECONDS), "bash", "-ec", script],
+        cwd=scratch,
+        env=variables,
+        text=True,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        start_new_session=True,
+    ) as shell:
         try:
             for line in shell.stdout:
                 output += line

@@ -2,10 +2,10 @@
 
 import pytest
 
-from clusters import leader_and_followers
-from nodes import wait_until
-from remoting import SEND, SUCCESS, Connection, send_fields
-from rocketmq_clients import PACKAGES, SECONDS, bodies, numbered, stored, wait_division
+from holdfast_cluster.remoting import SEND, SUCCESS, Connection, send_fields
+from holdfast_cluster.testing.clusters import leader_and_followers
+from holdfast_cluster.testing.rocketmq_clients import PACKAGES, SECONDS, bodies, numbered, stored, wait_division
+from holdfast_cluster.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -17,8 +17,9 @@ def test_clients_of_other_nodes_get_no_error_and_no_duplicate_when_the_leader_is
     with Connection(first.rocketmq_port) as raw:
         raw.send("raw", b"first").ok()
         raw.send("orders", b"probe ").ok()
-        consumers = [rocketmq.consumer(package, node, package, "orders")
-                     for package, node in zip(PACKAGES, (second, first))]
+        consumers = [
+            rocketmq.consumer(package, node, package, "orders") for package, node in zip(PACKAGES, (second, first))
+        ]
         producers = [rocketmq.producer(package, node) for package, node in zip(PACKAGES, (first, second))]
         for consumer in consumers:
             wait_division(first, "orders", 4, consumer)
@@ -32,7 +33,8 @@ def test_clients_of_other_nodes_get_no_error_and_no_duplicate_when_the_leader_is
                 leader.kill()
         responses = [raw.response(opaque) for opaque in sent]
     assert [(one.code, one.fields.get("queueOffset")) for one in responses] == [
-        (SUCCESS, str(number)) for number in range(1, 201)]
+        (SUCCESS, str(number)) for number in range(1, 201)
+    ]
     assert bodies(stored(second, "raw")) == [b"first", *(b"%d" % number for number in range(200))]
     for producer in producers:
         assert {result[0] for result in producer.finish()} == {0}

@@ -7,7 +7,14 @@ import sqlite3
 
 import pytest
 
-from remoting import BAD_FILTER, CHECK_FILTER, NO_SUBSCRIPTION, OLD_SUBSCRIPTION, Connection, send_fields
+from holdfast_cluster.remoting import (
+    BAD_FILTER,
+    CHECK_FILTER,
+    NO_SUBSCRIPTION,
+    OLD_SUBSCRIPTION,
+    Connection,
+    send_fields,
+)
 
 
 @pytest.fixture
@@ -32,8 +39,16 @@ def random_condition(choose, depth):
     negation, text = choose(["", "NOT"]), choose(["", "a", "aab", "abac", "it''s"])
     word, pattern = choose([("CONTAINS", "*{}*"), ("STARTSWITH", "{}*"), ("ENDSWITH", "*{}")])
     comparison = choose(["=", "<>", "<", "<=", ">", ">="])
-    common = choose([f"n {comparison} {number}", f"{number}{comparison}n", f"n {negation} BETWEEN {number} AND 2.5",
-                     f"TAGS {negation} IN ('a', '{text}')", f"n IS {negation} NULL", f"TAGS <> '{text}'"])
+    common = choose(
+        [
+            f"n {comparison} {number}",
+            f"{number}{comparison}n",
+            f"n {negation} BETWEEN {number} AND 2.5",
+            f"TAGS {negation} IN ('a', '{text}')",
+            f"n IS {negation} NULL",
+            f"TAGS <> '{text}'",
+        ]
+    )
     search = f"TAGS {negation} {word} '{text}'", f"TAGS {negation} GLOB '{pattern.format(text)}'"
     return choose([(common, common), (common, common), search])
 
@@ -49,7 +64,7 @@ def test_random_filters_pass_what_sqlite_selects(client, topic):
     twin.executemany("INSERT INTO messages VALUES (?, ?)", rows)
     for depth in [0, 1, 2, 3] * 100:
         ours, theirs = random_condition(choose, depth)
-        expected = [offset for offset, in twin.execute(f"SELECT rowid - 1 FROM messages WHERE {theirs}")]
+        expected = [offset for (offset,) in twin.execute(f"SELECT rowid - 1 FROM messages WHERE {theirs}")]
         assert passing(client, name, ours) == expected, ours
 
 
@@ -57,8 +72,13 @@ def test_texts_count_as_numbers_and_booleans(client, topic):
     name = topic()
     for value in ("9007199254740992", "9007199254740993", "True", "nan"):
         client.send(name, b"x", 0, {"a": value, "KEYS": "True"}).ok()
-    for condition, expected in {"a = 9007199254740993L": [1], "NOT a < 1e3": [0, 1], "a = TRUE": [2], "A > 0": [],
-                                "a = KEYS /* why */ OR FALSE -- not": [2]}.items():
+    for condition, expected in {
+        "a = 9007199254740993L": [1],
+        "NOT a < 1e3": [0, 1],
+        "a = TRUE": [2],
+        "A > 0": [],
+        "a = KEYS /* why */ OR FALSE -- not": [2],
+    }.items():
         assert passing(client, name, condition) == expected, condition
 
 
@@ -82,10 +102,17 @@ def test_wrong_and_costly_filters_get_a_clear_error(client, topic):
     name = topic()
     check("(" * 32 + "a = 1" + ")" * 32).ok()
     for condition, reason in {
-        "a = ": "a property or a value at position 5", "a = 'x": "closing quote", "a > 'x'": "only with numbers",
-        "a = 1 b": "AND, OR or the end", "paid": "a comparison", "a BETWEEN 2 AND 1": "lower bound",
-        "(" * 4000: "more than 32 deep", "NOT " * 1000: "more than 32 deep", "a" * 4097: "the limit is 4096",
-        " OR ".join(["a CONTAINS 'b'"] * 25): "too costly", " OR ".join(["a = b"] * 25): "too costly",
+        "a = ": "a property or a value at position 5",
+        "a = 'x": "closing quote",
+        "a > 'x'": "only with numbers",
+        "a = 1 b": "AND, OR or the end",
+        "paid": "a comparison",
+        "a BETWEEN 2 AND 1": "lower bound",
+        "(" * 4000: "more than 32 deep",
+        "NOT " * 1000: "more than 32 deep",
+        "a" * 4097: "the limit is 4096",
+        " OR ".join(["a CONTAINS 'b'"] * 25): "too costly",
+        " OR ".join(["a = b"] * 25): "too costly",
     }.items():
         for response in (check(condition), client.pull(name, tags=condition, expressionType="SQL92")):
             assert response.code == BAD_FILTER and reason in response.remark, response

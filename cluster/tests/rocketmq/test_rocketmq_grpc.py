@@ -10,15 +10,25 @@ from types import SimpleNamespace
 import confluent_kafka
 import pytest
 
-import http2
-from clusters import follower, kafka_ports, leader_and_followers, metric, wait_applied
-from commands import allow, holdfast, tool
-from grpc_clients import SECONDS, Code, GRPCClients, Listener, collect, configure, grpc, message, service_pb2
-from history import QUIET
-from nodes import wait_until
-from remoting import Connection
-from rocketmq_clients import bodies, stored
-from wire import create_topic
+from holdfast_cluster.history import QUIET
+from holdfast_cluster.remoting import Connection
+from holdfast_cluster.testing import http2
+from holdfast_cluster.testing.clusters import follower, kafka_ports, leader_and_followers, metric, wait_applied
+from holdfast_cluster.testing.commands import allow, holdfast, tool
+from holdfast_cluster.testing.grpc_clients import (
+    SECONDS,
+    Code,
+    GRPCClients,
+    Listener,
+    collect,
+    configure,
+    grpc,
+    message,
+    service_pb2,
+)
+from holdfast_cluster.testing.rocketmq_clients import bodies, stored
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import create_topic
 
 pytestmark = pytest.mark.slow
 COMMIT, ROLLBACK, SQL, GZIP, TRANSACTION = 1, 2, 2, 2, 4
@@ -44,8 +54,13 @@ def receipts(messages):
 
 def test_messages_of_each_type_reach_a_simple_consumer(new_cluster, clients):
     # The client sometimes reads a check 5 s after it has arrived. The shared cluster has parked the message by then.
-    cluster = new_cluster(serve_options=("--rocketmq-first-check-ms=1500", "--rocketmq-check-interval-ms=1000",
-                                         "--rocketmq-max-checks=100"))
+    cluster = new_cluster(
+        serve_options=(
+            "--rocketmq-first-check-ms=1500",
+            "--rocketmq-check-interval-ms=1000",
+            "--rocketmq-max-checks=100",
+        )
+    )
     nodes, name = [follower(cluster)], "made-by-its-route"
     checker = SimpleNamespace(check=lambda half: COMMIT if half.body == b"checked" else 0)
     producer, consumer = clients.producer(nodes, name, checker=checker), clients.simple(nodes, name, name)
@@ -63,7 +78,12 @@ def test_messages_of_each_type_reach_a_simple_consumer(new_cluster, clients):
 
     got = {one.body: one for one in collect(lambda: consumer.receive(32, 600), 5)}
     assert {body: one.message_type for body, one in got.items()} == {
-        b"normal": 1, large: 1, b"delayed": 3, b"committed": 4, b"checked": 4}
+        b"normal": 1,
+        large: 1,
+        b"delayed": 3,
+        b"committed": 4,
+        b"checked": 4,
+    }
     assert not any(one.corrupted for one in got.values())
     normal = got[b"normal"]
     assert (normal.message_id, normal.tag, normal.keys) == (sent.message_id, "paid", {"order-1"})
@@ -99,7 +119,10 @@ def test_push_consumers_retry_and_keep_the_order_of_a_fifo_topic(cluster, name, 
     wait_until(lambda: len(ordered.seen) >= 4 * 43, SECONDS, "the ordered messages")
     for key in "abcd":
         assert [one.body for one in ordered.seen if one.message_group == key] == [
-            *numbers[:20], *[b"bad"] * 3, *numbers[20:]]
+            *numbers[:20],
+            *[b"bad"] * 3,
+            *numbers[20:],
+        ]
     with Connection(nodes[2].rocketmq_port) as raw:
         for group, count in ((name, 1), (fifo, 4)):
             wait_until(lambda: raw.route(f"%DLQ%{group}").code == 0, SECONDS, "the dead letters")
@@ -108,7 +131,11 @@ def test_push_consumers_retry_and_keep_the_order_of_a_fifo_topic(cluster, name, 
         wait_until(lambda: raw.members(name).code == 0, SECONDS, "the list")
         assert len(raw.members(name).json()["consumerIdList"]) == 1, "only pulling members are listed"
     assert sorted((one.body, one.delivery_attempt) for one in plain.seen) == [
-        (b"bad", 1), (b"bad", 2), (b"bad", 3), (b"good", 1)]
+        (b"bad", 1),
+        (b"bad", 2),
+        (b"bad", 3),
+        (b"good", 1),
+    ]
     wait_until(lambda: metric(nodes[1], "holdfast_rocketmq_grpc_renewing") == 0, SECONDS, "the renewals to end")
 
 
@@ -153,14 +180,19 @@ def test_lost_answers_changed_times_and_cancelled_calls_hide_nothing(cluster, na
     assert [one.status.code for one in changed] == [Code.OK] * 2
     response = second.ack(name, name, receipts(lost)[0], "1-2-3", changed[1].receipt_handle)
     assert [one.status.code for one in (response, *response.entries)] == [
-        Code.MULTIPLE_RESULTS, Code.OK, Code.INVALID_RECEIPT_HANDLE, Code.OK]
+        Code.MULTIPLE_RESULTS,
+        Code.OK,
+        Code.INVALID_RECEIPT_HANDLE,
+        Code.OK,
+    ]
     assert bodies(first.receive(name, name, wait=30)) == [b"3"]
 
 
 # The messages must stay invisible until the test has acknowledged half of them, also on a busy machine.
 @pytest.mark.parametrize("count, invisible", ((1000, 20), pytest.param(10_000, 50, marks=pytest.mark.long)))
 def test_clients_go_on_when_the_leader_is_killed_and_leave_a_node_without_a_leader(
-        new_cluster, clients, count, invisible):
+    new_cluster, clients, count, invisible
+):
     """#7914, #7724, #3787: exactly the unacknowledged messages return. #8714, #9128: any node takes the calls."""
     cluster, listener = new_cluster(), Listener()
     leader, node, other = leader_and_followers(cluster)
@@ -179,7 +211,7 @@ def test_clients_go_on_when_the_leader_is_killed_and_leave_a_node_without_a_lead
     for start in range(0, half, step):
         if start == half // 2:
             leader.kill()
-        some = receipts(taken[start:start + step])
+        some = receipts(taken[start : start + step])
         wait_until(lambda: new.ack("workers", "jobs", *some).status.code == Code.OK, SECONDS, "the acknowledgement")
     for one in (producer, roaming):
         one.send(message("pushed", b"after"))
@@ -204,7 +236,8 @@ def test_a_client_that_does_not_read_uses_up_no_deliveries(new_cluster, clients)
     calls.call("QueryRoute", topic={"name": "t"}, endpoints={"addresses": [{"host": "h", "port": 1}]})
     assert calls.receive("g", "t") == []
     request = service_pb2.ReceiveMessageRequest(
-        group={"name": "g"}, message_queue={"topic": {"name": "t"}}, batch_size=1, invisible_duration={"seconds": 600})
+        group={"name": "g"}, message_queue={"topic": {"name": "t"}}, batch_size=1, invisible_duration={"seconds": 600}
+    )
     stalled = http2.Client(node.rocketmq_port, window=0)
     for _ in range(40):
         stalled.start("ReceiveMessage", http2.prefixed(request.SerializeToString()))
@@ -217,8 +250,9 @@ def test_a_client_that_does_not_read_uses_up_no_deliveries(new_cluster, clients)
 
 def test_bad_requests_get_clear_errors_and_the_connection_goes_on(cluster, name, clients):
     calls = clients.calls(follower(cluster))
-    whole = service_pb2.SendMessageRequest(messages=[
-        {"topic": {"name": name}, "body": b"x", "system_properties": {"message_id": "1"}}]).SerializeToString()
+    whole = service_pb2.SendMessageRequest(
+        messages=[{"topic": {"name": name}, "body": b"x", "system_properties": {"message_id": "1"}}]
+    ).SerializeToString()
     # Field 1 in field 1, 20,000 deep; each length takes three bytes.
     nested = b"".join(bytes([10, n & 127 | 128, n >> 7 & 127 | 128, n >> 14]) for n in range(80_000, -1, -4))
     cut = [whole[:size] for size in range(len(whole))]
@@ -239,10 +273,14 @@ def test_bad_requests_get_clear_errors_and_the_connection_goes_on(cluster, name,
         (calls.send(name, b"x", priority=1), Code.UNSUPPORTED),
         (calls.send(name, b"x", delivery_timestamp={"seconds": 1 << 62}), Code.ILLEGAL_DELIVERY_TIME),
         (calls.call("Heartbeat", bytes(1 << 20)), Code.PAYLOAD_TOO_LARGE),
-        (calls.call("EndTransaction", topic={"name": name}, transaction_id=f"{2**63 - 1}:0", resolution=ROLLBACK),
-         Code.INVALID_TRANSACTION_ID),
-        (next(calls.begin_receive(name, name, filter_expression={"type": SQL, "expression": "(" * 4000})),
-         Code.ILLEGAL_FILTER_EXPRESSION),
+        (
+            calls.call("EndTransaction", topic={"name": name}, transaction_id=f"{2**63 - 1}:0", resolution=ROLLBACK),
+            Code.INVALID_TRANSACTION_ID,
+        ),
+        (
+            next(calls.begin_receive(name, name, filter_expression={"type": SQL, "expression": "(" * 4000})),
+            Code.ILLEGAL_FILTER_EXPRESSION,
+        ),
         (too_long, Code.ILLEGAL_INVISIBLE_TIME),
     ]:
         assert response.status.code == code, response
@@ -263,17 +301,29 @@ def test_logins_rights_and_quotas_hold(new_cluster, clients):
     allow(cluster, "--user", "alice", "--operation", "write", "--topic", "orders")
     allow(cluster, "--user", "bob", "--operation", "read", "--topic", "orders")
     allow(cluster, "--user", "bob", "--operation", "read", "--group", "bob")
-    for wrong in ((), (("alice", "guess"),), (("nobody", "no such user"),), (keys["alice"], "aliceorders12345"),
-                  (keys["alice"], "20200101T000000Z")):
+    for wrong in (
+        (),
+        (("alice", "guess"),),
+        (("nobody", "no such user"),),
+        (keys["alice"], "aliceorders12345"),
+        (keys["alice"], "20200101T000000Z"),
+    ):
         assert clients.calls(node, *wrong).send("orders", b"forbidden").status.code == Code.UNAUTHORIZED
     clients.producer([node], "orders", credentials=keys["alice"]).send(message("orders", b"allowed"))
     consumer = clients.simple([node], "bob", "orders", credentials=keys["bob"])
     [got] = collect(lambda: consumer.receive(32, 600), 1)
     alice, bob = (clients.calls(node, key) for key in keys.values())
-    refused = [bob.send("orders", b"x"), next(bob.begin_receive("carol", "orders")), alice.send("%DLQ%bob", b"x"),
-               next(bob.begin_receive("bob", "other")), alice.ack("bob", "orders", got.receipt_handle),
-               alice.postpone("bob", "orders", got.receipt_handle, 0), alice.call("QueryRoute", topic={"name": "new"}),
-               bob.call("EndTransaction", topic={"name": "orders"}), alice.call("Heartbeat", group={"name": "bob"})]
+    refused = [
+        bob.send("orders", b"x"),
+        next(bob.begin_receive("carol", "orders")),
+        alice.send("%DLQ%bob", b"x"),
+        next(bob.begin_receive("bob", "other")),
+        alice.ack("bob", "orders", got.receipt_handle),
+        alice.postpone("bob", "orders", got.receipt_handle, 0),
+        alice.call("QueryRoute", topic={"name": "new"}),
+        bob.call("EndTransaction", topic={"name": "orders"}),
+        alice.call("Heartbeat", group={"name": "bob"}),
+    ]
     assert [one.status.code for one in refused] == [Code.FORBIDDEN] * len(refused)
 
     for user, quota in (("alice", "producer_byte_rate=20000"), ("bob", "consumer_byte_rate=20000")):

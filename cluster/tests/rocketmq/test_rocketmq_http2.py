@@ -7,12 +7,25 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
-from certificates import TLSNode, make_certificates
-from clusters import follower, metric, neighbour
-from http2 import (CONTINUATION, DATA, END_HEADERS, HEADERS, PING, PRIORITY, RESET, SETTINGS, WINDOW_UPDATE, Client,
-                   frame, header_block, prefixed)
-from nodes import wait_until
-from remoting import Connection
+from holdfast_cluster.certificates import TLSNode, make_certificates
+from holdfast_cluster.remoting import Connection
+from holdfast_cluster.testing.clusters import follower, metric, neighbour
+from holdfast_cluster.testing.http2 import (
+    CONTINUATION,
+    DATA,
+    END_HEADERS,
+    HEADERS,
+    PING,
+    PRIORITY,
+    RESET,
+    SETTINGS,
+    WINDOW_UPDATE,
+    Client,
+    frame,
+    header_block,
+    prefixed,
+)
+from holdfast_cluster.waiting import wait_until
 
 PROTOCOL_ERROR, FLOW_CONTROL_ERROR, FRAME_SIZE_ERROR, COMPRESSION_ERROR, CALM = 1, 3, 6, 9, 11
 OK, INVALID_ARGUMENT, EXHAUSTED, UNIMPLEMENTED, INTERNAL, UNAVAILABLE = 0, 3, 8, 12, 13, 14
@@ -68,8 +81,11 @@ def test_a_flood_or_a_wrong_frame_ends_its_connection(cluster, topic):
     streams, many = range(1, 5000, 2), 40_000
     cases = {
         "resets": (CALM, "too many resets", b"".join(opening(one) + number(RESET, one, 8) for one in streams)),
-        "provoked resets": (CALM, "too many resets", b"".join(
-            opening(one) + number(WINDOW_UPDATE, one, 2**31 - 1) for one in streams)),
+        "provoked resets": (
+            CALM,
+            "too many resets",
+            b"".join(opening(one) + number(WINDOW_UPDATE, one, 2**31 - 1) for one in streams),
+        ),
         "CONTINUATION": (CALM, "too many CONTINUATION", frame(HEADERS, 1, BLOCK) + frame(CONTINUATION, 1) * many),
         "PING": (CALM, "too many", frame(PING, payload=bytes(8)) * many),
         "SETTINGS": (CALM, "too many", frame(SETTINGS) * many),
@@ -151,9 +167,20 @@ def test_one_port_serves_both_protocols_with_and_without_tls(cluster, topic):
 @pytest.mark.slow
 def test_the_tls_port_lets_nobody_in_without_a_certificate(new_cluster, scratch):
     make_certificates(scratch)
-    node = new_cluster(nodes=1, node_type=TLSNode, serve_options=(
-        "--tls-certificate", f"{scratch}/server.crt", "--tls-key", f"{scratch}/server.key",
-        "--tls-client-ca", f"{scratch}/ca.crt", "--rocketmq-login", "true")).nodes[0]
+    node = new_cluster(
+        nodes=1,
+        node_type=TLSNode,
+        serve_options=(
+            "--tls-certificate",
+            f"{scratch}/server.crt",
+            "--tls-key",
+            f"{scratch}/server.key",
+            "--tls-client-ca",
+            f"{scratch}/ca.crt",
+            "--rocketmq-login",
+            "true",
+        ),
+    ).nodes[0]
     context = tls(scratch / "ca.crt")
     with Client(node.rocketmq_tls_port) as plain:
         assert plain.last_words() is None and not plain.counts

@@ -2,11 +2,10 @@
 
 import struct
 
-import remoting
-import wire
-from api_client import Api
-from clusters import follower
-from keys import admin_token
+from holdfast_cluster import remoting, wire
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import follower
 
 UNKNOWN_TOPIC, UNKNOWN_TOPIC_ID = 3, 100
 

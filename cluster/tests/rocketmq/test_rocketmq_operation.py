@@ -5,14 +5,15 @@ import struct
 
 import pytest
 
-import remoting
-import wire
-from api_client import Api
-from clusters import QUICK_PARKING, delete_checked, follower
-from commands import holdfast
-from keys import admin_token
-from nodes import ephemeral_cluster, require_binary, wait_until
-from port_blocks import next_offset
+from holdfast_cluster import remoting, wire
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
 
 # One worker runs all of these tests, so that they share a cluster.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("rocketmq-operation")]
@@ -82,8 +83,11 @@ def test_traffic_at_a_follower_counts_for_its_topic_and_for_the_cluster(api, cli
     def counts(traffic):
         return traffic["messagesIn"], traffic["messagesOut"]
 
-    api.until(lambda listed: [counts(row["traffic"]) for row in listed["topics"]] == [(1, 1), (2, 0)], "/topics",
-              search="counted-")
+    api.until(
+        lambda listed: [counts(row["traffic"]) for row in listed["topics"]] == [(1, 1), (2, 0)],
+        "/topics",
+        search="counted-",
+    )
     traffic = api.until(lambda topic: counts(topic["traffic"]) == (1, 1), "/topic", name="counted-a")["traffic"]
     assert traffic["nodes"] == sorted([api.node.number, api.node.cluster.leader().number])
     api.until(lambda overview: overview["traffic"]["messagesIn"] >= 3, "/overview")
@@ -144,8 +148,9 @@ def test_a_redrive_says_that_kafka_offsets_keep_the_dead_letters(api, client):
 def test_parked_half_messages_raise_an_alarm_until_an_operator_ends_them(api, client):
     ids = [client.send_half("paid", body, "payers")["transactionId"] for body in (b"no", b"yes")]
     page = api("/half-messages", limit=1)
-    assert [row["transactionId"] for row in page["messages"] + api("/half-messages", from_=page["next"])["messages"]] \
-        == ids
+    assert [
+        row["transactionId"] for row in page["messages"] + api("/half-messages", from_=page["next"])["messages"]
+    ] == ids
     # Checks count only while a producer of the group is connected.
     client.heartbeat(producer_group="payers").ok()
     overview = api.until(lambda overview: overview["waiting"]["parked"] == 2, "/overview")

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-import remoting
-from clusters import follower, wait_applied
-from remoting import NO_MESSAGE, POLLING_TIMEOUT, SYSTEM_ERROR, Connection, pop_fields
+from holdfast_cluster import remoting
+from holdfast_cluster.remoting import NO_MESSAGE, POLLING_TIMEOUT, SYSTEM_ERROR, Connection, pop_fields
+from holdfast_cluster.testing.clusters import follower, wait_applied
 
 
 @pytest.fixture
@@ -48,8 +48,12 @@ def test_only_the_newest_receipt_counts_at_any_node(cluster, client, name):
     receipt = second.properties["POP_CK"].split(" ")
     assert receipt[2:4] + receipt[5:] == ["600000", "0", "holdfast-0", "1", "0"]
     assert client.pop(name, name, wait_ms=0).code == POLLING_TIMEOUT
-    refused = [client.ack(first, name), client.ack(first, name, 0), client.ack(second, "other"),
-               client.ack(second._replace(properties={"POP_CK": "x 0 0 0 0 b 1 0"}), name)]
+    refused = [
+        client.ack(first, name),
+        client.ack(first, name, 0),
+        client.ack(second, "other"),
+        client.ack(second._replace(properties={"POP_CK": "x 0 0 0 0 b 1 0"}), name),
+    ]
     assert [one.code for one in refused] == [NO_MESSAGE] * 4
     with Connection(cluster.leader().rocketmq_port) as other:
         changed = other.ack(second, name, 5000).ok().fields

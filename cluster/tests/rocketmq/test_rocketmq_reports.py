@@ -9,17 +9,35 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AdminClient, NewPartitions
 
-from clusters import follower, kafka_ports, leader_and_followers, total_metric
-from commands import holdfast
-from faults.stage import LOG_SETTINGS, SERVE_SETTINGS
-from faults.storage import ForgetfulStorage, build_forgetful, why_no_fuse, why_no_strace
-from history import QUIET
-from nodes import wait_until
-from remoting import (CHECK_TRANSACTION, COMMIT, NO_NEW_MESSAGE, NOT_AVAILABLE, ROLLBACK, SUCCESS, UNKNOWN, Connection,
-                      send_fields)
-from rocketmq_clients import (FIRST_CHECK_MS, NEW, PACKAGES, SECONDS, bodies, committed, numbered, stored,
-                              wait_division)
-from wire import create_topic
+from holdfast_cluster.faults.stage import LOG_SETTINGS, SERVE_SETTINGS
+from holdfast_cluster.faults.storage import ForgetfulStorage, build_forgetful, why_no_fuse, why_no_strace
+from holdfast_cluster.history import QUIET
+from holdfast_cluster.remoting import (
+    CHECK_TRANSACTION,
+    COMMIT,
+    NO_NEW_MESSAGE,
+    NOT_AVAILABLE,
+    ROLLBACK,
+    SUCCESS,
+    UNKNOWN,
+    Connection,
+    send_fields,
+)
+from holdfast_cluster.testing.clusters import follower, kafka_ports, leader_and_followers, total_metric
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.rocketmq_clients import (
+    FIRST_CHECK_MS,
+    NEW,
+    PACKAGES,
+    SECONDS,
+    bodies,
+    committed,
+    numbered,
+    stored,
+    wait_division,
+)
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import create_topic
 
 pytestmark = pytest.mark.slow
 
@@ -47,13 +65,27 @@ def paused(*nodes):
 
 @contextmanager
 def failing_syncs(node):
-    command = ["strace", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync,fsync",
-               "-e", "inject=fdatasync,fsync:error=EIO", "-p", str(node.pid)]
+    command = [
+        "strace",
+        "-f",
+        "-qq",
+        "-o",
+        "/dev/null",
+        "-e",
+        "trace=fdatasync,fsync",
+        "-e",
+        "inject=fdatasync,fsync:error=EIO",
+        "-p",
+        str(node.pid),
+    ]
     with subprocess.Popen(command) as tracer:
         try:
             threads = list(Path(f"/proc/{node.pid}/task").glob("*/status"))
-            wait_until(lambda: all(f"TracerPid:\t{tracer.pid}\n" in one.read_text() for one in threads), SECONDS,
-                       "strace to attach")
+            wait_until(
+                lambda: all(f"TracerPid:\t{tracer.pid}\n" in one.read_text() for one in threads),
+                SECONDS,
+                "strace to attach",
+            )
             yield
         finally:
             tracer.kill()
@@ -76,8 +108,11 @@ def test_report_1_send_ok_although_the_flush_failed(new_cluster, forgetful):
     texts = [text.encode() for text in numbered(20)]
     with Connection(leader.rocketmq_port) as raw:
         assert [raw.send("orders", text).ok().number("queueOffset") for text in texts] == list(range(20))
-        wait_until(lambda: all(node.status()["flushed"] == leader.status()["last"] for node in followers), SECONDS,
-                   "the followers to sync")
+        wait_until(
+            lambda: all(node.status()["flushed"] == leader.status()["last"] for node in followers),
+            SECONDS,
+            "the followers to sync",
+        )
         with failing_syncs(followers[0]), failing_syncs(followers[1]):
             assert raw.send("orders", b"not synced").code == NOT_AVAILABLE
             pulled = raw.pull("orders", 0, 20)
@@ -100,12 +135,16 @@ def test_report_2_offsets_go_back_when_a_former_leader_returns(cluster, topic, r
         raw.send_all((send_fields(name), text.encode()) for text in numbered(10_000))[-1].ok()
         raw.commit(name, name, 0, 5).ok()
     with paused(former):
-        wait_until(lambda: node.status()["leader"] not in (None, 0, former.number) and node.ready(), SECONDS,
-                   "a new leader")
+        wait_until(
+            lambda: node.status()["leader"] not in (None, 0, former.number) and node.ready(), SECONDS, "a new leader"
+        )
         # A node that has just had no leader may name the paused one.
         with Connection(node.rocketmq_port) as raw:
-            wait_until(lambda: raw.route(name).code == SUCCESS and node.rocketmq_broker in raw.brokers(name).values(),
-                       SECONDS, "a route without the former leader")
+            wait_until(
+                lambda: raw.route(name).code == SUCCESS and node.rocketmq_broker in raw.brokers(name).values(),
+                SECONDS,
+                "a route without the former leader",
+            )
         consumer = rocketmq.consumer(NEW, node, name, name)
         assert sorted(bodies(consumer.wait(9995))) == numbered(10_000)[5:]
         wait_until(lambda: committed(node, name, name, 1) == 10_000, SECONDS, "the last offset")
@@ -114,8 +153,11 @@ def test_report_2_offsets_go_back_when_a_former_leader_returns(cluster, topic, r
     cluster.change("transfer", "--to", former.number)
     with Connection(former.rocketmq_port) as raw:
         # For a few ticks after a stall, a node cannot tell new connections from old ones, and refuses their sends.
-        wait_until(lambda: "waited too long" not in str((sent := raw.send(name, b"new")).remark) and sent, SECONDS,
-                   "the node to accept sends").ok()
+        wait_until(
+            lambda: "waited too long" not in str((sent := raw.send(name, b"new")).remark) and sent,
+            SECONDS,
+            "the node to accept sends",
+        ).ok()
     assert bodies(rocketmq.consumer(NEW, former, name, name).wait_for("new")) == ["new"]
 
 
@@ -251,6 +293,7 @@ def test_report_9_delayed_messages_come_twice_or_not_at_all(new_cluster, count):
     for third in range(3):
         leader, node, _ = leader_and_followers(cluster)
         with Connection(node.rocketmq_port) as raw:
+
             def requests():
                 for number in range(third, count, 3):
                     due[b"%d" % number] = due_ms = max(int(now_ms()) + 1000, first_ms + number % 1000)

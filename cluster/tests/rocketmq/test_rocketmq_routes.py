@@ -4,10 +4,11 @@ import socket
 
 import pytest
 
-from clusters import follower
-from nodes import Node, wait_until
-from remoting import Connection
-from rocketmq_clients import SECONDS, wait_route
+from holdfast_cluster.nodes import Node
+from holdfast_cluster.remoting import Connection
+from holdfast_cluster.testing.clusters import follower
+from holdfast_cluster.testing.rocketmq_clients import SECONDS, wait_route
+from holdfast_cluster.waiting import wait_until
 
 
 def test_routes_name_only_the_broker_port_and_both_ports_serve(cluster, topic):

@@ -6,29 +6,30 @@ from contextlib import ExitStack
 
 import pytest
 
-from clusters import neighbour
-from commands import holdfast
-from keys import key_file
-from shards import spread_topic
-from test_rocketmq_shards import new_shards  # noqa: F401
-from wire import NO_ERROR, Connection, string
+from holdfast_cluster.keys import key_file
+from holdfast_cluster.shards import spread_topic
+from holdfast_cluster.testing.clusters import neighbour
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.wire import NO_ERROR, Connection, string
 
 pytestmark = pytest.mark.slow
 INCREMENTAL_ALTER_CONFIGS, TOPIC_RESOURCE = 44, 2
 
 
-def test_a_query_about_names_needs_a_shards_token_although_reads_are_open(new_shards):  # noqa: F811
+def test_a_query_about_names_needs_a_shards_token_although_reads_are_open(new_shards):
     cluster = new_shards(1, 1)[0]
     node, query = cluster.nodes[0], "/shard/names?shard=1&ticket=1&names=a"
-    shard, reader = (holdfast(cluster, "token", *scope, "--key-file", key_file(cluster)).strip()
-                     for scope in (("--scope", "shard"), ("--read-only",)))
+    shard, reader = (
+        holdfast(cluster, "token", *scope, "--key-file", key_file(cluster)).strip()
+        for scope in (("--scope", "shard"), ("--read-only",))
+    )
     codes = [node.get(query, Authorization=value)[0] for value in ("", f"Bearer {reader}", f"Bearer {shard}")]
     assert codes == [401, 401, 200]
     assert node.get("/shard/names?shard=1&ticket=-1", Authorization=f"Bearer {shard}")[0] == 400
 
 
 @pytest.mark.long
-def test_thousands_of_waiting_changes_do_not_depose_the_leader(new_shards):  # noqa: F811
+def test_thousands_of_waiting_changes_do_not_depose_the_leader(new_shards):
     """Each request sets a deduplication window, so it waits for the other shard."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 1 << 20), most))

@@ -15,44 +15,39 @@ import pytest
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-import remoting
-from api_client import Api
-from browser import chromium
-from certificates import make_certificates
-from clusters import fail_if_crashed, metric, wait_applied
-from commands import holdfast
-from grpc_clients import GRPCClients, collect, message
-from history import QUIET
-from keys import admin_token, key_file
-from link_cuts import allow_cuts, directions, set_cuts
-from nodes import REPOSITORY, Node, require_binary, wait_until
-from page_tab import Tab
-from port_blocks import SHARD_BROKERS, next_offset
-from remoting import NO_TOPIC, NOT_AVAILABLE, NOT_FOUND, POLLING_TIMEOUT, SYSTEM_ERROR
-from rocketmq_clients import NEW, QUICK_TIMERS, SECONDS, bodies, numbered, package_folder, stored
-from shards import (broker_names, connect, ephemeral_shards, masters, spread_topic, states, update_topic, wait_joined,
-                    wait_names)
-from wire import Closed
+from holdfast_cluster import remoting
+from holdfast_cluster.browser import chromium
+from holdfast_cluster.certificates import make_certificates
+from holdfast_cluster.history import QUIET
+from holdfast_cluster.keys import admin_token, key_file
+from holdfast_cluster.link_cuts import allow_cuts, directions, set_cuts
+from holdfast_cluster.nodes import Node
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.remoting import NO_TOPIC, NOT_AVAILABLE, NOT_FOUND, POLLING_TIMEOUT, SYSTEM_ERROR
+from holdfast_cluster.shards import (
+    broker_names,
+    connect,
+    masters,
+    spread_topic,
+    states,
+    update_topic,
+    wait_joined,
+    wait_names,
+)
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import first_nodes, metric, wait_applied
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.grpc_clients import GRPCClients, collect, message
+from holdfast_cluster.testing.page_tab import Tab
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.testing.rocketmq_clients import NEW, SECONDS, bodies, numbered, package_folder, stored
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Closed
 
 pytestmark = pytest.mark.slow
 TOPIC, BOTH = "events", ("holdfast-0", "holdfast-1")
 # Value of initMode in a POP request: a new group begins at the end.
 FROM_END = 1
-
-
-@pytest.fixture
-def new_shards():
-    """Function that starts shards of these sizes for this test. It takes the options of `ephemeral_shards`."""
-    with ExitStack() as stack:
-        def make(*sizes, **options):
-            shards = stack.enter_context(ephemeral_shards(
-                "test-shard", [next_offset() for _ in sizes], require_binary(), sizes, serve_options=QUICK_TIMERS,
-                brokers=SHARD_BROKERS, **options))
-            for cluster in shards:
-                stack.callback(fail_if_crashed, cluster)
-            return shards
-
-        yield make
 
 
 @pytest.fixture
@@ -70,10 +65,6 @@ def uneven_pair(new_shards):
 def grpc_clients():
     with closing(GRPCClients()) as made:
         yield made
-
-
-def first_nodes(shards):
-    return [cluster.nodes[0] for cluster in shards]
 
 
 def configure(cluster, topic, setting, code=0):
@@ -161,8 +152,11 @@ def test_update_topic_makes_a_topic_in_one_shard_or_in_all(pair):
     update_topic(addresses["holdfast-1"], TOPIC, 3).ok()
     for node in nodes:
         with connect(node.rocketmq) as link:
-            wait_until(lambda: [one["writeQueueNums"] for one in link.route(TOPIC).json()["queueDatas"]] == [2, 3],
-                       SECONDS, "the added queue")
+            wait_until(
+                lambda: [one["writeQueueNums"] for one in link.route(TOPIC).json()["queueDatas"]] == [2, 3],
+                SECONDS,
+                "the added queue",
+            )
             assert link.brokers(TOPIC) == addresses
         assert Api(node)("/topic", name=TOPIC)["shards"] == [0, 1]
 
@@ -170,8 +164,12 @@ def test_update_topic_makes_a_topic_in_one_shard_or_in_all(pair):
 def test_a_change_of_a_topic_refuses_the_addresses_of_two_shards(pair):
     spread_topic(pair, TOPIC, 1)
     both = ",".join(cluster.bootstrap for cluster in pair)
-    for words in (("create", "new"), ("configure", TOPIC, "retention.ms=1d"), ("add-partitions", TOPIC, "--total", 2),
-                  ("delete", TOPIC, "--yes")):
+    for words in (
+        ("create", "new"),
+        ("configure", TOPIC, "retention.ms=1d"),
+        ("add-partitions", TOPIC, "--total", 2),
+        ("delete", TOPIC, "--yes"),
+    ):
         assert "different clusters" in holdfast(pair[0], "topic", *words, "--bootstrap", both, code=1)
     for node in first_nodes(pair):
         assert (broker_names(node, "new"), broker_names(node, TOPIC)) == ([], list(BOTH))
@@ -237,11 +235,13 @@ def test_pop_and_grpc_clients_get_a_queue_in_each_shard(pair, grpc_clients):
     for node in nodes:
         assert assignment(node, TOPIC, "popping") == [(name, -1) for name in BOTH]
         own = {"scheme": 1, "addresses": [{"host": node.host, "port": node.rocketmq_port}]}
-        assigned = grpc_clients.calls(node).call("QueryAssignment", topic={"name": TOPIC}, group={"name": "receiving"},
-                                                 endpoints=own)
+        assigned = grpc_clients.calls(node).call(
+            "QueryAssignment", topic={"name": TOPIC}, group={"name": "receiving"}, endpoints=own
+        )
         queues = [one.message_queue for one in assigned.assignments]
         assert [(one.broker.name, [address.port for address in one.broker.endpoints.addresses]) for one in queues] == [
-            (name, [one.broker_port]) for name, one in zip(BOTH, nodes)]
+            (name, [one.broker_port]) for name, one in zip(BOTH, nodes)
+        ]
     producer, texts = grpc_clients.producer(nodes[:1], TOPIC), numbered(8)
     for text in texts:
         producer.send(message(TOPIC, text.encode()))
@@ -333,9 +333,11 @@ def test_offsets_and_send_backs_for_another_shard_end_the_connection(pair):
     with connect(node.rocketmq) as link:
         link.send(TOPIC, b"unread").ok()
         [unread] = link.pull(TOPIC, bname="holdfast-0").ok().messages()
-    for request in (lambda link: link.call(remoting.UPDATE_OFFSET, {**commit, "bname": "holdfast-1"}),
-                    lambda link: link.pull(TOPIC, sysFlag=5, commitOffset=1, bname="holdfast-1"),
-                    lambda link: link.send_back(unread, "readers", level=-1, bname="holdfast-1")):
+    for request in (
+        lambda link: link.call(remoting.UPDATE_OFFSET, {**commit, "bname": "holdfast-1"}),
+        lambda link: link.pull(TOPIC, sysFlag=5, commitOffset=1, bname="holdfast-1"),
+        lambda link: link.send_back(unread, "readers", level=-1, bname="holdfast-1"),
+    ):
         with connect(node.rocketmq_broker) as link, pytest.raises(Closed):
             request(link)
     # This request names no broker, and another shard's broker may have the port of this name server.
@@ -345,32 +347,15 @@ def test_offsets_and_send_backs_for_another_shard_end_the_connection(pair):
         assert link.offset("readers", TOPIC).number("offset") == 0
 
 
-def test_a_node_cannot_take_the_broker_address_of_a_dead_shard(pair):
-    """Python's consumers name no broker. With their old route, they would use the offsets of shard 0 in shard 1."""
-    first, second = first_nodes(pair)
-    spread_topic(pair, TOPIC, 1)
-    for node in (first, second):
-        node.kill()
-    command = second.serve_command()
-    taken = f"127.0.0.1:{first.broker_port - pair[1].shape.ports.broker_offset}"
-    for changed in ([taken if word == second.rocketmq else word for word in command],
-                    [*command, f"--rocketmq-advertise={taken}"]):
-        assert f"port {first.broker_port}, but the brokers of shard 1 need" in failed_start(second, changed)
-    second.start()
-    pair[1].wait_ready()
-    with connect(second.rocketmq_broker) as link:
-        link.send(TOPIC, b"served alone").ok()
-        assert bodies(link.pull(TOPIC).ok().messages()) == [b"served alone"]
-
-
 def test_a_missing_listener_is_an_alarm(new_shards):
     def add_listener(number, cluster):
         if number == 0:
             cluster.serve_options += [f"--listeners=rocketmq:outside=127.0.0.1:{cluster.nodes[0].rocketmq_port + 1}"]
 
     first, _ = first_nodes(new_shards(1, 1, prepare=add_listener))
-    wait_until(lambda: b"it has no listener rocketmq:outside" in first.get("/api/v1/overview", 30)[1], SECONDS,
-               "the alarm")
+    wait_until(
+        lambda: b"it has no listener rocketmq:outside" in first.get("/api/v1/overview", 30)[1], SECONDS, "the alarm"
+    )
 
 
 def test_waiting_requests_of_strangers_do_not_keep_a_shard_from_its_status(pair):
@@ -411,8 +396,11 @@ def test_routes_follow_the_new_leader_of_a_shard_whose_old_one_is_cut_off(uneven
     set_cuts(shard, directions(old, shard.nodes))
     wait_until(lambda: seen()["leader"] not in (None, old.number), SECONDS, "the new leader")
     others = [one.rocketmq_broker for one in shard.nodes[1:]]
-    routed = wait_until(lambda: (one := brokers(node, TOPIC).get("holdfast-1")) in others and one, SECONDS,
-                        "a route without the old leader")
+    routed = wait_until(
+        lambda: (one := brokers(node, TOPIC).get("holdfast-1")) in others and one,
+        SECONDS,
+        "a route without the old leader",
+    )
     with connect(old.rocketmq_broker) as link:
         wait_until(lambda: "send to another shard" in link.send(TOPIC, b"refused").remark, SECONDS, "the refusal")
         assert link.send(TOPIC, b"refused").code == NOT_AVAILABLE
@@ -455,9 +443,10 @@ def test_status_page_metrics_and_an_alarm_show_a_silent_shard(pair):
     first, second = first_nodes(pair)
 
     def rows():
-        lines = subprocess.run([require_binary(), "status", "--admin", first.admin], capture_output=True,
-                               text=True, timeout=SECONDS).stdout.splitlines()
-        table = lines[next(place for place, line in enumerate(lines) if line.startswith("SHARD")) + 1:]
+        lines = subprocess.run(
+            [require_binary(), "status", "--admin", first.admin], capture_output=True, text=True, timeout=SECONDS
+        ).stdout.splitlines()
+        table = lines[next(place for place, line in enumerate(lines) if line.startswith("SHARD")) + 1 :]
         return [line.replace("(this)", "").split()[:3] for line in table[:2]]
 
     up = 'holdfast_shard_up{shard="1"}'
@@ -479,52 +468,14 @@ def test_status_page_metrics_and_an_alarm_show_a_silent_shard(pair):
     wait_until(lambda: "shard-silent" not in alarms(first), SECONDS, "the alarm to end")
 
 
-def failed_start(node, command):
-    """Error text of a start that must fail."""
-    done = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, env=node.cluster.environment())
-    assert done.returncode != 0
-    return done.stderr
-
-
-@pytest.mark.slow(seconds=3)
-def test_a_node_refuses_another_shard_number(new_shards):
-    _, second = first_nodes(new_shards(1, 1))
-    second.kill()
-    second.rocketmq_options = lambda: ["--rocketmq-listen=off"]
-    command = second.serve_command()
-    renumbered = [word.replace("--shard=1", "--shard=2") for word in command]
-    alone = [word for word in command if not word.startswith("--shard")]
-    for number, changed in ((2, renumbered), (0, alone)):
-        assert f"belongs to shard 1, not to shard {number}" in failed_start(second, changed)
-    second.start()
-    second.cluster.wait_ready()
-
-
-def test_a_cluster_that_has_run_without_shards_is_shard_0(new_cluster):
-    """One node deletes its file, as a new disk would. It still cannot join the others with another number."""
-    cluster = new_cluster()
-    for one in cluster.nodes:
-        one.rocketmq_options = lambda: ["--rocketmq-listen=off"]
-    node, as_second = cluster.node(1), ["--shard=1", "--shards=0=127.0.0.1:1"]
-    node.kill()
-    assert "belongs to shard 0, not to shard 1" in failed_start(node, node.serve_command() + as_second)
-    (node.data / "shard-0").unlink()
-    cluster.serve_options += as_second
-    node.start()
-    wait_until(lambda: "node 1 has shard = 1, but node 2 has shard = 0" in node.log.read_text(), SECONDS, "the refusal")
-    for other in cluster.nodes:
-        other.kill()
-        (other.data / ("shard-1" if other is node else "shard-0")).unlink()
-        other.start()
-    cluster.wait_ready()
-
-
 def https_node(authority):
     """Type of a node whose admin port has TLS."""
+
     class HTTPSNode(Node):
         def get(self, path, seconds=2.0, token=None):
-            link = http.client.HTTPSConnection(self.host, self.admin_port, timeout=seconds,
-                                               context=ssl.create_default_context(cafile=authority))
+            link = http.client.HTTPSConnection(
+                self.host, self.admin_port, timeout=seconds, context=ssl.create_default_context(cafile=authority)
+            )
             try:
                 link.request("GET", path, headers={"Authorization": f"Bearer {token or admin_token(self.cluster)}"})
                 response = link.getresponse()
@@ -544,17 +495,24 @@ def test_shards_with_their_own_keys_call_each_other_with_tokens_over_tls(new_sha
     for key in keys:
         key.touch(0o600)
         key.write_text(os.urandom(16).hex())
-        tokens.append(subprocess.check_output([require_binary(), "token", "--scope", "shard", "--key-file", key],
-                                              text=True).strip())
+        tokens.append(
+            subprocess.check_output(
+                [require_binary(), "token", "--scope", "shard", "--key-file", key], text=True
+            ).strip()
+        )
     token_file.touch(0o600)
     token_file.write_text(f"0={tokens[0]}\n1={tokens[1]}\n")
 
     def secure(number, cluster):
         key_file(cluster).write_bytes(keys[number].read_bytes())
         cluster.serve_options += [
-            "--admin-tls=true", "--admin-open-reads=false", f"--tls-certificate={scratch / 'server.crt'}",
-            f"--tls-key={scratch / 'server.key'}", f"--shards-ca-file={scratch / 'ca.crt'}",
-            f"--shards-token-file={token_file}"]
+            "--admin-tls=true",
+            "--admin-open-reads=false",
+            f"--tls-certificate={scratch / 'server.crt'}",
+            f"--tls-key={scratch / 'server.key'}",
+            f"--shards-ca-file={scratch / 'ca.crt'}",
+            f"--shards-token-file={token_file}",
+        ]
 
     shards = new_shards(1, 1, prepare=secure, scheme="https://", node_type=https_node(scratch / "ca.crt"))
     first, second = first_nodes(shards)
@@ -574,6 +532,10 @@ def test_shards_with_their_own_keys_call_each_other_with_tokens_over_tls(new_sha
 @pytest.mark.slow(seconds=60)
 def test_the_fault_run_for_shards_passes():
     package_folder(NEW)
-    done = subprocess.run([REPOSITORY / "cluster" / "faults", "--shards", "2", "--brief", "--port-offset",
-                           str(next_offset())], capture_output=True, text=True, timeout=400)
+    done = subprocess.run(
+        [REPOSITORY / "cluster" / "faults", "--shards", "2", "--brief", "--port-offset", str(next_offset())],
+        capture_output=True,
+        text=True,
+        timeout=400,
+    )
     assert done.returncode == 0 and " 0 failed, 0 missing" in done.stdout, done.stdout + done.stderr

@@ -6,10 +6,10 @@ import time
 
 import pytest
 
-from clusters import leader_and_followers
-from nodes import wait_until
-from remoting import ONEWAY, SEND, UPDATE_OFFSET, Connection, send_fields
-from rocketmq_clients import SECONDS, bodies, stored
+from holdfast_cluster.remoting import ONEWAY, SEND, UPDATE_OFFSET, Connection, send_fields
+from holdfast_cluster.testing.clusters import leader_and_followers
+from holdfast_cluster.testing.rocketmq_clients import SECONDS, bodies, stored
+from holdfast_cluster.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 

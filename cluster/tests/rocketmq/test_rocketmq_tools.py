@@ -4,21 +4,27 @@ import json
 
 import pytest
 
-from clusters import leader_and_followers, wait_applied
-from nodes import wait_until
-from remoting import RESPONSE, Connection, raw_frame
+from holdfast_cluster.remoting import RESPONSE, Connection, raw_frame
+from holdfast_cluster.testing.clusters import leader_and_followers, wait_applied
+from holdfast_cluster.waiting import wait_until
 
 SETTINGS, NODE_STATE, PROGRESS, SYSTEM_TOPICS, CONSUMER_STATE, RESEND = 26, 28, 208, 304, 307, 309
 STATISTIC, PRODUCERS, NOT_ONLINE = 315, 328, 206
 # The exporter drops all values of a node unless each of these is an integer.
-INTEGERS = """
+INTEGERS = (
+    """
     bootTimestamp brokerVersion commitLogMaxOffset commitLogMinOffset dispatchBehindBytes dispatchMaxBuffer
     earliestMessageTimeStamp getMessageEntireTimeMax msgGetTotalTodayMorning msgGetTotalTodayNow
     msgGetTotalYesterdayMorning msgPutTotalTodayMorning msgPutTotalTodayNow msgPutTotalYesterdayMorning
     pageCacheLockTimeMills putMessageEntireTimeMax putMessageSizeTotal putMessageTimesTotal
     remainTransientStoreBufferNumbs startAcceptSendRequestTimeStamp
-""".split() + [f"{pool}ThreadPoolQueue{value}" for pool in ("send", "pull", "query")
-               for value in ("Size", "Capacity", "HeadWaitTimeMills")]
+""".split()
+    + [
+        f"{pool}ThreadPoolQueue{value}"
+        for pool in ("send", "pull", "query")
+        for value in ("Size", "Capacity", "HeadWaitTimeMills")
+    ]
+)
 DECIMALS = """commitLogDiskRatio consumeQueueDiskRatio putMessageAverageSize remainHowManyDataToFlush putTps getFoundTps
     getMissTps getTotalTps getTransferredTps""".split()
 
@@ -65,8 +71,10 @@ def test_rates_and_producers_are_those_of_all_nodes(links, name):
     asked = {"TOPIC_PUT_NUMS": name, "GROUP_GET_NUMS": f"{name}@{name}", "SNDBCK_PUT_NUMS": f"{name}@{name}"}
 
     def sums():
-        return [tool.call(STATISTIC, {"statsName": statistic, "statsKey": key}).json()["statsDay"]["sum"]
-                for statistic, key in asked.items()]
+        return [
+            tool.call(STATISTIC, {"statsName": statistic, "statsKey": key}).json()["statsDay"]["sum"]
+            for statistic, key in asked.items()
+        ]
 
     wait_until(lambda: sums() == [3, 3, 1], 30, "the counts of both nodes")
     assert b'"consumeTps":' in tool.call(PROGRESS, {"consumerGroup": name, "topic": name}).ok().body
@@ -75,8 +83,11 @@ def test_rates_and_producers_are_those_of_all_nodes(links, name):
 
 def test_a_consumer_at_another_node_tells_its_state_and_takes_a_message(links, name):
     tool, consumer = links
-    fields = {"consumerGroup": name, "clientId": consumer.client_id,
-              "msgId": tool.send(name, b"again").ok().fields["msgId"]}
+    fields = {
+        "consumerGroup": name,
+        "clientId": consumer.client_id,
+        "msgId": tool.send(name, b"again").ok().fields["msgId"],
+    }
     assert tool.call(CONSUMER_STATE, fields).code == NOT_ONLINE
     consumer.heartbeat(consumer_group=name, topic=name).ok()
     consumer.members(name).ok()

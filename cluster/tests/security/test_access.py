@@ -13,29 +13,31 @@ import kafka
 import pytest
 from aiokafka.helpers import create_ssl_context
 
-from certificates import SASL, SASL_SSL, SSL, make_certificates, secure_options
-from clusters import addresses, total_metric
-from commands import allow, run, tool
-from faults.storage import why_no_strace
-from nodes import wait_until
+from holdfast_cluster.certificates import SASL, SASL_SSL, SSL, secure_options
+from holdfast_cluster.faults.storage import why_no_strace
+from holdfast_cluster.testing.clusters import addresses, total_metric
+from holdfast_cluster.testing.commands import allow, run, tool
+from holdfast_cluster.testing.secure_clients import client_certificate, write
+from holdfast_cluster.waiting import wait_until
 
 SECONDS = 60
 MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 
 
-@pytest.fixture(scope="module")
-def certificates(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("certificates")
-    make_certificates(folder)
-    return folder
-
-
 @pytest.fixture
 def secure(new_cluster, certificates):
     """A cluster with TLS and logins. The plain port allows everything. alice and bob can log in but have no rights."""
-    cluster = new_cluster(serve_options=(
-        "--authorization", "true", "--super-users", "User:ANONYMOUS", "--group-rebalance-delay-ms", "0",
-        *secure_options(certificates)))
+    cluster = new_cluster(
+        serve_options=(
+            "--authorization",
+            "true",
+            "--super-users",
+            "User:ANONYMOUS",
+            "--group-rebalance-delay-ms",
+            "0",
+            *secure_options(certificates),
+        )
+    )
     for user in ("alice", "bob"):
         tool(cluster, "user", "set", user, stdin=f"{user}-secret\n")
     return cluster
@@ -43,25 +45,15 @@ def secure(new_cluster, certificates):
 
 def login(cluster, certificates, user, mechanism="SCRAM-SHA-512", door=SASL, password=None):
     """Settings with which librdkafka logs in."""
-    settings = {"bootstrap.servers": addresses(cluster, door), "sasl.mechanism": mechanism, "sasl.username": user,
-                "sasl.password": password or f"{user}-secret", "log_level": 0,
-                "security.protocol": "SASL_PLAINTEXT" if door == SASL else "SASL_SSL"}
+    settings = {
+        "bootstrap.servers": addresses(cluster, door),
+        "sasl.mechanism": mechanism,
+        "sasl.username": user,
+        "sasl.password": password or f"{user}-secret",
+        "log_level": 0,
+        "security.protocol": "SASL_PLAINTEXT" if door == SASL else "SASL_SSL",
+    }
     return settings | (client_certificate(certificates) if door == SASL_SSL else {})
-
-
-def client_certificate(folder):
-    return {"ssl.ca.location": str(folder / "ca.crt"), "ssl.certificate.location": str(folder / "client.crt"),
-            "ssl.key.location": str(folder / "client.key")}
-
-
-def write(settings, topic, values):
-    """Writes to partition 0. Returns the first error, or None."""
-    errors = []
-    producer = confluent_kafka.Producer({"message.timeout.ms": 20_000, **settings, "acks": "all"})
-    for value in values:
-        producer.produce(topic, value, partition=0, on_delivery=lambda error, _: error and errors.append(error))
-    assert producer.flush(SECONDS) == 0
-    return errors[0] if errors else None
 
 
 def read(settings, topic, count, group="readers"):
@@ -92,13 +84,23 @@ def test_clients_log_in_by_every_mechanism(secure, certificates):
             sent.append(f"{door} {mechanism}".encode())
             assert write(settings, "ways", sent[-1:]) is None
             assert read(settings, "ways", len(sent), group=f"{door}-{mechanism}") == sent
-    context = create_ssl_context(cafile=str(certificates / "ca.crt"), certfile=str(certificates / "client.crt"),
-                                 keyfile=str(certificates / "client.key"))
+    context = create_ssl_context(
+        cafile=str(certificates / "ca.crt"),
+        certfile=str(certificates / "client.crt"),
+        keyfile=str(certificates / "client.key"),
+    )
     for mechanism in MECHANISMS:
         consumer = kafka.KafkaConsumer(
-            "ways", bootstrap_servers=addresses(secure, SASL_SSL), security_protocol="SASL_SSL", ssl_context=context,
-            sasl_mechanism=mechanism, sasl_plain_username="alice", sasl_plain_password="alice-secret",
-            auto_offset_reset="earliest", consumer_timeout_ms=SECONDS * 1000)
+            "ways",
+            bootstrap_servers=addresses(secure, SASL_SSL),
+            security_protocol="SASL_SSL",
+            ssl_context=context,
+            sasl_mechanism=mechanism,
+            sasl_plain_username="alice",
+            sasl_plain_password="alice-secret",
+            auto_offset_reset="earliest",
+            consumer_timeout_ms=SECONDS * 1000,
+        )
         # kafka-python forgets a topic that is added during a request for metadata. This makes it ask again.
         assert "ways" in consumer.topics()
         assert [next(consumer).value for _ in sent] == sent
@@ -106,9 +108,14 @@ def test_clients_log_in_by_every_mechanism(secure, certificates):
 
     async def with_aiokafka(mechanism):
         consumer = aiokafka.AIOKafkaConsumer(
-            "ways", bootstrap_servers=addresses(secure, SASL), security_protocol="SASL_PLAINTEXT",
-            sasl_mechanism=mechanism, sasl_plain_username="alice", sasl_plain_password="alice-secret",
-            auto_offset_reset="earliest")
+            "ways",
+            bootstrap_servers=addresses(secure, SASL),
+            security_protocol="SASL_PLAINTEXT",
+            sasl_mechanism=mechanism,
+            sasl_plain_username="alice",
+            sasl_plain_password="alice-secret",
+            auto_offset_reset="earliest",
+        )
         await consumer.start()
         try:
             return [(await asyncio.wait_for(consumer.getone(), SECONDS)).value for _ in sent]
@@ -150,7 +157,8 @@ def test_commands_connect_through_every_listener(secure, certificates, scratch):
         (("--bootstrap", tls, "--tls-ca", certificates / "gone"), {}, ("gone does not exist",)),
         (("--bootstrap", sasl), {}, ("may want a login",)),
         (("--bootstrap", plain, "--login", "alice"), {"HOLDFAST_PASSWORD": "x"}, ("takes no logins",)),
-        (("--bootstrap", sasl, "--login", "alice"), {"HOLDFAST_PASSWORD": "x"}, ("'alice'", "password is wrong")))
+        (("--bootstrap", sasl, "--login", "alice"), {"HOLDFAST_PASSWORD": "x"}, ("'alice'", "password is wrong")),
+    )
     # Some of the commands try for 5 s, so they run side by side.
     with ThreadPoolExecutor(len(mistakes)) as pool:
         results = pool.map(lambda mistake: run("topic", "list", *mistake[0], seconds=20, **mistake[1]), mistakes)
@@ -165,8 +173,21 @@ def test_a_command_that_writes_after_its_refusal_still_reads_the_reason(secure, 
     if reason := why_no_strace():
         pytest.skip(reason)
     slowly = ["strace", "-f", "-o", "/dev/null", "-e", "trace=write", "-e", "inject=write:delay_enter=100000"]
-    done = subprocess.run([*slowly, secure.binary, "topic", "list", "--bootstrap", addresses(secure, SSL), "--tls-ca",
-                           certificates / "ca.crt"], capture_output=True, text=True, timeout=60)
+    done = subprocess.run(
+        [
+            *slowly,
+            secure.binary,
+            "topic",
+            "list",
+            "--bootstrap",
+            addresses(secure, SSL),
+            "--tls-ca",
+            certificates / "ca.crt",
+        ],
+        capture_output=True,
+        text=True,
+        timeout=60,
+    )
     assert "certificate required" in done.stderr
 
 
@@ -217,7 +238,8 @@ def test_acls_decide_what_users_may_do(secure, certificates):
     assert ["deny", "bob", "*", "read", "topic", "orders"] in listed
     assert ["allow", "alice", "*", "write", "topic", "ord…"] in listed
     assert {"user": "alice", "operation": "write", "name": "ord", "prefix": True}.items() <= next(
-        rule for rule in json.loads(tool(secure, "acl", "list", "--json")) if rule["operation"] == "write").items()
+        rule for rule in json.loads(tool(secure, "acl", "list", "--json")) if rule["operation"] == "write"
+    ).items()
     rule = ("--user", "bob", "--operation", "read", "--topic", "orders")
     assert "removed" in tool(secure, "acl", "remove", *rule, "--deny")
     assert "no such rule" in tool(secure, "acl", "remove", *rule, "--deny", code=1)
@@ -258,9 +280,12 @@ def test_clients_are_known_by_their_certificates(secure, certificates):
 def test_garbage_at_the_secure_listeners_is_refused(secure):
     node = secure.nodes[0]
     metadata = bytes.fromhex("00030000 00000001 0000 00000000")
-    for door, sent in ((SSL, b"GET / HTTP/1.1\r\n\r\n"),
-                       # A request before the login, and a frame that is too large before the login.
-                       (SASL, len(metadata).to_bytes(4, "big") + metadata), (SASL, (65537).to_bytes(4, "big"))):
+    for door, sent in (
+        (SSL, b"GET / HTTP/1.1\r\n\r\n"),
+        # A request before the login, and a frame that is too large before the login.
+        (SASL, len(metadata).to_bytes(4, "big") + metadata),
+        (SASL, (65537).to_bytes(4, "big")),
+    ):
         with socket.create_connection(("127.0.0.1", node.kafka_port + door), timeout=SECONDS) as connection:
             connection.sendall(sent)
             # TLS first sends a short alert. Then the connection is closed or reset.
@@ -276,18 +301,37 @@ def test_wrong_tls_and_login_settings_are_refused_by_name(secure, certificates, 
     binary, node = secure.binary, secure.nodes[0]
     common = [str(binary), "serve", "--data", str(scratch), "--node-id", "1", "--peers", "1=127.0.0.1:7001"]
     for words, expected in (
-            (["--ssl-port-offset", "1"], "--tls-certificate is required"),
-            (["--ssl-port-offset", "1", "--sasl-port-offset", "1"], "are both 1"),
-            (["--sasl-port-offset", "0"], "sasl-port-offset '0' is not a number"),
-            (["--super-users", "root"], "'root' is not User:NAME")):
+        (["--ssl-port-offset", "1"], "--tls-certificate is required"),
+        (["--ssl-port-offset", "1", "--sasl-port-offset", "1"], "are both 1"),
+        (["--sasl-port-offset", "0"], "sasl-port-offset '0' is not a number"),
+        (["--super-users", "root"], "'root' is not User:NAME"),
+    ):
         done = subprocess.run(common + words, capture_output=True, text=True, timeout=SECONDS)
         assert done.returncode != 0 and expected in done.stderr, done.stderr
     node.kill()
     wrong = ["--tls-key", str(certificates / "client.key")]
     options = list(secure.serve_options)
-    options[options.index("--tls-key"):options.index("--tls-key") + 2] = wrong
+    options[options.index("--tls-key") : options.index("--tls-key") + 2] = wrong
     done = subprocess.run(
-        [str(binary), "serve", "--data", str(node.data), "--node-id", "1", "--peers", "1=127.0.0.1:7991",
-         "--kafka-listen", "127.0.0.1:7992", "--peer-listen", "127.0.0.1:7991", "--admin-listen", "127.0.0.1:7993",
-         *options], capture_output=True, text=True, timeout=SECONDS)
+        [
+            str(binary),
+            "serve",
+            "--data",
+            str(node.data),
+            "--node-id",
+            "1",
+            "--peers",
+            "1=127.0.0.1:7991",
+            "--kafka-listen",
+            "127.0.0.1:7992",
+            "--peer-listen",
+            "127.0.0.1:7991",
+            "--admin-listen",
+            "127.0.0.1:7993",
+            *options,
+        ],
+        capture_output=True,
+        text=True,
+        timeout=SECONDS,
+    )
     assert done.returncode != 0 and "is not the key of the certificate in" in done.stderr, done.stderr

@@ -9,9 +9,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from amqp_client import Client
-from commands import holdfast
-from nodes import wait_until
+from holdfast_cluster.testing.amqp_client import Client
+from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.waiting import wait_until
 
 STRANGER = "127.0.0.9"
 

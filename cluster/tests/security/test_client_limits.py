@@ -8,12 +8,23 @@ from contextlib import ExitStack
 import pytest
 from kafka.record import MemoryRecordsBuilder
 
-from certificates import SASL, SSL, secure_options
-from clusters import neighbour, total_metric
-from commands import run
-from nodes import wait_until
-from wire import FETCH, NO_ERROR, PRODUCE, Connection, batch, fetch_body, produce_body, read_produce, string, until
-from test_access import certificates, client_certificate, write  # noqa: F401
+from holdfast_cluster.certificates import SASL, SSL, secure_options
+from holdfast_cluster.testing.clusters import neighbour, total_metric
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.testing.secure_clients import client_certificate, write
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import (
+    FETCH,
+    NO_ERROR,
+    PRODUCE,
+    Connection,
+    batch,
+    fetch_body,
+    produce_body,
+    read_produce,
+    string,
+    until,
+)
 
 SASL_HANDSHAKE, SASL_AUTHENTICATE = 17, 36
 GZIP = 1
@@ -27,8 +38,15 @@ def dropped(cluster, reason):
 def test_compressed_batches_do_not_depose_the_leader(cluster, topic):
     """A client sends 1 MB to a compacted topic. Decompressed, it is 1 GB."""
     name, count = topic(), 64
-    code, _, error = run("topic", "configure", name, "cleanup.policy=compact", "min.compaction.lag.ms=86400000",
-                         "--bootstrap", cluster.bootstrap)
+    code, _, error = run(
+        "topic",
+        "configure",
+        name,
+        "cleanup.policy=compact",
+        "min.compaction.lag.ms=86400000",
+        "--bootstrap",
+        cluster.bootstrap,
+    )
     assert code == 0, error
     builder = MemoryRecordsBuilder(magic=2, compression_type=GZIP, batch_size=1 << 25)
     builder.append(timestamp=int(time.time() * 1000), key=b"key", value=bytes((16 << 20) - 100))
@@ -51,9 +69,10 @@ def test_a_silent_client_is_disconnected(new_cluster):
 
 
 @pytest.mark.slow
-def test_secure_ports_work_alone_and_share_the_limit_of_a_host(new_cluster, certificates):  # noqa: F811
-    cluster = new_cluster(nodes=1, serve_options=(
-        "--max-connections-per-host", "4", *secure_options(certificates, has_plain_port=False)))
+def test_secure_ports_work_alone_and_share_the_limit_of_a_host(new_cluster, certificates):
+    cluster = new_cluster(
+        nodes=1, serve_options=("--max-connections-per-host", "4", *secure_options(certificates, has_plain_port=False))
+    )
     port = cluster.nodes[0].kafka_port
     with pytest.raises(ConnectionRefusedError):
         Connection(port)
@@ -69,15 +88,17 @@ def test_secure_ports_work_alone_and_share_the_limit_of_a_host(new_cluster, cert
 
 
 @pytest.mark.slow
-def test_silent_strangers_do_not_fill_a_secure_port(new_cluster, certificates):  # noqa: F811
+def test_silent_strangers_do_not_fill_a_secure_port(new_cluster, certificates):
     cluster = new_cluster(nodes=1, serve_options=("--max-connections", "8", *secure_options(certificates)))
     port = cluster.nodes[0].kafka_port
     with ExitStack() as stack:
         for door in (SASL, SSL):
             # The oldest stranger must go at once, not after the ten seconds that it has for its handshake.
             address = ("127.0.0.1", port + door)
-            links = [stack.enter_context(socket.create_connection(address, 5, (f"127.0.0.{host}", 0)))
-                     for host in range(10, 15)]
+            links = [
+                stack.enter_context(socket.create_connection(address, 5, (f"127.0.0.{host}", 0)))
+                for host in range(10, 15)
+            ]
             assert links[0].recv(1) == b""
         assert dropped(cluster, "login") == 1
         assert stack.enter_context(Connection(port + SASL)).api_versions()
@@ -96,14 +117,20 @@ def test_clients_that_read_nothing_share_one_limit(new_cluster):
         for _ in range(20):
             deaf = stack.enter_context(Connection(port))
             deaf.send(deaf.frame(FETCH, 4, fetch_body("large", 0, 0)) * 100)
-        wait_until(lambda: dropped(cluster, "unread")
-                   and total_metric(cluster, "holdfast_unread_answer_bytes") <= limit + 20 * (64 << 10), 30,
-                   "the node to disconnect clients that read nothing")
+        wait_until(
+            lambda: (
+                dropped(cluster, "unread")
+                and total_metric(cluster, "holdfast_unread_answer_bytes") <= limit + 20 * (64 << 10)
+            ),
+            30,
+            "the node to disconnect clients that read nothing",
+        )
         assert len(reader.fetch("large", 0, 0)[2]) > 900_000
 
 
 def challenge(node, user):
     """Salt and iterations with which a node answers the first message of a SCRAM login."""
+
     def attempt():
         with Connection(node.kafka_port + SASL) as connection:
             connection.ask(SASL_HANDSHAKE, 1, string("SCRAM-SHA-256"))

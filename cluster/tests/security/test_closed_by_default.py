@@ -9,17 +9,19 @@ import pika
 import pytest
 from pika.exceptions import AMQPConnectionError
 
-import remoting
-from amqp_client import Client, Consumer, bodies
-from api_client import Api
-from certificates import TLSNode, make_certificates, openssl
-from clusters import delete_checked, follower, wait_applied
-from commands import allow, holdfast, run, tool
-from keys import admin_token
-from management import Management
-from nodes import REPOSITORY, ephemeral_cluster, require_binary, wait_until
-from port_blocks import next_offset
-from wire import Closed, Connection
+from holdfast_cluster import remoting
+from holdfast_cluster.certificates import TLSNode, make_certificates, openssl
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.management import Management
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.testing.amqp_client import Client, Consumer, bodies
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import delete_checked, follower, wait_applied
+from holdfast_cluster.testing.commands import allow, holdfast, run, tool
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Closed, Connection
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("closed")]
 REPLY_TO = "amq.rabbitmq.reply-to"
@@ -54,8 +56,11 @@ def admin_requests(api):
 
 def management_requests():
     table = (REPOSITORY / "Sources/Programs/ManagementAPI/ManagementRoute.swift").read_text()
-    return [f"{method} {path.replace('V', '%2F').replace('*', 'x')}"
-            for method, paths in re.findall(r'Self\("(GET|PUT|POST|DELETE) ([^"]+)"', table) for path in paths.split()]
+    return [
+        f"{method} {path.replace('V', '%2F').replace('*', 'x')}"
+        for method, paths in re.findall(r'Self\("(GET|PUT|POST|DELETE) ([^"]+)"', table)
+        for path in paths.split()
+    ]
 
 
 def test_no_route_shows_more_without_a_login_than_to_a_user_without_rights(cluster, scratch):
@@ -85,8 +90,10 @@ def test_no_route_shows_more_without_a_login_than_to_a_user_without_rights(clust
 def test_no_list_has_a_reply_key(cluster):
     node = cluster.leader()
     api = Api(node, admin_token(cluster))
-    with (Client(node.amqp_port, credentials=pika.PlainCredentials("shop", "shop")) as shop,
-          Client(node.amqp_port, credentials=pika.PlainCredentials("eve", "eve")) as eve):
+    with (
+        Client(node.amqp_port, credentials=pika.PlainCredentials("shop", "shop")) as shop,
+        Client(node.amqp_port, credentials=pika.PlainCredentials("eve", "eve")) as eve,
+    ):
         shop.channel.queue_declare("payments")
         caller = Consumer(shop, REPLY_TO, auto_ack=True)
         caller.channel.basic_publish("", "payments", b"is it paid?", pika.BasicProperties(reply_to=REPLY_TO))
@@ -104,7 +111,7 @@ def test_no_list_has_a_reply_key(cluster):
 
 def test_a_first_user_closes_every_port(new_cluster, scratch):
     (scratch / "user").write_text("ann:secret")
-    node, = new_cluster(nodes=1, serve_options=(f"--first-user-file={scratch}/user",)).nodes
+    (node,) = new_cluster(nodes=1, serve_options=(f"--first-user-file={scratch}/user",)).nodes
     with pytest.raises(AMQPConnectionError, match="403"):
         Client(node.amqp_port, credentials=pika.PlainCredentials("ann", "wrong"))
     with Connection(node.kafka_port) as kafka, pytest.raises((Closed, ConnectionResetError)):
@@ -114,8 +121,9 @@ def test_a_first_user_closes_every_port(new_cluster, scratch):
     Management(node.management_port, "ann", "wrong")("GET overview", status=401)
     anonymous = Api(node)
     assert {anonymous.exchange(method, path)[0] for method, path in admin_requests(anonymous)} == {401}
-    code, _, error = run("topic", "create", "orders", "--bootstrap", node.bootstrap, "--login", "ann",
-                         HOLDFAST_PASSWORD="secret")
+    code, _, error = run(
+        "topic", "create", "orders", "--bootstrap", node.bootstrap, "--login", "ann", HOLDFAST_PASSWORD="secret"
+    )
     assert code == 0, error
 
 
@@ -146,11 +154,33 @@ def test_rules_map_subjects_to_users_and_a_certificate_needs_one(new_cluster, sc
     for name, subject in (("empty", "/"), ("unmapped", "/O=other")):
         openssl(scratch, "req", "-new", "-key", "client.key", "-out", "other.csr", "-subj", subject)
         (scratch / "other.ext").write_text("subjectAltName=critical,DNS:client.example\n")
-        openssl(scratch, "x509", "-req", "-in", "other.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-days", "2",
-                "-out", f"{name}.crt", "-extfile", "other.ext")
-    node, = new_cluster(nodes=1, node_type=TLSNode, serve_options=(
-        f"--tls-certificate={scratch}/server.crt", f"--tls-key={scratch}/server.key",
-        f"--tls-client-ca={scratch}/ca.crt", "--ssl-principal-mapping-rules=RULE:CN=(.*)/app-$1/U")).nodes
+        openssl(
+            scratch,
+            "x509",
+            "-req",
+            "-in",
+            "other.csr",
+            "-CA",
+            "ca.crt",
+            "-CAkey",
+            "ca.key",
+            "-days",
+            "2",
+            "-out",
+            f"{name}.crt",
+            "-extfile",
+            "other.ext",
+        )
+    (node,) = new_cluster(
+        nodes=1,
+        node_type=TLSNode,
+        serve_options=(
+            f"--tls-certificate={scratch}/server.crt",
+            f"--tls-key={scratch}/server.key",
+            f"--tls-client-ca={scratch}/ca.crt",
+            "--ssl-principal-mapping-rules=RULE:CN=(.*)/app-$1/U",
+        ),
+    ).nodes
 
     def connect(name):
         context = ssl.create_default_context(cafile=scratch / "ca.crt")

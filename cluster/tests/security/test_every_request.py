@@ -13,15 +13,16 @@ import confluent_kafka
 import pika
 import pytest
 
-import remoting
-from amqp_client import SECONDS, Client
-from api_client import Api
-from clusters import QUICK_PARKING, delete_checked, follower, wait_applied
-from commands import allow
-from keys import admin_token
-from management import Management, message, permission, take
-from nodes import REPOSITORY, ephemeral_cluster, require_binary
-from port_blocks import next_offset
+from holdfast_cluster import remoting
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.management import Management, message, permission, take
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.testing.amqp_client import SECONDS, Client
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower, wait_applied
+from holdfast_cluster.testing.commands import allow
+from holdfast_cluster.testing.port_blocks import next_offset
 
 pytestmark = [pytest.mark.slow(seconds=10), pytest.mark.xdist_group("every-request")]
 PASSWORD = "top-secret"
@@ -37,47 +38,83 @@ NO_ID = None
 
 # Routes of the management port that carry no id, and are refused both without the right and after a denial
 ALWAYS_REFUSED = {
-    "GET queues/V/*": "queues/%2F/shop-q", "GET exchanges/V/*": "exchanges/%2F/shop-x",
-    "PUT exchanges/V/*": "exchanges/%2F/shop-new", "DELETE exchanges/V/*": "exchanges/%2F/shop-x",
+    "GET queues/V/*": "queues/%2F/shop-q",
+    "GET exchanges/V/*": "exchanges/%2F/shop-x",
+    "PUT exchanges/V/*": "exchanges/%2F/shop-new",
+    "DELETE exchanges/V/*": "exchanges/%2F/shop-x",
     "GET exchanges/V/*/bindings/*": "exchanges/%2F/shop-x/bindings/source",
-    "GET bindings/V/e/*/*/*/*": "bindings/%2F/e/shop-x/q/shop-q/k", "GET vhosts/V": "vhosts/shop-host",
-    "PUT vhosts/*": "vhosts/shop-new", "DELETE vhosts/V": "vhosts/shop-host",
+    "GET bindings/V/e/*/*/*/*": "bindings/%2F/e/shop-x/q/shop-q/k",
+    "GET vhosts/V": "vhosts/shop-host",
+    "PUT vhosts/*": "vhosts/shop-new",
+    "DELETE vhosts/V": "vhosts/shop-host",
     "GET policies/V": "policies/shop-host",
-    "GET policies/V/*": "policies/shop-host/p", "DELETE policies/V/*": "policies/shop-host/p", "GET users": "users",
-    "GET users/*": "users/shop", "DELETE users/*": "users/shop", "GET permissions": "permissions",
-    "GET permissions/V/*": "permissions/shop-host/shop", "GET users/*/permissions": "users/shop/permissions",
+    "GET policies/V/*": "policies/shop-host/p",
+    "DELETE policies/V/*": "policies/shop-host/p",
+    "GET users": "users",
+    "GET users/*": "users/shop",
+    "DELETE users/*": "users/shop",
+    "GET permissions": "permissions",
+    "GET permissions/V/*": "permissions/shop-host/shop",
+    "GET users/*/permissions": "users/shop/permissions",
     "GET vhosts/V/permissions": "vhosts/shop-host/permissions",
-    "DELETE permissions/V/*": "permissions/shop-host/shop", "GET definitions": "definitions",
-    "GET definitions/V": "definitions/shop-host", "POST definitions": "definitions",
-    "POST definitions/V": "definitions/shop-host"}
+    "DELETE permissions/V/*": "permissions/shop-host/shop",
+    "GET definitions": "definitions",
+    "GET definitions/V": "definitions/shop-host",
+    "POST definitions": "definitions",
+    "POST definitions/V": "definitions/shop-host",
+}
 
 # Rows of: routes without ids, the outcome without the right, and that after a denial
 FURTHER_ROUTES = [
-    (["GET version auth extensions operator-policies vhost-limits healthchecks/node/* connections/*/sessions",
-      "GET stream/connections stream/consumers stream/publishers health/checks/*/*/with-data",
-      "GET health/checks/certificate-expiration/*/* health/checks/port-listener/* health/checks/protocol-listener/*",
-      "GET health/checks/below-node-connection-limit health/checks/*/all-vhosts",
-      "GET health/checks/*/all-vhosts/pattern/*"], OPEN, OPEN),
-    (["GET global-parameters global-parameters/* parameters parameters/* shovels federation-links",
-      "GET federation-links/state/down auth/attempts/* auth/attempts/*/source connections/username/*",
-      "GET nodes/*/memory nodes/*/memory/* nodes/*/memory/ets/* nodes/*/memory/ets/*/relative"], REFUSED, BY_TAG),
-    (["GET deprecated-features deprecated-features/used auth/hash_password/* config/effective all-configuration",
-      "GET users/without-permissions topic-permissions vhosts/V/topic-permissions user-limits user-limits/*",
-      "GET users/*/topic-permissions operator-policies/V vhost-limits/V stream/connections/V stream/consumers/V",
-      "GET stream/publishers/V stream/publishers/V/* parameters/*/V shovels/V federation-links/V",
-      "GET federation-links/V/state/down queues/quorum/V/*/status health/checks/*/vhost/V",
-      "GET health/checks/*/vhost/V/pattern/*", "PUT feature-flags/*/enable", "POST all-configuration",
-      "DELETE connections/username/*"], REFUSED, REFUSED)]
+    (
+        [
+            "GET version auth extensions operator-policies vhost-limits healthchecks/node/* connections/*/sessions",
+            "GET stream/connections stream/consumers stream/publishers health/checks/*/*/with-data",
+            "GET health/checks/certificate-expiration/*/* health/checks/port-listener/*",
+            "GET health/checks/protocol-listener/*",
+            "GET health/checks/below-node-connection-limit health/checks/*/all-vhosts",
+            "GET health/checks/*/all-vhosts/pattern/*",
+        ],
+        OPEN,
+        OPEN,
+    ),
+    (
+        [
+            "GET global-parameters global-parameters/* parameters parameters/* shovels federation-links",
+            "GET federation-links/state/down auth/attempts/* auth/attempts/*/source connections/username/*",
+            "GET nodes/*/memory nodes/*/memory/* nodes/*/memory/ets/* nodes/*/memory/ets/*/relative",
+        ],
+        REFUSED,
+        BY_TAG,
+    ),
+    (
+        [
+            "GET deprecated-features deprecated-features/used auth/hash_password/* config/effective all-configuration",
+            "GET users/without-permissions topic-permissions vhosts/V/topic-permissions user-limits user-limits/*",
+            "GET users/*/topic-permissions operator-policies/V vhost-limits/V stream/connections/V stream/consumers/V",
+            "GET stream/publishers/V stream/publishers/V/* parameters/*/V shovels/V federation-links/V",
+            "GET federation-links/V/state/down queues/quorum/V/*/status health/checks/*/vhost/V",
+            "GET health/checks/*/vhost/V/pattern/*",
+            "PUT feature-flags/*/enable",
+            "POST all-configuration",
+            "DELETE connections/username/*",
+        ],
+        REFUSED,
+        REFUSED,
+    ),
+]
 NO_LEADER = "health/checks/quorum-queues-without-elected-leaders/"
 EXAMPLES = {
     "health/checks/*/*/with-data": "health/checks/metadata-store/initialized/with-data",
     "health/checks/certificate-expiration/*/*": "health/checks/certificate-expiration/1/days",
     "health/checks/protocol-listener/*": "health/checks/protocol-listener/amqp",
-    "health/checks/*/all-vhosts": NO_LEADER + "all-vhosts", "global-parameters/*": "global-parameters/cluster_name",
+    "health/checks/*/all-vhosts": NO_LEADER + "all-vhosts",
+    "global-parameters/*": "global-parameters/cluster_name",
     "health/checks/*/all-vhosts/pattern/*": NO_LEADER + "all-vhosts/pattern/q",
     "health/checks/*/vhost/V": NO_LEADER + "vhost/shop-host",
     "health/checks/*/vhost/V/pattern/*": NO_LEADER + "vhost/shop-host/pattern/q",
-    "queues/quorum/V/*/status": "queues/quorum/%2F/shop-q/status"}
+    "queues/quorum/V/*/status": "queues/quorum/%2F/shop-q/status",
+}
 
 
 def admin_table(ids):
@@ -89,21 +126,42 @@ def admin_table(ids):
     return [
         ("/access /login", OPEN, OPEN, NO_ID),
         ("/topics /groups /queues /queue/list /exchanges /vhosts /policies", FILTERED, FILTERED, NO_ID),
-        ("/overview /digest /limits /connections /channels /history /history/named /half-messages /muted /mute /unmute "
-         "/doctor /events /topic /topic/create /topic/configure /topic/grow /topic/delete /trace "
-         "/group /group/reset-offsets /group/configure /group/delete /group/redrive /queue /queue/history "
-         "/exchange /exchange/route /exchange/declare /exchange/delete /policy/set /policy/delete /vhost/set "
-         "/vhost/delete /definitions/import /definitions/export /definitions/progress /users /user/keys /user/set-tags "
-         "/user/set-key /user/delete-key /permission/set /permission/delete /cluster/add /cluster/promote "
-         "/cluster/remove /cluster/transfer /cluster/upgrade /cluster/accept-loss /backup/index /backup/done "
-         "/restore/begin /restore/records /restore/attach /restore/end", REFUSED, REFUSED, NO_ID),
-        ("/messages", REFUSED, REFUSED,
-         [({"id": ids.message}, 400), ({"id": ids.message, **own}, 200), ({"id": ids.message, "topic": "shop"}, 403),
-          ({"topic": LOCKED}, 404)]),
+        (
+            "/overview /digest /limits /connections /channels /history /history/named /half-messages /muted /mute "
+            "/unmute /doctor /events /topic /topic/create /topic/configure /topic/grow /topic/delete /trace "
+            "/group /group/reset-offsets /group/configure /group/delete /group/redrive /queue /queue/history "
+            "/exchange /exchange/route /exchange/declare /exchange/delete /policy/set /policy/delete /vhost/set "
+            "/vhost/delete /definitions/import /definitions/export /definitions/progress /users /user/keys "
+            "/user/set-tags /user/set-key /user/delete-key /permission/set /permission/delete /cluster/add "
+            "/cluster/promote /cluster/remove /cluster/transfer /cluster/upgrade /cluster/accept-loss /backup/index "
+            "/backup/done /restore/begin /restore/records /restore/attach /restore/end",
+            REFUSED,
+            REFUSED,
+            NO_ID,
+        ),
+        (
+            "/messages",
+            REFUSED,
+            REFUSED,
+            [
+                ({"id": ids.message}, 400),
+                ({"id": ids.message, **own}, 200),
+                ({"id": ids.message, "topic": "shop"}, 403),
+                ({"topic": LOCKED}, 404),
+            ],
+        ),
         ("/message/send", REFUSED, REFUSED, [({"topic": LOCKED, "value": "forged"}, 404)]),
-        ("/outcome", REFUSED, REFUSED,
-         [({**own, **producer}, 200), ({**own, **producer, "topic": "shop"}, 403),
-          ({"topic": "eve", "message-id": ids.message}, 200), ({"topic": "shop", "message-id": ids.message}, 403)]),
+        (
+            "/outcome",
+            REFUSED,
+            REFUSED,
+            [
+                ({**own, **producer}, 200),
+                ({**own, **producer, "topic": "shop"}, 403),
+                ({"topic": "eve", "message-id": ids.message}, 200),
+                ({"topic": "shop", "message-id": ids.message}, 403),
+            ],
+        ),
         ("/half-message/commit /half-message/rollback", REFUSED, REFUSED, [(ids.half, 403)]),
         ("/transactions", REFUSED, REFUSED, NO_ID),
         ("/transaction/abort", REFUSED, REFUSED, [({"name": "shop", "number": 1}, 403)]),
@@ -142,27 +200,56 @@ def management_table(ids):
         ("GET consumers/V", "consumers/%2F", FILTERED, REFUSED, NO_ID),
         ("PUT queues/V/*", "queues/%2F/shop-new", REFUSED, REFUSED, [("PUT " + queue, {}, 400)]),
         ("DELETE queues/V/*", "queues/%2F/shop-q", REFUSED, REFUSED, [("DELETE " + queue, None, 400)]),
-        ("DELETE queues/V/*/contents", "queues/%2F/shop-q/contents", REFUSED, REFUSED,
-         [(f"DELETE {queue}/contents", None, 400)]),
-        ("POST queues/V/*/get", ("queues/%2F/shop-q/get", take()), REFUSED, REFUSED,
-         [(f"POST {queue}/get", take(), 400)]),
-        ("POST exchanges/V/*/publish", ("exchanges/%2F/shop-x/publish", message("k")), REFUSED, REFUSED,
-         [("POST exchanges/%2F/eve-x/publish", message("k", user_id="shop"), 400),
-          ("POST exchanges/%2F//publish", message(ids.reply_queue), 200)]),
+        (
+            "DELETE queues/V/*/contents",
+            "queues/%2F/shop-q/contents",
+            REFUSED,
+            REFUSED,
+            [(f"DELETE {queue}/contents", None, 400)],
+        ),
+        (
+            "POST queues/V/*/get",
+            ("queues/%2F/shop-q/get", take()),
+            REFUSED,
+            REFUSED,
+            [(f"POST {queue}/get", take(), 400)],
+        ),
+        (
+            "POST exchanges/V/*/publish",
+            ("exchanges/%2F/shop-x/publish", message("k")),
+            REFUSED,
+            REFUSED,
+            [
+                ("POST exchanges/%2F/eve-x/publish", message("k", user_id="shop"), 400),
+                ("POST exchanges/%2F//publish", message(ids.reply_queue), 200),
+            ],
+        ),
         ("POST bindings/V/e/*/*/*", "bindings/%2F/e/shop-x/q/shop-q", REFUSED, REFUSED, [("POST " + binding, {}, 400)]),
-        ("DELETE bindings/V/e/*/*/*/*", "bindings/%2F/e/shop-x/q/shop-q/k", REFUSED, REFUSED,
-         [(f"DELETE {binding}/k", None, 400)]),
-        ("PUT policies/V/*", ("policies/shop-host/p", {"pattern": "", "definition": {"max-length": 0}}), REFUSED,
-         REFUSED, NO_ID),
+        (
+            "DELETE bindings/V/e/*/*/*/*",
+            "bindings/%2F/e/shop-x/q/shop-q/k",
+            REFUSED,
+            REFUSED,
+            [(f"DELETE {binding}/k", None, 400)],
+        ),
+        (
+            "PUT policies/V/*",
+            ("policies/shop-host/p", {"pattern": "", "definition": {"max-length": 0}}),
+            REFUSED,
+            REFUSED,
+            NO_ID,
+        ),
         ("PUT users/*", ("users/shop", user), REFUSED, REFUSED, NO_ID),
         ("POST users/bulk-delete", ("users/bulk-delete", {"users": ["shop"]}), REFUSED, REFUSED, NO_ID),
         ("PUT permissions/*/*", ("permissions/shop-host/eve", permission(".*")), REFUSED, REFUSED, NO_ID),
     ]
     # These name nothing but an id.
-    for route, path, denied in (("GET connections/*", f"connections/{connection}", BY_TAG),
-                                ("GET connections/*/channels", f"connections/{connection}/channels", BY_TAG),
-                                ("GET channels/*", f"channels/{channel}", BY_TAG),
-                                ("DELETE connections/*", f"connections/{connection}", REFUSED)):
+    for route, path, denied in (
+        ("GET connections/*", f"connections/{connection}", BY_TAG),
+        ("GET connections/*/channels", f"connections/{connection}/channels", BY_TAG),
+        ("GET channels/*", f"channels/{channel}", BY_TAG),
+        ("DELETE connections/*", f"connections/{connection}", REFUSED),
+    ):
         rows.append((route, path, REFUSED, denied, [(f"{route.split()[0]} {path}", None, 401)]))
     for path in ("queues", "queues/detailed", "exchanges", "bindings", "policies"):
         rows.append(("GET " + path, path, FILTERED, FILTERED, NO_ID))
@@ -182,8 +269,17 @@ def management_table(ids):
 
 @pytest.fixture(scope="module")
 def scene():
-    options = ("--authorization", "true", "--super-users", "User:ANONYMOUS;User:root", "--admin-open-reads", "false",
-               "--sasl-port-offset", "10", *QUICK_PARKING)
+    options = (
+        "--authorization",
+        "true",
+        "--super-users",
+        "User:ANONYMOUS;User:root",
+        "--admin-open-reads",
+        "false",
+        "--sasl-port-offset",
+        "10",
+        *QUICK_PARKING,
+    )
     cluster = ephemeral_cluster("test-every-request", next_offset(), require_binary(), serve_options=options)
     try:
         node = follower(cluster)
@@ -202,14 +298,26 @@ def scene():
 def define(cluster, root):
     """Makes the users, and the things that outlast a connection."""
     tags = {"root": "administrator", "shop": "", "eve": "management"}
-    root("/definitions/import", definitions={
-        "users": [{"name": name, "password": PASSWORD, "tags": tag} for name, tag in tags.items()],
-        "vhosts": [{"name": "shop-host"}], "permissions": [{"user": "shop", "vhost": "shop-host", **permission(".*")}],
-        "policies": [{"name": "p", "vhost": "shop-host", "pattern": "^shop", "definition": {"max-length": 9}}],
-        "queues": [{"name": name, "vhost": "/"} for name in ("shop-q", "shop-idle")],
-        "exchanges": [{"name": name, "vhost": "/", "type": "direct"} for name in ("shop-x", "eve-x")],
-        "bindings": [{"source": "shop-x", "vhost": "/", "destination": "shop-q", "destination_type": "queue",
-                      "routing_key": "k"}]})
+    root(
+        "/definitions/import",
+        definitions={
+            "users": [{"name": name, "password": PASSWORD, "tags": tag} for name, tag in tags.items()],
+            "vhosts": [{"name": "shop-host"}],
+            "permissions": [{"user": "shop", "vhost": "shop-host", **permission(".*")}],
+            "policies": [{"name": "p", "vhost": "shop-host", "pattern": "^shop", "definition": {"max-length": 9}}],
+            "queues": [{"name": name, "vhost": "/"} for name in ("shop-q", "shop-idle")],
+            "exchanges": [{"name": name, "vhost": "/", "type": "direct"} for name in ("shop-x", "eve-x")],
+            "bindings": [
+                {
+                    "source": "shop-x",
+                    "vhost": "/",
+                    "destination": "shop-q",
+                    "destination_type": "queue",
+                    "routing_key": "k",
+                }
+            ],
+        },
+    )
     allow(cluster, "--user", "shop", "--topic", "*", "--operation", "all")
     for kind in ("--topic", "--group"):
         allow(cluster, "--user", "eve", kind, "eve", "--prefix", "--operation", "all")
@@ -234,9 +342,16 @@ def use_amqp(shop, manager):
 
 
 def use_topic(cluster, node, root):
-    producer = confluent_kafka.Producer({
-        "bootstrap.servers": f"127.0.0.1:{node.kafka_port + 10}", "security.protocol": "SASL_PLAINTEXT",
-        "sasl.mechanism": "PLAIN", "sasl.username": "shop", "sasl.password": PASSWORD, "enable.idempotence": True})
+    producer = confluent_kafka.Producer(
+        {
+            "bootstrap.servers": f"127.0.0.1:{node.kafka_port + 10}",
+            "security.protocol": "SASL_PLAINTEXT",
+            "sasl.mechanism": "PLAIN",
+            "sasl.username": "shop",
+            "sasl.password": PASSWORD,
+            "enable.idempotence": True,
+        }
+    )
     producer.produce("shop", b"shop's secret")
     assert producer.flush(SECONDS) == 0
     with remoting.Connection(node.rocketmq_port, credentials=("shop", PASSWORD)) as connection:
@@ -246,8 +361,12 @@ def use_topic(cluster, node, root):
     wait_applied(cluster)
     [first] = root("/messages", topic="shop", partition=0, from_=0, before=1)["messages"]
     assert root.exchange("POST", "/api/v1/backup/begin", json.dumps({"session": 7, "index": 1}))[0] == 200
-    return {"producer": first["producer"]["id"], "message": sent.fields["msgId"], "backup": 7,
-            "half": {"offset": half["offset"], "transactionId": half["transactionId"]}}
+    return {
+        "producer": first["producer"]["id"],
+        "message": sent.fields["msgId"],
+        "backup": 7,
+        "half": {"offset": half["offset"], "transactionId": half["transactionId"]},
+    }
 
 
 def state(scene):
@@ -260,9 +379,13 @@ def state(scene):
     shop.connection.process_data_events()
     backup = root.exchange("POST", "/api/v1/backup/state", json.dumps({"session": scene.ids.backup, "offset": 0}))[0]
     assert (ready, shop.replies, backup) == ([1, 1], [], 200)
-    return (definitions, scene.manager(f"GET queues/%2F/{LOCKED}/bindings"),
-            root("/messages", topic="shop")["messages"], root("/half-messages", state="parked")["messages"],
-            [group["name"] for group in root("/groups")["groups"]])
+    return (
+        definitions,
+        scene.manager(f"GET queues/%2F/{LOCKED}/bindings"),
+        root("/messages", topic="shop")["messages"],
+        root("/half-messages", state="parked")["messages"],
+        [group["name"] for group in root("/groups")["groups"]],
+    )
 
 
 def make_administrator(scene, name):
@@ -286,6 +409,7 @@ def check(outcome, is_refused, status, text, what):
 
 # The admin port
 
+
 def admin_entries(scene):
     return [(path, *columns) for paths, *columns in admin_table(scene.ids) for path in paths.split()]
 
@@ -295,8 +419,9 @@ def ask_admin(api, path, parameters):
         status, _, body = api.exchange("GET", f"/api/v1{path}?{urlencode(parameters)}")
     else:
         kind = "octet-stream" if path in ("/restore/begin", "/restore/records", "/restore/attach") else "json"
-        status, _, body = api.exchange("POST", "/api/v1" + path, json.dumps(parameters),
-                                       **{"Content-Type": "application/" + kind})
+        status, _, body = api.exchange(
+            "POST", "/api/v1" + path, json.dumps(parameters), **{"Content-Type": "application/" + kind}
+        )
     return status, body.decode()
 
 
@@ -350,6 +475,7 @@ def test_the_admin_port_after_a_denial(scene):
 
 
 # The management port
+
 
 def ask_management(api, route, request):
     path, body = request if isinstance(request, tuple) else (request, None if route.startswith(("GET", "DEL")) else {})

@@ -9,14 +9,15 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from pika.exceptions import ProbableAuthenticationError
 
-import remoting
-from amqp_client import Client
-from certificates import make_certificates
-from clusters import follower, kafka_ports, wait_applied
-from commands import holdfast, run, tool
-from grpc_clients import Calls
-from nodes import Node, wait_until
-from wire import NO_ERROR, Connection, create_topic, string
+from holdfast_cluster import remoting
+from holdfast_cluster.certificates import make_certificates
+from holdfast_cluster.nodes import Node
+from holdfast_cluster.testing.amqp_client import Client
+from holdfast_cluster.testing.clusters import follower, kafka_ports, wait_applied
+from holdfast_cluster.testing.commands import holdfast, run, tool
+from holdfast_cluster.testing.grpc_clients import Calls
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, Connection, create_topic, string
 
 FIND_COORDINATOR, DESCRIBE_QUORUM, DESCRIBE_CLUSTER, CLUSTER_INFO, TOPIC_AUTHORIZATION_FAILED = 10, 55, 60, 106, 29
 
@@ -25,10 +26,14 @@ FIND_COORDINATOR, DESCRIBE_QUORUM, DESCRIBE_CLUSTER, CLUSTER_INFO, TOPIC_AUTHORI
 def test_a_client_is_told_only_the_addresses_of_its_listener(new_cluster):
     class Outside(Node):
         def serve_command(self):
-            return [*super().serve_command(), "--listeners", f"""
+            return [
+                *super().serve_command(),
+                "--listeners",
+                f"""
                 kafka:out=0.0.0.0:{self.kafka_port + 10} advertise=out{self.number}:1,
                 kafka:only-{self.number}=127.0.0.1:{self.kafka_port + 20},
-                rocketmq:out=0.0.0.0:{self.rocketmq_port + 10} advertise=192.0.2.{self.number}:2"""]
+                rocketmq:out=0.0.0.0:{self.rocketmq_port + 10} advertise=192.0.2.{self.number}:2""",
+            ]
 
     cluster = new_cluster(node_type=Outside)
     node = follower(cluster)
@@ -41,8 +46,11 @@ def test_a_client_is_told_only_the_addresses_of_its_listener(new_cluster):
         assert inside.metadata()["addresses"] == {one.number: one.bootstrap for one in cluster.nodes}
         assert outside.metadata()["addresses"] == {1: "out1:1", 2: "out2:1", 3: "out3:1"}
         quorum = b"\0\2\x13__cluster_metadata\2" + struct.pack(">i", 0) + b"\0\0\0"
-        for key, version, body in ((FIND_COORDINATOR, 0, string("group")), (DESCRIBE_CLUSTER, 0, b"\0\0\0"),
-                                   (DESCRIBE_QUORUM, 2, quorum)):
+        for key, version, body in (
+            (FIND_COORDINATOR, 0, string("group")),
+            (DESCRIBE_CLUSTER, 0, b"\0\0\0"),
+            (DESCRIBE_QUORUM, 2, quorum),
+        ):
             answer = outside.ask(key, version, body).data
             assert b"out%d" % cluster.leader().number in answer and b"127.0.0.1" not in answer, key
     with remoting.Connection(node.rocketmq_port) as inside, remoting.Connection(node.rocketmq_port + 10) as outside:
@@ -55,8 +63,14 @@ def test_a_client_is_told_only_the_addresses_of_its_listener(new_cluster):
     route = calls.call("QueryRoute", topic={"name": "orders"}, endpoints={"addresses": [{"host": "out", "port": 2}]})
     calls.shutdown()
     assert {one.host for queue in route.message_queues for one in queue.broker.endpoints.addresses} == {"out"}
-    assert {"name": "kafka:out", "protocol": "kafka", "address": f"0.0.0.0:{node.kafka_port + 10}",
-            "advertised": f"out{node.number}:1", "tls": False, "login": False} in node.status()["listeners"]
+    assert {
+        "name": "kafka:out",
+        "protocol": "kafka",
+        "address": f"0.0.0.0:{node.kafka_port + 10}",
+        "advertised": f"out{node.number}:1",
+        "tls": False,
+        "login": False,
+    } in node.status()["listeners"]
 
 
 @pytest.mark.slow
@@ -66,23 +80,38 @@ def test_a_listener_has_its_own_certificate_and_login(new_cluster, scratch):
 
     class Outside(Node):
         def serve_command(self):
-            return [*super().serve_command(), "--listeners", f"""
+            return [
+                *super().serve_command(),
+                "--listeners",
+                f"""
                 kafka:out=127.0.0.1:{self.kafka_port + 10} {tls},
                 kafka:guests=127.0.0.1:{self.kafka_port + 20} {tls} login=false,
                 amqp:out=127.0.0.1:{self.amqp_port + 10} {tls} login=true,
-                rocketmq:out=127.0.0.1:{self.rocketmq_port + 10} {tls}"""]
+                rocketmq:out=127.0.0.1:{self.rocketmq_port + 10} {tls}""",
+            ]
 
-    cluster = new_cluster(node_type=Outside, serve_options=(
-        "--authorization=true", "--super-users=User:ANONYMOUS;User:ann", "--amqp-login=false",
-        "--group-rebalance-delay-ms=0"))
+    cluster = new_cluster(
+        node_type=Outside,
+        serve_options=(
+            "--authorization=true",
+            "--super-users=User:ANONYMOUS;User:ann",
+            "--amqp-login=false",
+            "--group-rebalance-delay-ms=0",
+        ),
+    )
     create_topic(kafka_ports(cluster), "orders", 1)
     tool(cluster, "user", "set", "ann", stdin="password\n")
     holdfast(cluster, "user", "set-key", "ann", "--admin", cluster.admin, given="secret-of-ann\n")
     wait_applied(cluster)
     node, context = follower(cluster), ssl.create_default_context(cafile=scratch / "ca.crt")
-    login = {"bootstrap.servers": f"127.0.0.1:{node.kafka_port + 10}", "security.protocol": "SASL_SSL",
-             "ssl.ca.location": str(scratch / "ca.crt"), "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "ann",
-             "sasl.password": "password"}
+    login = {
+        "bootstrap.servers": f"127.0.0.1:{node.kafka_port + 10}",
+        "security.protocol": "SASL_SSL",
+        "ssl.ca.location": str(scratch / "ca.crt"),
+        "sasl.mechanism": "SCRAM-SHA-512",
+        "sasl.username": "ann",
+        "sasl.password": "password",
+    }
     producer, consumer = Producer(login), Consumer({**login, "group.id": "g", "auto.offset.reset": "earliest"})
     producer.produce("orders", b"one")
     assert producer.flush(30) == 0
@@ -105,15 +134,26 @@ def test_a_listener_has_its_own_certificate_and_login(new_cluster, scratch):
             assert connection.send("orders", b"three").code == code
 
 
-@pytest.mark.parametrize("listeners, problem", [
-    ("out=a:1", "expected PROTOCOL:NAME=HOST:PORT"), ("=", "expected"), ("mqtt:out=a:1", "kafka, amqp, rocketmq"),
-    ("kafka:O:t=a:1", "a-z"), ("kafka:out=0.0.0.0:1", "set advertise="), ("amqp:a=a:1,amqp:a=a:2", "given twice"),
-    ("rocketmq:out=0.0.0.0:1", "set advertise="), ("rocketmq:out=a:65000", "no port 65000"),
-    ("amqp:a=a:1 login=true login=false", "given twice"), ("amqp:a=a:1 tls", "not OPTION=VALUE"),
-    ("amqp:a=a:1 login=yes", "neither true nor false"), ("amqp:a=a:1 client-ca=c", "needs tls=true"),
-    ("amqp:a=a:1 tls=true", "tls-certificate"), ("amqp:a=a:1 tls=true key=k", "both certificate and key"),
-    pytest.param(",".join(f"amqp:{number}=a:1" for number in range(33)), "more than 32", id="many"),
-])
+@pytest.mark.parametrize(
+    "listeners, problem",
+    [
+        ("out=a:1", "expected PROTOCOL:NAME=HOST:PORT"),
+        ("=", "expected"),
+        ("mqtt:out=a:1", "kafka, amqp, rocketmq"),
+        ("kafka:O:t=a:1", "a-z"),
+        ("kafka:out=0.0.0.0:1", "set advertise="),
+        ("amqp:a=a:1,amqp:a=a:2", "given twice"),
+        ("rocketmq:out=0.0.0.0:1", "set advertise="),
+        ("rocketmq:out=a:65000", "no port 65000"),
+        ("amqp:a=a:1 login=true login=false", "given twice"),
+        ("amqp:a=a:1 tls", "not OPTION=VALUE"),
+        ("amqp:a=a:1 login=yes", "neither true nor false"),
+        ("amqp:a=a:1 client-ca=c", "needs tls=true"),
+        ("amqp:a=a:1 tls=true", "tls-certificate"),
+        ("amqp:a=a:1 tls=true key=k", "both certificate and key"),
+        pytest.param(",".join(f"amqp:{number}=a:1" for number in range(33)), "more than 32", id="many"),
+    ],
+)
 def test_a_wrong_listener_is_explained(listeners, problem):
     code, _, errors = run("serve", "--data=none", "--node-id=1", "--peers=1=a:1", "--listeners", listeners)
     assert code == 2 and problem in errors

@@ -3,28 +3,47 @@
 import confluent_kafka.admin
 import pika
 import pytest
-from test_renewal import load
 
-import remoting
-from api_client import Api
-from clusters import delete_checked, follower, metric
-from commands import allow, tool
-from keys import admin_token
-from management import Management, permission
-from nodes import ephemeral_cluster, require_binary, wait_until
-from port_blocks import next_offset
+from holdfast_cluster import remoting
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.management import Management, permission
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.background import load
+from holdfast_cluster.testing.clusters import delete_checked, follower, metric
+from holdfast_cluster.testing.commands import allow, tool
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
 
 pytestmark = [pytest.mark.slow(seconds=15), pytest.mark.xdist_group("logins")]
 PASSWORD = "top-secret"
-OPEN_TO_USERS = {"/access", "/login", "/topics", "/groups", "/queues", "/queue/list", "/exchanges", "/vhosts",
-                 "/policies"}
+OPEN_TO_USERS = {
+    "/access",
+    "/login",
+    "/topics",
+    "/groups",
+    "/queues",
+    "/queue/list",
+    "/exchanges",
+    "/vhosts",
+    "/policies",
+}
 
 
 @pytest.fixture(scope="module")
 def cluster():
     """Root may do everything, and nobody nothing. Ann has access rules, and bob a permission, for their own names."""
-    options = ("--authorization", "true", "--super-users", "User:ANONYMOUS;User:root", "--admin-open-reads", "false",
-               "--sasl-port-offset", "10")
+    options = (
+        "--authorization",
+        "true",
+        "--super-users",
+        "User:ANONYMOUS;User:root",
+        "--admin-open-reads",
+        "false",
+        "--sasl-port-offset",
+        "10",
+    )
     cluster = ephemeral_cluster("test-logins", next_offset(), require_binary(), serve_options=options)
     try:
         for name in ("root", "nobody", "ann", "bob"):
@@ -77,9 +96,15 @@ def test_each_port_logs_refusals_and_changes_but_no_secrets(cluster):
     root = login(node, "root")
     expect_line(cluster, "change requested", "ANONYMOUS", "add access rule", "topic 'ann' as a prefix", "User:ann")
     expect_line(cluster, "change requested", "ANONYMOUS", "set password", "user 'bob'")
-    kafka = confluent_kafka.admin.AdminClient({
-        "bootstrap.servers": f"127.0.0.1:{node.kafka_port + 10}", "security.protocol": "SASL_PLAINTEXT",
-        "sasl.mechanism": "SCRAM-SHA-256", "sasl.username": "ann", "sasl.password": PASSWORD})
+    kafka = confluent_kafka.admin.AdminClient(
+        {
+            "bootstrap.servers": f"127.0.0.1:{node.kafka_port + 10}",
+            "security.protocol": "SASL_PLAINTEXT",
+            "sasl.mechanism": "SCRAM-SHA-256",
+            "sasl.username": "ann",
+            "sasl.password": PASSWORD,
+        }
+    )
     answers = kafka.create_topics([confluent_kafka.admin.NewTopic(name, 1) for name in ("private", "ann-new")])
     assert "User:ann lacks the right 'create' on topic 'private'" in str(answers["private"].exception(30))
     expect_line(cluster, "change requested", "ann", "create topic", "'ann-new'")
@@ -133,9 +158,17 @@ def test_every_route_refuses_a_user_without_rights(cluster):
 
 
 def test_a_user_sees_only_its_own_names_on_every_node(cluster):
-    reads = [("/topics", {}), ("/queues", {"search": "-q"}), ("/queue/list", {}), ("/exchanges", {}), ("/groups", {}),
-             ("/topics", {"search": "a"}), ("/group", {"name": "ann"}), ("/exchange", {"name": "ann-x"}),
-             ("/exchange/route", {"name": "ann-x"})]
+    reads = [
+        ("/topics", {}),
+        ("/queues", {"search": "-q"}),
+        ("/queue/list", {}),
+        ("/exchanges", {}),
+        ("/groups", {}),
+        ("/topics", {"search": "a"}),
+        ("/group", {"name": "ann"}),
+        ("/exchange", {"name": "ann-x"}),
+        ("/exchange/route", {"name": "ann-x"}),
+    ]
     for node in (cluster.leader(), follower(cluster)):
         root, ann = login(node, "root"), login(node, "ann")
         for path, query in reads:
@@ -158,8 +191,13 @@ def test_a_page_of_queues_skips_many_hidden_ones(cluster):
     names = [f"b-{number}" for number in range(250)] + ["bob-1", "bob-2"]
     root, reader = login(cluster.leader(), "root"), login(follower(cluster), "reader")
     root("/access")
-    root("/definitions/import", definitions={"queues": [{"name": name, "vhost": "/"} for name in names],
-                                             "users": [{"name": "reader", "password": PASSWORD, "tags": ""}]})
+    root(
+        "/definitions/import",
+        definitions={
+            "queues": [{"name": name, "vhost": "/"} for name in names],
+            "users": [{"name": "reader", "password": PASSWORD, "tags": ""}],
+        },
+    )
     allow(cluster, "--user", "reader", "--topic", "bob", "--prefix", "--operation", "describe")
     settle(cluster)
     page = Api(reader.node, reader("/login")["session"])("/queue/list", limit=1)
@@ -170,8 +208,11 @@ def test_a_user_cannot_reach_beyond_its_rights(cluster):
     node = follower(cluster)
     for user in ("ann", "bob"):
         api, queue = login(node, user), user + "-own"
-        for arguments in ({"x-dead-letter-exchange": "private-x"}, {"x-dlq-source": "private-q"},
-                          {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "private-q"}):
+        for arguments in (
+            {"x-dead-letter-exchange": "private-x"},
+            {"x-dlq-source": "private-q"},
+            {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "private-q"},
+        ):
             api("/queue/declare", 403, name=queue, arguments=arguments)
         api("/exchange/declare", 403, name=queue, type="fanout", arguments={"alternate-exchange": "private-x"})
         api("/queue/declare", name=queue)
@@ -218,8 +259,9 @@ def test_without_authorization_only_a_tag_makes_an_administrator(new_cluster):
     assert "tag 'administrator'" in eve("/user/set-tags", 403, name="eve", tags=["administrator"])["error"]
     assert eve.exchange("POST", "/api/v1/definitions/import", **{"Content-Length": "200000"})[0] == 413
     Api(eve.node, admin_token(cluster))("/user/set-tags", name="eve", tags=["administrator"])
-    assert eve.exchange("POST", "/api/v1/definitions/import", '{"definitions": {"queues": []}}' + " " * 200_000)[0] \
-        == 200
+    assert (
+        eve.exchange("POST", "/api/v1/definitions/import", '{"definitions": {"queues": []}}' + " " * 200_000)[0] == 200
+    )
     assert metric(eve.node, 'holdfast_audit_events_total{kind="refusedRight"}') == 1
 
 
@@ -264,8 +306,12 @@ def test_no_client_sets_the_password_of_an_administrator_who_is_being_created(ne
     def thief():
         client = admin.AdminClient({"bootstrap.servers": cluster.bootstrap})
         kind = admin.ScramCredentialInfo(admin.ScramMechanism.SCRAM_SHA_256, 4096)
-        return lambda: [answer.exception(30) for answer in client.alter_user_scram_credentials(
-            [admin.UserScramCredentialUpsertion(name, kind, b"stolen")]).values()]
+        return lambda: [
+            answer.exception(30)
+            for answer in client.alter_user_scram_credentials(
+                [admin.UserScramCredentialUpsertion(name, kind, b"stolen")]
+            ).values()
+        ]
 
     with load(*(thief() for _ in range(8))) as progress:
         for number in range(8):

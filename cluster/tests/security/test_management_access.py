@@ -8,14 +8,15 @@ import pika
 import pytest
 import requests
 
-from amqp_client import SECONDS, Client
-from api_client import Api
-from certificates import make_certificates
-from clusters import follower, metric
-from commands import allow, holdfast, run, tool
-from keys import admin_token
-from management import Management, message, permission, take
-from nodes import Node, wait_until
+from holdfast_cluster.certificates import make_certificates
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.management import Management, message, permission, take
+from holdfast_cluster.nodes import Node
+from holdfast_cluster.testing.amqp_client import SECONDS, Client
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import follower, metric
+from holdfast_cluster.testing.commands import allow, holdfast, run, tool
+from holdfast_cluster.waiting import wait_until
 
 POLICY = {"pattern": "^none$", "definition": {"max-length": 0}}
 
@@ -39,11 +40,25 @@ def status_of(connection):
 
 def test_a_guest_is_local_and_no_administrator(cluster, scratch):
     api = Management(follower(cluster).management_port)
-    for headers in ({"Authorization": ""}, {"Authorization": "Basic *"}, {"Host": "evil.example"}, {"Via": "proxy"},
-                    {"Origin": "http://evil.example"}, {"Origin": "null"}):
+    for headers in (
+        {"Authorization": ""},
+        {"Authorization": "Basic *"},
+        {"Host": "evil.example"},
+        {"Via": "proxy"},
+        {"Origin": "http://evil.example"},
+        {"Origin": "null"},
+    ):
         api("GET queues", status=401, **headers)
-    for line in ("GET users", "GET definitions", "POST definitions", "PUT users/u", "PUT vhosts/v", "DELETE vhosts/v",
-                 "PUT permissions/%2F/u", "DELETE connections/c"):
+    for line in (
+        "GET users",
+        "GET definitions",
+        "POST definitions",
+        "PUT users/u",
+        "PUT vhosts/v",
+        "DELETE vhosts/v",
+        "PUT permissions/%2F/u",
+        "DELETE connections/c",
+    ):
         assert "management-guest-tags" in api(line, status=401)["reason"]
     code, _, error = run("serve", "--data", scratch, "--node-id=1", "--peers=1=a:1", "--management-listen=0.0.0.0:1")
     assert code != 0 and "not on loopback" in error
@@ -79,9 +94,19 @@ def test_no_message_is_removed_by_surprise(cluster, amqp):
 @pytest.mark.slow
 def test_logins_tags_and_rights(new_cluster, scratch):
     make_certificates(scratch)
-    cluster = new_cluster(node_type=HTTPSNode, serve_options=(
-        "--authorization", "true", "--super-users", "User:ANONYMOUS",
-        "--tls-certificate", str(scratch / "server.crt"), "--tls-key", str(scratch / "server.key")))
+    cluster = new_cluster(
+        node_type=HTTPSNode,
+        serve_options=(
+            "--authorization",
+            "true",
+            "--super-users",
+            "User:ANONYMOUS",
+            "--tls-certificate",
+            str(scratch / "server.crt"),
+            "--tls-key",
+            str(scratch / "server.key"),
+        ),
+    )
     node = follower(cluster)
     tool(cluster, "user", "set", "root", stdin="secret\n")
     holdfast(cluster, "user", "set-tags", "root", "administrator", "--admin", node.admin)
@@ -97,14 +122,24 @@ def test_logins_tags_and_rights(new_cluster, scratch):
     for stranger in (nobody, Management(root.port), Management(root.port, "root", "guess")):
         assert status_of(send(stranger, "POST /api/definitions", "Content-Length: 1000000\r\n\r\n")) == 401
         stranger("GET overview", status=401)
-    assert requests.get(f"https://localhost:{root.port + 10}/api/whoami", auth=("root", "secret"), timeout=SECONDS,
-                        verify=scratch / "ca.crt").json() == root("GET whoami", Host="any.name")
+    assert requests.get(
+        f"https://localhost:{root.port + 10}/api/whoami",
+        auth=("root", "secret"),
+        timeout=SECONDS,
+        verify=scratch / "ca.crt",
+    ).json() == root("GET whoami", Host="any.name")
     for line, body, allowed in (
-            ("GET nodes", None, [monitor]), ("PUT policies/v/p", POLICY, []), ("PUT policies/%2F/p", POLICY, []),
-            ("PUT queues/v/own", {}, [plain, maker, monitor]), ("GET users", None, []), ("GET queues/%2F", None, []),
-            ("PUT queues/v/own2", {"arguments": {"x-dead-letter-exchange": "amq.topic"}}, []),
-            ("POST queues/v/secret/get", take(), []), ("DELETE queues/v/secret/contents", None, []),
-            ("POST bindings/v/e/amq.topic/q/own", {}, [])):
+        ("GET nodes", None, [monitor]),
+        ("PUT policies/v/p", POLICY, []),
+        ("PUT policies/%2F/p", POLICY, []),
+        ("PUT queues/v/own", {}, [plain, maker, monitor]),
+        ("GET users", None, []),
+        ("GET queues/%2F", None, []),
+        ("PUT queues/v/own2", {"arguments": {"x-dead-letter-exchange": "amq.topic"}}, []),
+        ("POST queues/v/secret/get", take(), []),
+        ("DELETE queues/v/secret/contents", None, []),
+        ("POST bindings/v/e/amq.topic/q/own", {}, []),
+    ):
         for user in (plain, maker, monitor):
             user(line, body, None if user in allowed else 401)
     assert "ACCESS_REFUSED" in plain("POST exchanges/v//publish", message("secret"), 400)["reason"]
@@ -167,22 +202,42 @@ def test_a_flood_of_refusals_neither_fills_the_log_nor_hides_a_deletion(cluster,
 def test_garbage_is_refused(cluster, amqp):
     api, name = Management(follower(cluster).management_port), amqp.queue()
     chunked = "Transfer-Encoding: chunked\r\n"
-    for rest, status in (("Content-Length: 999999\r\n\r\n", 413), (chunked + "Content-Length: 2\r\n\r\n{}", 413),
-                         (chunked + "\r\n7fffffffffffffff\r\n", 413), (chunked + "\r\n-1\r\n", 400),
-                         (chunked + "\r\n" + "f" * 2000, 400), (chunked + "\r\n1\r\n{}\r\n", 400), ("x" * 9000, 431)):
+    for rest, status in (
+        ("Content-Length: 999999\r\n\r\n", 413),
+        (chunked + "Content-Length: 2\r\n\r\n{}", 413),
+        (chunked + "\r\n7fffffffffffffff\r\n", 413),
+        (chunked + "\r\n-1\r\n", 400),
+        (chunked + "\r\n" + "f" * 2000, 400),
+        (chunked + "\r\n1\r\n{}\r\n", 400),
+        ("x" * 9000, 431),
+    ):
         assert status_of(send(api, f"PUT /api/queues/%2F/{name}", rest)) == status, rest
-    for line, status in (("PEER /api/rows", 405), ("GET /api/rows", 404), ("GET /api/", 404), ("GET /api/%ff", 400),
-                         ("GET /api/queues/%2F/" + "n" * 256, 400), ("GET /api/queues?page=9" + "9" * 18, 400),
-                         ("GET /api/queues?page=1&use_regex=true&name=(", 400), ("HEAD /api/queues", 200),
-                         ("GET /api/queues?page=1&use_regex=true&name=(.*)*(.*)*(?!)", 400),
-                         ("GET /api/queues?sort=.&columns=.,,", 200), ("GET /api/channels/%20", 404)):
+    for line, status in (
+        ("PEER /api/rows", 405),
+        ("GET /api/rows", 404),
+        ("GET /api/", 404),
+        ("GET /api/%ff", 400),
+        ("GET /api/queues/%2F/" + "n" * 256, 400),
+        ("GET /api/queues?page=9" + "9" * 18, 400),
+        ("GET /api/queues?page=1&use_regex=true&name=(", 400),
+        ("HEAD /api/queues", 200),
+        ("GET /api/queues?page=1&use_regex=true&name=(.*)*(.*)*(?!)", 400),
+        ("GET /api/queues?sort=.&columns=.,,", 200),
+        ("GET /api/channels/%20", 404),
+    ):
         assert status_of(send(api, line)) == status, line
     publish = "POST exchanges/%2F//publish"
     for line in (f"PUT queues/%2F/{name}", "PUT policies/%2F/p", f"POST queues/%2F/{name}/get", publish):
         for body in ("{", "[]", b"\xff", "[" * 5000, json.dumps({"a": [0] * 20_000}), {"arguments": 1, "count": -1}):
             assert api(line, body, 400)["error"] == "bad_request"
-    for properties in ({"priority": 256}, {"timestamp": -1}, {"type": "t" * 256}, {"expiration": "soon"},
-                       {"headers": {"h" * 256: 1}}, {"headers": {"h": "v" * 200_000}}):
+    for properties in (
+        {"priority": 256},
+        {"timestamp": -1},
+        {"type": "t" * 256},
+        {"expiration": "soon"},
+        {"headers": {"h" * 256: 1}},
+        {"headers": {"h": "v" * 200_000}},
+    ):
         api(publish, message(name, **properties), 400)
     assert amqp.ready(name) == 0
 

@@ -9,22 +9,22 @@ import signal
 import socket
 import ssl
 import tempfile
-import threading
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing
 from pathlib import Path
 
 import pika
 import pytest
-from test_trust import REFUSAL, WELCOME, ask, call, hello, proof
 
-from certificates import SSL, TLSNode, openssl
-from clusters import kafka_ports, leader_and_followers, metric
-from commands import run
-from keys import key_file
-from nodes import Node, wait_until
-from spools import Spool
-from wire import NO_ERROR, Connection, batch, create_topic
+from holdfast_cluster.certificates import SSL, TLSNode, openssl
+from holdfast_cluster.keys import key_file
+from holdfast_cluster.nodes import Node
+from holdfast_cluster.spools import Spool
+from holdfast_cluster.testing.background import load
+from holdfast_cluster.testing.clusters import kafka_ports, leader_and_followers, metric
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.testing.peer_wire import REFUSAL, WELCOME, ask, call, hello, proof
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, Connection, batch, create_topic
 
 pytestmark = pytest.mark.slow
 SIGNER = """[ca]
@@ -47,18 +47,61 @@ def authority(folder):
     folder.mkdir()
     (folder / "signer").write_text(SIGNER)
     (folder / "index").touch()
-    openssl(folder, "req", "-x509", "-newkey", "ed25519", "-nodes", "-keyout", "ca.key", "-out", "ca.crt",
-            "-subj", f"/CN={folder.name}", "-days", "36500")
+    openssl(
+        folder,
+        "req",
+        "-x509",
+        "-newkey",
+        "ed25519",
+        "-nodes",
+        "-keyout",
+        "ca.key",
+        "-out",
+        "ca.crt",
+        "-subj",
+        f"/CN={folder.name}",
+        "-days",
+        "36500",
+    )
     for number in (1, 2, 3):
         issue(folder, number, "-days", "90")
     return folder
 
 
 def issue(folder, number, *validity):
-    openssl(folder, "req", "-new", "-newkey", "ed25519", "-nodes", "-keyout", f"{number}.key", "-out", "request",
-            "-subj", f"/CN=node-{number}", "-addext", "subjectAltName=IP:127.0.0.1")
-    openssl(folder, "ca", "-config", "signer", "-batch", "-notext", "-cert", "ca.crt", "-keyfile", "ca.key",
-            "-in", "request", "-out", f"{number}.crt", *validity)
+    openssl(
+        folder,
+        "req",
+        "-new",
+        "-newkey",
+        "ed25519",
+        "-nodes",
+        "-keyout",
+        f"{number}.key",
+        "-out",
+        "request",
+        "-subj",
+        f"/CN=node-{number}",
+        "-addext",
+        "subjectAltName=IP:127.0.0.1",
+    )
+    openssl(
+        folder,
+        "ca",
+        "-config",
+        "signer",
+        "-batch",
+        "-notext",
+        "-cert",
+        "ca.crt",
+        "-keyfile",
+        "ca.key",
+        "-in",
+        "request",
+        "-out",
+        f"{number}.crt",
+        *validity,
+    )
 
 
 def publish(mount, issuer, *trusted):
@@ -85,11 +128,20 @@ def secure_node(mount):
     class SecureNode(TLSNode):
         def serve_command(self):
             files = {"certificate": f"{self.number}.crt", "key": f"{self.number}.key"}
-            return [*super().serve_command(), f"--ssl-port-offset={SSL}", "--admin-tls=true", "--election-ms=2000",
-                    f"--management-tls-listen={self.host}:{self.management_port + 10}",
-                    "--plain-listener=true", "--amqp-login=false", "--rocketmq-login=false", "--admin-open-reads=true",
-                    f"--tls-client-ca={mount}/ca.crt", f"--peer-tls-ca={mount}/ca.crt",
-                    *(f"--{port}tls-{name}={mount}/{file}" for port in ("", "peer-") for name, file in files.items())]
+            return [
+                *super().serve_command(),
+                f"--ssl-port-offset={SSL}",
+                "--admin-tls=true",
+                "--election-ms=2000",
+                f"--management-tls-listen={self.host}:{self.management_port + 10}",
+                "--plain-listener=true",
+                "--amqp-login=false",
+                "--rocketmq-login=false",
+                "--admin-open-reads=true",
+                f"--tls-client-ca={mount}/ca.crt",
+                f"--peer-tls-ca={mount}/ca.crt",
+                *(f"--{port}tls-{name}={mount}/{file}" for port in ("", "peer-") for name, file in files.items()),
+            ]
 
         def get(self, path, seconds=30):
             try:
@@ -119,8 +171,15 @@ def kafka(node, context):
 def issuers(node, context):
     """Issuers of the certificates on all ports."""
     names = set()
-    for port in (node.kafka_port + SSL, node.tls_port, node.rocketmq_tls_port, node.rocketmq_port, node.admin_port,
-                 node.management_port + 10, node.peer_port):
+    for port in (
+        node.kafka_port + SSL,
+        node.tls_port,
+        node.rocketmq_tls_port,
+        node.rocketmq_port,
+        node.admin_port,
+        node.management_port + 10,
+        node.peer_port,
+    ):
         with context.wrap_socket(socket.create_connection((node.host, port), 30), server_hostname=node.host) as link:
             names.add(link.getpeercert()["issuer"][0][0][1])
     return names
@@ -133,31 +192,6 @@ def greet(node, context, key):
     return link, ask(link, proof(key, first + ask(link, first)))[4]
 
 
-@contextmanager
-def load(*requests):
-    """Repeats each request on a thread, without retries. Yields a function that waits until each has run again."""
-    stop, counts = threading.Event(), [0] * len(requests)
-
-    def repeat(index):
-        while not stop.is_set():
-            requests[index]()
-            counts[index] += 1
-
-    def progress():
-        before = list(counts)
-        wait_until(lambda: any(job.result() for job in jobs if job.done())
-                   or all(now > then + 1 for now, then in zip(counts, before)), 60, "more requests")
-
-    with ThreadPoolExecutor(len(requests)) as pool:
-        jobs = [pool.submit(repeat, index) for index in range(len(requests))]
-        try:
-            yield progress
-        finally:
-            stop.set()
-        for job in jobs:
-            job.result()
-
-
 def test_certificates_authority_and_key_change_under_load_without_a_failed_request(new_cluster, scratch):
     old, new, mount = authority(scratch / "old"), authority(scratch / "new"), scratch / "mount"
     publish(mount, old, old)
@@ -167,8 +201,9 @@ def test_certificates_authority_and_key_change_under_load_without_a_failed_reque
     context, key = client(old, old, new), key_file(cluster).read_bytes()
     old_key, new_key, message = key, os.urandom(32), {"topic": "load", "value": "x"}
     lasting = kafka(leader, context)
-    channel = pika.BlockingConnection(pika.ConnectionParameters(
-        follower.host, follower.tls_port, ssl_options=pika.SSLOptions(context))).channel()
+    channel = pika.BlockingConnection(
+        pika.ConnectionParameters(follower.host, follower.tls_port, ssl_options=pika.SSLOptions(context))
+    ).channel()
     channel.queue_declare("jobs", durable=True)
     channel.confirm_delivery()
     issue(new, 99, "-days", "1")
@@ -191,8 +226,11 @@ def test_certificates_authority_and_key_change_under_load_without_a_failed_reque
         wanted = [node.log.read_text().count("files reloaded") + 7 for node in nodes]
         progress()
         publish(mount, *files)
-        wait_until(lambda: all(node.log.read_text().count("files reloaded") >= count
-                               for node, count in zip(nodes, wanted)), 30, "seven ports of each node")
+        wait_until(
+            lambda: all(node.log.read_text().count("files reloaded") >= count for node, count in zip(nodes, wanted)),
+            30,
+            "seven ports of each node",
+        )
 
     def change_key(step):
         for node in nodes:
@@ -227,31 +265,56 @@ def test_certificates_authority_and_key_change_under_load_without_a_failed_reque
     assert follower.stop() == 0
     follower.start()
     cluster.wait_ready(60)
-    code, _, errors = run("backup", "--to", scratch / "backup", "--admin", f"https://{follower.admin}",
-                          "--tls-ca", new / "ca.crt", "--key-file", leader.data / "cluster.key")
+    code, _, errors = run(
+        "backup",
+        "--to",
+        scratch / "backup",
+        "--admin",
+        f"https://{follower.admin}",
+        "--tls-ca",
+        new / "ca.crt",
+        "--key-file",
+        leader.data / "cluster.key",
+    )
     assert code == 0, errors
-    code, _, errors = run("restore-topic", "load", "--as", "copy", "--from", scratch / "backup", "--admin",
-                          f"https://{follower.admin}", "--tls-ca", new / "ca.crt",
-                          "--key-file", leader.data / "cluster.key")
+    code, _, errors = run(
+        "restore-topic",
+        "load",
+        "--as",
+        "copy",
+        "--from",
+        scratch / "backup",
+        "--admin",
+        f"https://{follower.admin}",
+        "--tls-ca",
+        new / "ca.crt",
+        "--key-file",
+        leader.data / "cluster.key",
+    )
     assert code == 0, errors
 
 
 def test_bad_files_keep_the_old_ones_and_expiry_is_reported(new_cluster, scratch):
     own, other = authority(scratch / "own"), authority(scratch / "other")
-    node, = new_cluster(nodes=1, node_type=secure_node(own)).nodes
+    (node,) = new_cluster(nodes=1, node_type=secure_node(own)).nodes
     context, good = client(own, own), (own / "1.crt").read_bytes()
 
     def expect(colour, words):
         node.signal(signal.SIGHUP)
-        wait_until(lambda: (seen := json.loads(node.get("/api/v1/overview")[1]))["health"] == colour
-                   and words in str(seen), 30, words)
+        wait_until(
+            lambda: (seen := json.loads(node.get("/api/v1/overview")[1]))["health"] == colour and words in str(seen),
+            30,
+            words,
+        )
 
     assert 89 < metric(node, 'holdfast_certificate_expiry_seconds{setting="tls-certificate"}') / 86400 <= 90
     keys = node.status()["keys"]
-    for file, content, words in ((own / "1.crt", good[:200], "no usable certificate"),
-                                 (own / "1.key", (own / "2.key").read_bytes(), "is not the key of"),
-                                 (own / "ca.crt", (other / "ca.crt").read_bytes(), "lacks a valid authority"),
-                                 (node.data / "cluster.key", os.urandom(32), "would cut the node off")):
+    for file, content, words in (
+        (own / "1.crt", good[:200], "no usable certificate"),
+        (own / "1.key", (own / "2.key").read_bytes(), "is not the key of"),
+        (own / "ca.crt", (other / "ca.crt").read_bytes(), "lacks a valid authority"),
+        (node.data / "cluster.key", os.urandom(32), "would cut the node off"),
+    ):
         before = file.read_bytes()
         file.write_bytes(content)
         expect("yellow", words)
@@ -284,10 +347,14 @@ def test_an_expired_certificate_of_an_http_port_leaves_the_node_ready(new_cluste
 
     class ManagedNode(Node):
         def serve_command(self):
-            return [*super().serve_command(), f"--management-tls-listen={self.host}:{self.management_port + 10}",
-                    f"--tls-certificate={own}/1.crt", f"--tls-key={own}/1.key"]
+            return [
+                *super().serve_command(),
+                f"--management-tls-listen={self.host}:{self.management_port + 10}",
+                f"--tls-certificate={own}/1.crt",
+                f"--tls-key={own}/1.key",
+            ]
 
-    node, = new_cluster(nodes=1, node_type=ManagedNode).nodes
+    (node,) = new_cluster(nodes=1, node_type=ManagedNode).nodes
     assert node.ready() and metric(node, "holdfast_certificates_invalid") == 1
 
 

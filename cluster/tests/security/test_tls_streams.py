@@ -8,8 +8,8 @@ import ssl
 
 import pytest
 
-from certificates import SSL, make_certificates, secure_options
-from wire import NO_ERROR, PRODUCE, Connection, batch, create_topic, produce_body, read_produce
+from holdfast_cluster.certificates import SSL, make_certificates, secure_options
+from holdfast_cluster.wire import NO_ERROR, PRODUCE, Connection, batch, create_topic, produce_body, read_produce
 
 
 @pytest.fixture(scope="module")
@@ -21,7 +21,7 @@ def options(tmp_path_factory):
 
 @pytest.fixture
 def node(new_cluster, options):
-    node, = new_cluster(nodes=1, serve_options=options).nodes
+    (node,) = new_cluster(nodes=1, serve_options=options).nodes
     create_topic([node.kafka_port], "t", 1)
     return node
 

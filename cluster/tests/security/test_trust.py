@@ -1,6 +1,5 @@
 """The cluster key: strangers at the peer port and at the admin port, key files, and TLS between nodes."""
 
-import hmac
 import http.client
 import json
 import os
@@ -12,48 +11,16 @@ from contextlib import ExitStack
 
 import pytest
 
-from certificates import encrypted_node, make_node_certificates
-from clusters import kafka_ports, neighbour
-from commands import run
-from keys import admin_token, key_file
-from nodes import wait_until
-from wire import NO_ERROR, Connection, batch, create_topic, produce_to_leader
+from holdfast_cluster.certificates import encrypted_node, make_node_certificates
+from holdfast_cluster.keys import admin_token, key_file
+from holdfast_cluster.testing.clusters import kafka_ports, neighbour
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.testing.peer_wire import CHALLENGE, HELLO, REFUSAL, WELCOME, ask, call, frame, hello, proof
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import NO_ERROR, Connection, batch, create_topic, produce_to_leader
 
-HELLO, WELCOME, REFUSAL, CHALLENGE, PROOF = range(1, 6)
 # A heartbeat of a later term, which would depose the leader
 HEARTBEAT = struct.pack(">BI5Q", 7, 0, 1 << 20, 0, 0, 0, 0)
-
-
-def frame(kind, body):
-    return b"HFPL" + struct.pack(">BH", kind, 12) + body
-
-
-def ask(link, sent=None):
-    """Sends a frame, and returns the next frame of the other side; empty if it closes the connection."""
-    def exactly(count):
-        received = b""
-        while len(received) < count and (part := link.recv(count - len(received))):
-            received += part
-        return received
-
-    try:
-        if sent:
-            link.sendall(struct.pack(">I", len(sent)) + sent)
-        return exactly(int.from_bytes(exactly(4), "big"))
-    except (ConnectionError, ssl.SSLError):
-        return b""
-
-
-def call(node, source="127.0.0.1"):
-    return socket.create_connection((node.host, node.peer_port), 20, (source, 0))
-
-
-def hello(cluster_id, sender, receiver):
-    return frame(HELLO, uuid.UUID(cluster_id).bytes + struct.pack(">BII", 0, sender, receiver) + bytes(32))
-
-
-def proof(key, transcript):
-    return frame(PROOF, hmac.digest(key, b"holdfast peer that connects\0" + transcript, "sha256"))
 
 
 def request(node, method, path, body=None, **headers):
@@ -138,9 +105,14 @@ def test_commands_find_their_token_and_reads_can_be_closed(new_cluster, scratch)
     def elsewhere(*words):
         return run(*words, "--admin", node.admin, CLUSTER_ROOT=str(scratch))
 
-    for flags, words in (((), "--key-file or --token-file"), (("--key-file", scratch / "wrong"), "not made with"),
-                         (("--token-file", scratch / "read"), "may only read"), (("--token-file", key), "token file"),
-                         (("--token-file", scratch / "admin"), "not a member"), (("--key-file", key), "not a member")):
+    for flags, words in (
+        ((), "--key-file or --token-file"),
+        (("--key-file", scratch / "wrong"), "not made with"),
+        (("--token-file", scratch / "read"), "may only read"),
+        (("--token-file", key), "token file"),
+        (("--token-file", scratch / "admin"), "not a member"),
+        (("--key-file", key), "not a member"),
+    ):
         code, _, errors = elsewhere("cluster", "remove", "--node", 9, *flags)
         assert code == 1 and words in errors, errors
     assert node.get("/metrics", Authorization="")[0] == 401 and "needs a token" in elsewhere("status")[1]
@@ -151,8 +123,18 @@ def test_commands_find_their_token_and_reads_can_be_closed(new_cluster, scratch)
 
 def test_format_creates_copies_or_shares_the_key(scratch):
     def format_(name, *flags, cluster=1):
-        return run("format", "--data", scratch / name, "--cluster-id", uuid.UUID(int=cluster), "--node-id", 1,
-                   "--segment-bytes", 1 << 20, *flags)
+        return run(
+            "format",
+            "--data",
+            scratch / name,
+            "--cluster-id",
+            uuid.UUID(int=cluster),
+            "--node-id",
+            1,
+            "--segment-bytes",
+            1 << 20,
+            *flags,
+        )
 
     def key(name):
         path = scratch / name / "cluster.key"

@@ -5,24 +5,23 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 from collections import defaultdict
 
-import confluent_kafka
 import pytest
-from confluent_kafka import KafkaError, TopicPartition
 
-from amqp_client import Client, bodies, refused
-from backups import damage, restored
-from certificates import SASL_SSL, TLSNode, make_certificates, secure_options
-from clients import CODECS
-from clusters import addresses
-from commands import allow, holdfast, run, tool
-from nodes import REPOSITORY, Node, wait_until
-from spools import Spool
-from wire import Connection, batch, create_topic
+from holdfast_cluster.certificates import SASL_SSL, TLSNode, make_certificates, secure_options
+from holdfast_cluster.nodes import Node
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.spools import Spool
+from holdfast_cluster.testing.amqp_client import Client, bodies, refused
+from holdfast_cluster.testing.backups import damage, restored
+from holdfast_cluster.testing.clients import CODECS
+from holdfast_cluster.testing.clusters import addresses, amqp_addresses, start_all
+from holdfast_cluster.testing.commands import allow, holdfast, run, tool
+from holdfast_cluster.testing.spooling import SECONDS, Writer, numbered, read, restart, values, write
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, batch, create_topic
 
-SECONDS = 120
 DEAD = "holdfast.spool.dead"
 NOWHERE = "127.0.0.1:1"
 KAFKA_STORAGE_ERROR = 56
@@ -42,74 +41,6 @@ def spool():
     for one in started:
         print(f"the log of the spool ends:\n{one.log_tail(25)}")
         one.delete()
-
-
-class Writer:
-    """An idempotent producer. `flush` checks that every record was acknowledged."""
-
-    def __init__(self, target, **settings):
-        self.errors = []
-        self.client = confluent_kafka.Producer({
-            "bootstrap.servers": target.bootstrap, "enable.idempotence": True, "log_level": 0, "linger.ms": 2,
-            "reconnect.backoff.max.ms": 200, "queue.buffering.max.messages": 200_000, **settings})
-
-    def send(self, topic, value, key=None, **fields):
-        self.client.produce(topic, value, key, **fields,
-                            on_delivery=lambda error, _: error and self.errors.append(error))
-
-    def flush(self):
-        assert self.client.flush(SECONDS) == 0 and not self.errors, self.errors[:3]
-
-
-def write(target, topic, values, **settings):
-    writer = Writer(target, **settings)
-    for value in values:
-        writer.send(topic, value, partition=0)
-    writer.flush()
-
-
-def read(source, topic):
-    """All committed records of a topic, partition by partition."""
-    consumer = confluent_kafka.Consumer({
-        "bootstrap.servers": source.bootstrap, "group.id": "reader", "enable.auto.commit": False, "log_level": 0,
-        "enable.partition.eof": True, "check.crcs": True, "fetch.wait.max.ms": 10})
-    unread = set(consumer.list_topics(topic, SECONDS).topics[topic].partitions)
-    consumer.assign([TopicPartition(topic, number, confluent_kafka.OFFSET_BEGINNING) for number in unread])
-    found, deadline = [], time.monotonic() + SECONDS
-    while unread:
-        assert time.monotonic() < deadline
-        for message in consumer.consume(10_000, 0.02):
-            if message.error() is None:
-                found.append(message)
-            elif message.error().code() == KafkaError._PARTITION_EOF:
-                unread.discard(message.partition())
-    consumer.close()
-    return sorted(found, key=lambda message: message.partition())
-
-
-def values(source, topic):
-    return [message.value() for message in read(source, topic)]
-
-
-def numbered(first, count):
-    return [b"%d" % number for number in range(first, first + count)]
-
-
-def restart(one, *options, to=None):
-    one.kill()
-    one.options += map(str, options)
-    one.to = to or one.to
-    one.start()
-
-
-def start_all(cluster):
-    for node in cluster.nodes:
-        node.start()
-    return cluster.wait_ready(60)
-
-
-def amqp_addresses(cluster):
-    return ",".join(node.amqp for node in cluster.nodes)
 
 
 @pytest.mark.slow
@@ -167,8 +98,22 @@ def test_records_keep_their_fields_and_topics_are_made_alike(cluster, topic, spo
     one.wait_empty()
     # The spool has copied the cluster's topics before this one exists.
     known, own = topic(5), f"{topic()}-own"
-    assert run("topic", "create", own, "--partitions", "3", "--config", "retention.ms=1", "--config",
-               "message.timestamp.type=CreateTime", "--bootstrap", one.bootstrap)[0] == 0
+    assert (
+        run(
+            "topic",
+            "create",
+            own,
+            "--partitions",
+            "3",
+            "--config",
+            "retention.ms=1",
+            "--config",
+            "message.timestamp.type=CreateTime",
+            "--bootstrap",
+            one.bootstrap,
+        )[0]
+        == 0
+    )
     assert run("topic", "configure", own, "retention.ms=86400000000", "--bootstrap", one.bootstrap)[0] == 0
     for target in (cluster, one):
         for codec in CODECS:
@@ -185,7 +130,7 @@ def test_records_keep_their_fields_and_topics_are_made_alike(cluster, topic, spo
         by_partition[message.partition()].append(fields)
     assert sum(map(len, by_partition.values())) == 200
     for records in by_partition.values():
-        assert records[:len(records) // 2] == records[len(records) // 2:]
+        assert records[: len(records) // 2] == records[len(records) // 2 :]
     assert [(got.partition(), got.value().decode()) for got in read(cluster, own)] == [(2, name) for name in CODECS]
     assert "86400000000" in run("topic", "describe", own, "--bootstrap", cluster.bootstrap)[1]
 
@@ -311,8 +256,20 @@ def test_a_full_spool_refuses_with_a_retriable_error_and_drops_nothing(cluster, 
     name, bound = topic(), 64 << 20
     one = spool(cluster, "--max-bytes", bound, to=NOWHERE)
     # Neither retention nor compaction may remove a record that waits.
-    assert run("topic", "create", name, "--config", "retention.bytes=1", "--config", "holdfast.flush=async",
-               "--bootstrap", one.bootstrap)[0] == 0
+    assert (
+        run(
+            "topic",
+            "create",
+            name,
+            "--config",
+            "retention.bytes=1",
+            "--config",
+            "holdfast.flush=async",
+            "--bootstrap",
+            one.bootstrap,
+        )[0]
+        == 0
+    )
     writer = Writer(one, **{"retry.backoff.ms": 20, "retry.backoff.max.ms": 100})
     sent = [b"%d " % number + bytes(100_000) for number in range(800)]
     for value in sent:
@@ -348,8 +305,11 @@ def test_refused_records_become_dead_letters_and_the_others_go_on(cluster, topic
     assert one.wait_empty()["refused"]["records"] == one.metric("holdfast_spool_refused_records_total") == 5
     assert values(cluster, small) == [value for value in sent if len(value) == 300]
     assert [message.key() for message in read(cluster, keyed)] == [b"%d" % n for n in range(30) if n != 7]
-    dead = {(headers["hf.spool.topic"].decode(), int(headers["hf.spool.offset"])): (message.value(), headers)
-            for message in read(one, DEAD) for headers in [dict(message.headers())]}
+    dead = {
+        (headers["hf.spool.topic"].decode(), int(headers["hf.spool.offset"])): (message.value(), headers)
+        for message in read(one, DEAD)
+        for headers in [dict(message.headers())]
+    }
     assert set(dead) == {(small, 0), (small, 41), (small, 42), (small, 99), (keyed, 7)}
     assert dead[small, 41][0] == sent[41] and b"MESSAGE_TOO_LARGE" in dead[small, 41][1]["hf.spool.reason"]
     assert b"key" in dead[keyed, 7][1]["hf.spool.reason"] and dead[keyed, 7][1]["own"] == b"1"
@@ -370,8 +330,9 @@ def test_refused_records_become_dead_letters_and_the_others_go_on(cluster, topic
 @pytest.mark.slow
 def test_one_topic_or_record_does_not_hold_up_the_others(new_cluster, spool):
     cluster = new_cluster(nodes=2, serve_options=("--max-request-bytes", str(1 << 20)))
-    holdfast(cluster, "topic", "create", "strict", "--config", "min.insync.replicas=3", "--bootstrap",
-             cluster.bootstrap)
+    holdfast(
+        cluster, "topic", "create", "strict", "--config", "min.insync.replicas=3", "--bootstrap", cluster.bootstrap
+    )
     holdfast(cluster, "topic", "create", "tiny", "--config", "max.message.bytes=99", "--bootstrap", cluster.bootstrap)
     one = spool(cluster, "--max-bytes", 64 << 20)
     write(one, "strict", [b"waits"])
@@ -379,8 +340,10 @@ def test_one_topic_or_record_does_not_hold_up_the_others(new_cluster, spool):
     write(one, "t", [b"before", os.urandom(2 << 20), b"after"], **large)
     # Unpacked, these dead letters would exceed the spool's bound.
     write(one, "tiny", [bytes(30 << 20)] * 3, **large, **{"compression.type": "zstd"})
-    figures = one.wait_for(lambda figures: figures["refused"]["records"] == 4 and figures["waiting"]["records"] == 1,
-                           "all but one record to leave")
+    figures = one.wait_for(
+        lambda figures: figures["refused"]["records"] == 4 and figures["waiting"]["records"] == 1,
+        "all but one record to leave",
+    )
     assert figures["reachable"] and not figures["full"] and "'strict' takes no records now" in figures["problems"][0]
     holdfast(cluster, "topic", "configure", "strict", "min.insync.replicas=1", "--bootstrap", cluster.bootstrap)
     one.wait_empty()
@@ -518,15 +481,33 @@ def test_amqp_messages_are_routed_by_the_cluster(cluster, amqp, spool):
 @pytest.mark.slow
 def test_the_spool_logs_in_with_tls_and_needs_rights(new_cluster, spool, scratch):
     make_certificates(scratch)
-    cluster = new_cluster(nodes=1, node_type=TLSNode, serve_options=(
-        "--authorization", "true", "--super-users", "User:ANONYMOUS", *secure_options(scratch)))
+    cluster = new_cluster(
+        nodes=1,
+        node_type=TLSNode,
+        serve_options=("--authorization", "true", "--super-users", "User:ANONYMOUS", *secure_options(scratch)),
+    )
     tool(cluster, "user", "set", "alice", stdin="alice-secret\n")
     (scratch / "password").write_text("alice-secret\n")
     trusted = scratch / "trusted.crt"
     trusted.write_text((scratch / "client.crt").read_text())
-    one = spool(cluster, "--tls-ca", trusted, "--client-certificate", scratch / "client.crt", "--client-key",
-                scratch / "client.key", "--login", "alice", "--password-file", scratch / "password", "--away-ms", 100,
-                "--to-amqp", f"127.0.0.1:{cluster.nodes[0].tls_port}", to=addresses(cluster, SASL_SSL))
+    one = spool(
+        cluster,
+        "--tls-ca",
+        trusted,
+        "--client-certificate",
+        scratch / "client.crt",
+        "--client-key",
+        scratch / "client.key",
+        "--login",
+        "alice",
+        "--password-file",
+        scratch / "password",
+        "--away-ms",
+        100,
+        "--to-amqp",
+        f"127.0.0.1:{cluster.nodes[0].tls_port}",
+        to=addresses(cluster, SASL_SSL),
+    )
     one.wait_for(lambda figures: "not trusted" in str(figures["problems"]), "the wrong authority")
     assert "holdfast_certificate_expiry_seconds{" in one.get("/metrics")[1].decode()
     trusted.write_text((scratch / "ca.crt").read_text())
@@ -537,8 +518,11 @@ def test_the_spool_logs_in_with_tls_and_needs_rights(new_cluster, spool, scratch
         client.publish("allowed-queue", b"message")
     figures = one.wait_for(lambda figures: figures["reachable"], "the refusal")
     assert "TRANSACTIONAL_ID_AUTHORIZATION_FAILED" in figures["problems"][0] and figures["waiting"]["records"] == 8
-    for kind, name, operation in (("--topic", "allowed", "all"), ("--topic", "holdfast.spool.", "all"),
-                                  ("--transactional-id", "holdfast.spool.", "write")):
+    for kind, name, operation in (
+        ("--topic", "allowed", "all"),
+        ("--topic", "holdfast.spool.", "all"),
+        ("--transactional-id", "holdfast.spool.", "write"),
+    ):
         allow(cluster, "--user", "alice", "--prefix", kind, name, "--operation", operation)
     assert "TOPIC_AUTHORIZATION_FAILED" in one.wait_empty()["refused"]["lastReason"]
     assert values(cluster, "allowed") == values(one, DEAD) == numbered(0, 3)
@@ -547,8 +531,22 @@ def test_the_spool_logs_in_with_tls_and_needs_rights(new_cluster, spool, scratch
 
 def test_wrong_arguments_get_a_clear_answer(cluster, scratch):
     data = ("--data", str(scratch / "spool"))
-    assert run("format", "--data", str(scratch / "node"), "--cluster-id", cluster.shape.cluster_id, "--node-id", "1",
-               "--peers", "1=127.0.0.1:1", "--segment-bytes", str(1 << 20))[0] == 0
+    assert (
+        run(
+            "format",
+            "--data",
+            str(scratch / "node"),
+            "--cluster-id",
+            cluster.shape.cluster_id,
+            "--node-id",
+            "1",
+            "--peers",
+            "1=127.0.0.1:1",
+            "--segment-bytes",
+            str(1 << 20),
+        )[0]
+        == 0
+    )
     for words, code, answer in (
         (data, 2, "--to is required"),
         ((*data, "--to", NOWHERE, "--listen", "0.0.0.0:9192"), 2, "not on loopback"),

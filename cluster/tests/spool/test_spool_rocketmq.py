@@ -5,11 +5,12 @@ from contextlib import closing
 
 import pytest
 
-import remoting
-from grpc_clients import Code, GRPCClients, message as grpc_message
-from remoting import Connection
-from rocketmq_clients import PACKAGES
-from spools import Spool
+from holdfast_cluster import remoting
+from holdfast_cluster.remoting import Connection
+from holdfast_cluster.spools import Spool
+from holdfast_cluster.testing.grpc_clients import Code, GRPCClients
+from holdfast_cluster.testing.grpc_clients import message as grpc_message
+from holdfast_cluster.testing.rocketmq_clients import PACKAGES
 
 UPDATE_TOPIC = 17
 
@@ -21,8 +22,9 @@ def through(new_cluster):
     spool = Spool(cluster, "--max-bytes", 128 << 20, "--through")
     spool.options += ["--rocketmq-listen", spool.rocketmq]
     try:
-        spool.start().wait_for(lambda figures: figures["delivering"] and figures["acknowledgedBy"] == "cluster",
-                               "the cluster")
+        spool.start().wait_for(
+            lambda figures: figures["delivering"] and figures["acknowledgedBy"] == "cluster", "the cluster"
+        )
         yield cluster.nodes[0], spool
     finally:
         print(f"the log of the spool ends:\n{spool.log_tail(25)}")
@@ -52,7 +54,8 @@ def test_messages_arrive_once_and_unchanged_after_an_outage_and_a_crash(through,
 
         found = direct.read("t", 50, 1)
         assert [(message.body, message.properties, message.born_ms) for message in found] == [
-            (b"%d" % number, properties[number] | {"MSG_REGION": "DefaultRegion"}, 1234) for number in range(50)]
+            (b"%d" % number, properties[number] | {"MSG_REGION": "DefaultRegion"}, 1234) for number in range(50)
+        ]
         assert direct.pull("t", 1, found[-1].offset + 1).body == b""
         pulls = [direct.pull("new", partition) for partition in range(4)]
         assert [message.body for pull in pulls if pull.body for message in pull.messages()] == [b"real"] * 2

@@ -3,14 +3,15 @@
 import pytest
 from confluent_kafka import Producer
 
-from amqp_client import Client
-from clusters import fail_if_crashed
-from history import QUIET
-from nodes import require_binary, wait_until
-from port_blocks import SHARD_BROKERS, next_offset
-from rocketmq_clients import SECONDS, bodies
-from shards import broker_names, connect, ephemeral_shards, states, update_topic, wait_names
-from spools import Spool
+from holdfast_cluster.history import QUIET
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.shards import broker_names, connect, ephemeral_shards, states, update_topic, wait_names
+from holdfast_cluster.spools import Spool
+from holdfast_cluster.testing.amqp_client import Client
+from holdfast_cluster.testing.clusters import fail_if_crashed
+from holdfast_cluster.testing.port_blocks import SHARD_BROKERS, next_offset
+from holdfast_cluster.testing.rocketmq_clients import SECONDS, bodies
+from holdfast_cluster.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 TOPIC = "events"
@@ -19,8 +20,9 @@ TOPIC = "events"
 @pytest.fixture
 def pair():
     """Two shards with one node each."""
-    with ephemeral_shards("spool-shard", [next_offset(), next_offset()], require_binary(), [1, 1],
-                          brokers=SHARD_BROKERS) as shards:
+    with ephemeral_shards(
+        "spool-shard", [next_offset(), next_offset()], require_binary(), [1, 1], brokers=SHARD_BROKERS
+    ) as shards:
         yield shards
         for shard in shards:
             fail_if_crashed(shard)
@@ -89,8 +91,9 @@ def test_a_waiting_topic_does_not_end_write_through_for_the_others(pair, obstacl
         wait_until(lambda: states(second) == ["silent", "up"], SECONDS, "shard 0 to be silent")
     else:
         with Client(second.amqp_port) as client:
-            client.channel.queue_declare(TOPIC, durable=True,
-                                         arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
+            client.channel.queue_declare(
+                TOPIC, durable=True, arguments={"x-max-length": 1, "x-overflow": "reject-publish"}
+            )
             client.publish(TOPIC, b"fills it")
     spool = Spool(pair[1], "--max-bytes", 128 << 20, "--through")
 

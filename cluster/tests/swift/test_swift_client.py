@@ -20,14 +20,19 @@ import pika
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from builds import copy_package, fast_allocator
-from certificates import SASL_SSL, TLSNode, make_certificates, secure_options
-from clusters import addresses
-from commands import tool
-from nodes import REPOSITORY, wait_until
+from holdfast_cluster.builds import copy_package, fast_allocator
+from holdfast_cluster.certificates import SASL_SSL, TLSNode, make_certificates, secure_options
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.testing.clusters import addresses, amqp_addresses
+from holdfast_cluster.testing.commands import tool
+from holdfast_cluster.waiting import wait_until
 
-pytestmark = [pytest.mark.long, pytest.mark.slow(seconds=200), pytest.mark.xdist_group("swift-client"),
-              pytest.mark.timeout(1800)]
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.slow(seconds=200),
+    pytest.mark.xdist_group("swift-client"),
+    pytest.mark.timeout(1800),
+]
 GUIDE = REPOSITORY / "Sources/Handbook/Use/SwiftClient.md"
 BY_PATH = 'name: "Holdfast", path: "../holdfast"'
 MORE_TARGETS = """
@@ -40,9 +45,14 @@ package.targets += [
 
 def tag_a_copy(folder):
     """Commits a copy of Holdfast to a repository in `folder`. Returns the version of its tag, which a change raises."""
+
     def git(*words):
-        return subprocess.check_output(["git", "-c", "user.name=test", "-c", "user.email=test@localhost", *words],
-                                       cwd=folder, text=True, env=os.environ | {"GIT_CONFIG_GLOBAL": os.devnull})
+        return subprocess.check_output(
+            ["git", "-c", "user.name=test", "-c", "user.email=test@localhost", *words],
+            cwd=folder,
+            text=True,
+            env=os.environ | {"GIT_CONFIG_GLOBAL": os.devnull},
+        )
 
     copy_package(folder)
     git("init", "--quiet", "--initial-branch=main")
@@ -73,9 +83,14 @@ def programs():
     options = [f"--sanitize={sanitizer}"] if sanitizer else ["-debug-info-format", "none"]
     for word in ("-whole-module-optimization", "-num-threads", "1", "-disable-batch-mode"):
         options += ["-Xswiftc", word]
-    done = subprocess.run(["swift", "build", "--disable-index-store", *options], cwd=package,
-                          env=os.environ | fast_allocator(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          text=True)
+    done = subprocess.run(
+        ["swift", "build", "--disable-index-store", *options],
+        cwd=package,
+        env=os.environ | fast_allocator(),
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
     assert done.returncode == 0 and "warning" not in done.stdout, done.stdout
     return package / ".build" / "debug"
 
@@ -84,8 +99,14 @@ class Program:
     """A running program. `lines` has the rest of each line of its output, by the first word."""
 
     def __init__(self, command, cwd):
-        self.process = subprocess.Popen(["stdbuf", "-oL", *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                        text=True, cwd=cwd, env=os.environ | {"TSAN_OPTIONS": "halt_on_error=1"})
+        self.process = subprocess.Popen(
+            ["stdbuf", "-oL", *command],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            cwd=cwd,
+            env=os.environ | {"TSAN_OPTIONS": "halt_on_error=1"},
+        )
         self.lines, self.changed = defaultdict(list), threading.Event()
         threading.Thread(target=self.read, daemon=True).start()
 
@@ -144,13 +165,14 @@ def start(programs, scratch):
         yield lambda name, *words: stack.enter_context(closing(Program([programs / name, *words], scratch)))
 
 
-def amqp_addresses(cluster):
-    return ",".join(node.amqp for node in cluster.nodes)
-
-
 def committed(bootstrap, topic, form="%s"):
-    return subprocess.run(["kcat", "-Ceq", "-b", bootstrap, "-t", topic, "-f", form + "\n"], text=True, check=True,
-                          stdout=subprocess.PIPE, timeout=120).stdout.splitlines()
+    return subprocess.run(
+        ["kcat", "-Ceq", "-b", bootstrap, "-t", topic, "-f", form + "\n"],
+        text=True,
+        check=True,
+        stdout=subprocess.PIPE,
+        timeout=120,
+    ).stdout.splitlines()
 
 
 def test_the_examples_of_the_guide_run_while_the_leader_is_killed(start, new_cluster):
@@ -236,7 +258,7 @@ class Gate:
 def test_each_call_is_interrupted_before_each_answer_and_leaves_nothing(start, new_cluster, way, code):
     scopes = ("consume", "commit", "transaction", "queue")
     with closing(Gate()) as gate:
-        node, = new_cluster(nodes=1, serve_options=("--kafka-advertise", gate.addresses[0])).nodes
+        (node,) = new_cluster(nodes=1, serve_options=("--kafka-advertise", gate.addresses[0])).nodes
         threading.Thread(target=gate.run, args=(node.kafka_port, node.amqp_port), daemon=True).start()
         program = start("Server", "calls", *gate.addresses)
         assert program.call("send input") == "well"
@@ -281,8 +303,16 @@ def test_a_group_is_shared_with_librdkafka(start, cluster, topic):
         theirs.extend(message.value().decode() for message in other.consume(100, 0.05))
         return True
 
-    with closing(Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": name, "group.protocol": "consumer",
-                           "auto.offset.reset": "earliest"})) as other:
+    with closing(
+        Consumer(
+            {
+                "bootstrap.servers": cluster.bootstrap,
+                "group.id": name,
+                "group.protocol": "consumer",
+                "auto.offset.reset": "earliest",
+            }
+        )
+    ) as other:
         send_and_wait(100)
         other.subscribe([name])
         wait_until(lambda: poll() and len(other.assignment()) == 2 == len(member.lines["revoked"]), 120, "a rebalance")

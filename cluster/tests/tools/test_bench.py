@@ -6,14 +6,15 @@ from collections import defaultdict
 
 import pytest
 
-from bench.against import Against
-from bench.comparison import compare
-from bench.leader_cost import read_profile
-from bench.main import Bench, parse
-from bench.readme import Readme
-from bench.sections import AGAINST, PLAIN, needed_gigabytes
-from builds import LINK_ORDER
-from nodes import REPOSITORY, require_binary
+from holdfast_cluster.bench.against import Against
+from holdfast_cluster.bench.comparison import compare
+from holdfast_cluster.bench.leader_cost import read_profile
+from holdfast_cluster.bench.main import Bench
+from holdfast_cluster.bench.options import parse
+from holdfast_cluster.bench.readme import Readme
+from holdfast_cluster.bench.sections import AGAINST, PLAIN, needed_gigabytes
+from holdfast_cluster.builds import LINK_ORDER
+from holdfast_cluster.paths import REPOSITORY, require_binary
 
 
 def names_of_methods(owner, prefix):
@@ -30,20 +31,29 @@ def test_sections_are_chosen_by_name():
     assert parse(["--sections", "long-log,latency"]).sections == ["latency", "long-log"]
     assert parse([]).sections == PLAIN
     assert parse(["--against", "nothing"]).sections == AGAINST
-    assert parse(["--logins"]).sections == parse(["--logins", "--beside", sys.executable]).sections == [
-        "latency", "throughput", "pipeline", "connections", "fan-out", "consumer", "rocketmq"]
+    assert (
+        parse(["--logins"]).sections
+        == parse(["--logins", "--beside", sys.executable]).sections
+        == ["latency", "throughput", "pipeline", "connections", "fan-out", "consumer", "rocketmq"]
+    )
 
 
-@pytest.mark.parametrize("arguments, problem", (
-    (["--sections", "a"], "there is no section 'a'; the sections without --against are: latency, throughput"),
-    (["--sections", "backlog"], "backlog cannot run without --against"),
-    (["--sections", "latency", "--against", "nothing"], "latency cannot run with --against"),
-    (["--sections", "backlog", "--against", "nats"], "the sections against these brokers are: loads, curve"),
-    (["--sections", "memory", "--beside", sys.executable], "memory cannot run with --beside"),
-    (["--sections", "mixed", "--logins"], "mixed cannot run with --logins; the sections with --logins are: latency"),
-    (["--logins", "--against", "nothing"], "--logins cannot be used with --against"),
-    (["--readme", "--sections", "latency"], "--readme cannot be used with --sections"),
-))
+@pytest.mark.parametrize(
+    "arguments, problem",
+    (
+        (["--sections", "a"], "there is no section 'a'; the sections without --against are: latency, throughput"),
+        (["--sections", "backlog"], "backlog cannot run without --against"),
+        (["--sections", "latency", "--against", "nothing"], "latency cannot run with --against"),
+        (["--sections", "backlog", "--against", "nats"], "the sections against these brokers are: loads, curve"),
+        (["--sections", "memory", "--beside", sys.executable], "memory cannot run with --beside"),
+        (
+            ["--sections", "mixed", "--logins"],
+            "mixed cannot run with --logins; the sections with --logins are: latency",
+        ),
+        (["--logins", "--against", "nothing"], "--logins cannot be used with --against"),
+        (["--readme", "--sections", "latency"], "--readme cannot be used with --sections"),
+    ),
+)
 def test_a_wrong_section_is_refused_with_the_possible_names(arguments, problem, capsys):
     with pytest.raises(SystemExit) as ended:
         parse(arguments)
@@ -64,14 +74,27 @@ def test_two_builds_run_in_turn_and_less_time_is_better():
         return {"transactions": [{"transaction_us": next(times)}]}
 
     arguments = parse(["--beside", sys.executable, "--sections", "transactions", "--runs", "3"])
-    (*_, other, this, better, single), = compare(("old", "new"), arguments, measure, print)
+    ((*_, other, this, better, single),) = compare(("old", "new"), arguments, measure, print)
     assert calls == [("old", "transactions"), ("new", "transactions")] * 3
     assert (other, this, better, single) == ("400", "200", "2.00", "1.00 to 9.00")
 
 
 def test_a_profile_counts_the_costs_of_a_called_function_once():
-    lines = ["events: Ir sysCount sysTime", "summary: 37 2 9", "", "fn=turn", "0 10", "cfn=send", "calls=2 0",
-             "* 27 2 9", "", "fn=send", "28 20", "+1 7 2 9", "-3"]
+    lines = [
+        "events: Ir sysCount sysTime",
+        "summary: 37 2 9",
+        "",
+        "fn=turn",
+        "0 10",
+        "cfn=send",
+        "calls=2 0",
+        "* 27 2 9",
+        "",
+        "fn=send",
+        "28 20",
+        "+1 7 2 9",
+        "-3",
+    ]
     assert read_profile(line + "\n" for line in lines) == (37, {"send": 2})
 
 

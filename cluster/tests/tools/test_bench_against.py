@@ -6,17 +6,18 @@ from xml.etree import ElementTree
 
 import pytest
 
-import wire
-from bench import logins
-from bench.end_to_end import RackedNode
-from bench.main import Bench, compile_programs, parse
-from bench.mixed import metric
-from bench.peers.brokers import PROTOCOLS, declare_queue, parse_brokers
-from bench.peers.loads import RATES, curve_points, new_topic
-from bench.peers.picture import Curve, chart, draw
-from bench.sections import PLACES
-from certificates import SASL
-from nodes import ClusterError
+from holdfast_cluster import wire
+from holdfast_cluster.bench import logins
+from holdfast_cluster.bench.end_to_end import RackedNode
+from holdfast_cluster.bench.main import Bench, compile_programs
+from holdfast_cluster.bench.mixed import metric
+from holdfast_cluster.bench.options import parse
+from holdfast_cluster.bench.peers.brokers import PROTOCOLS, declare_queue, parse_brokers
+from holdfast_cluster.bench.peers.loads import RATES, curve_points, new_topic
+from holdfast_cluster.bench.peers.picture import Curve, chart, draw
+from holdfast_cluster.bench.sections import PLACES
+from holdfast_cluster.certificates import SASL
+from holdfast_cluster.errors import ClusterError
 
 
 @pytest.fixture(scope="module")
@@ -29,7 +30,12 @@ def bench(tmp_path_factory):
 
 def test_each_broker_brings_its_port_of_holdfast():
     assert [broker.name for broker in parse_brokers("rabbitmq,nats,kafka=a.example:9092")] == [
-        "Holdfast, Kafka port", "Holdfast, AMQP port", "RabbitMQ, quorum queue", "NATS, default", "Kafka"]
+        "Holdfast, Kafka port",
+        "Holdfast, AMQP port",
+        "RabbitMQ, quorum queue",
+        "NATS, default",
+        "Kafka",
+    ]
 
 
 @pytest.mark.parametrize("value", ("", "kafka", "kafka=", "kafka=a", "kafka=a:70000", "nats=a:1", "nats,nats"))
@@ -59,8 +65,9 @@ def check_running_broker(bench, leader, value):
     with wire.Connection(leader.kafka_port) as link:
         with broker.running(bench) as create:
             host, port, name = new_topic(create)
-            result = bench.run(f"{broker.protocol}-load", host, port, name, 100, "count=100", "connections=3",
-                               "window=7")
+            result = bench.run(
+                f"{broker.protocol}-load", host, port, name, 100, "count=100", "connections=3", "window=7"
+            )
             assert result["records"] == 100 and link.list_offset(name, 0, -1)[2] == result["sent"]
         assert name not in link.metadata()["topics"]
 
@@ -75,8 +82,10 @@ def check_logins(bench, cluster, capfd):
     def run(*words):
         return bench.run(*words, variables=logins.VARIABLES)
 
-    for program, port, refusal in (("kafka-load", node.kafka_port + SASL, "error code 29"),
-                                   ("rocketmq-load", node.rocketmq_port, '"code":16')):
+    for program, port, refusal in (
+        ("kafka-load", node.kafka_port + SASL, "error code 29"),
+        ("rocketmq-load", node.rocketmq_port, '"code":16'),
+    ):
         assert run(program, node.host, port, "bench", 100, "count=2")["records"] == 2
         with pytest.raises(ClusterError):
             run(program, node.host, port, "other", 100, "count=2")

@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from builds import BUILDS, DEVELOPMENT, RELEASE, RELEASE_TESTS, Progress, copy_package, package_targets
-from nodes import REPOSITORY
+from holdfast_cluster.builds import BUILDS, DEVELOPMENT, RELEASE, RELEASE_TESTS, Progress, copy_package, package_targets
+from holdfast_cluster.paths import REPOSITORY
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("builds")]
 
@@ -72,4 +72,6 @@ def test_a_build_shows_done_of_total_without_a_terminal(capsys):
         progress.add("[3/4] Compiling HoldfastRecords Batch.swift\n")
         progress.show()
     assert [line.partition(",")[0] for line in capsys.readouterr().err.splitlines()] == [
-        "building: 2 of 3 modules", "building: 3 of 3 modules"]
+        "building: 2 of 3 modules",
+        "building: 3 of 3 modules",
+    ]

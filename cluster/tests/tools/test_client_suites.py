@@ -10,14 +10,17 @@ import sys
 
 import pytest
 
-from client_suites.known import Known, read_known
-from client_suites.runs import Result
-from client_suites.sources import SUITES, fetch
-from nodes import REPOSITORY, ClusterError
-from port_blocks import next_offset
+from holdfast_cluster.client_suites.known import Known, read_known
+from holdfast_cluster.client_suites.runs import Result
+from holdfast_cluster.client_suites.sources import SUITES, fetch
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.testing.port_blocks import next_offset
 
-ELSEWHERE = [Known("client", "never", "test_a.py::test_listed*", "we do not have it"),
-             Known("client", "alone", "test_a.py::test_single", "wants one broker")]
+ELSEWHERE = [
+    Known("client", "never", "test_a.py::test_listed*", "we do not have it"),
+    Known("client", "alone", "test_a.py::test_single", "wants one broker"),
+]
 
 
 @pytest.mark.long
@@ -27,25 +30,38 @@ ELSEWHERE = [Known("client", "never", "test_a.py::test_listed*", "we do not have
 def test_a_clients_own_suite_passes(client):
     # The suite is downloaded into this folder. It is the same for all workers, so a second run needs no network.
     kept = REPOSITORY / ".cluster" / f"test-suite-{client}"
-    command = [sys.executable, REPOSITORY / "cluster" / "tools" / "client_suites" / "main.py", "--client", client,
-               "--port-offset", str(next_offset())]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=580,
-                          env={**os.environ, "CLUSTER_ROOT": str(kept)})
+    command = [
+        sys.executable,
+        REPOSITORY / "cluster" / "holdfast_cluster" / "client_suites" / "main.py",
+        "--client",
+        client,
+        "--port-offset",
+        str(next_offset()),
+    ]
+    done = subprocess.run(
+        command, capture_output=True, text=True, timeout=580, env={**os.environ, "CLUSTER_ROOT": str(kept)}
+    )
     assert done.returncode == 0, done.stdout + done.stderr
     assert f"{client}: " in done.stdout and " passed, " in done.stdout
 
 
-@pytest.mark.parametrize("test, outcome, problem", (
-    ("test_a.py::test_new", "passed", ""),
-    ("test_a.py::test_new", "skipped", ""),
-    ("test_a.py::test_new", "failed", "test_a.py::test_new failed: words"),
-    ("test_a.py::test_listed[1]", "failed", ""),
-    ("test_a.py::test_listed[1]", "skipped", ""),
-    ("test_a.py::test_listed[1]", "passed",
-     "test_a.py::test_listed[1] passed, though known.txt says: we do not have it"),
-    ("test_a.py::test_single", "passed", ""),
-    ("test_a.py::test_single", "failed", "test_a.py::test_single failed: words"),
-))
+@pytest.mark.parametrize(
+    "test, outcome, problem",
+    (
+        ("test_a.py::test_new", "passed", ""),
+        ("test_a.py::test_new", "skipped", ""),
+        ("test_a.py::test_new", "failed", "test_a.py::test_new failed: words"),
+        ("test_a.py::test_listed[1]", "failed", ""),
+        ("test_a.py::test_listed[1]", "skipped", ""),
+        (
+            "test_a.py::test_listed[1]",
+            "passed",
+            "test_a.py::test_listed[1] passed, though known.txt says: we do not have it",
+        ),
+        ("test_a.py::test_single", "passed", ""),
+        ("test_a.py::test_single", "failed", "test_a.py::test_single failed: words"),
+    ),
+)
 def test_results_that_known_txt_does_not_expect_are_problems(test, outcome, problem):
     result = Result(test, outcome, "words")
     result.judge(ELSEWHERE)
@@ -64,8 +80,10 @@ def test_changed_suites_are_refused(monkeypatch, scratch):
     tampered = scratch / "suites" / f"kafka-python-{suite.version}" / suite.tests
     tampered.mkdir(parents=True)
     (tampered / "test_x.py").write_text("def test_x(): pass\n")
-    monkeypatch.setattr("client_suites.sources.download", lambda *_: "archive")
-    monkeypatch.setattr("client_suites.sources.unpack", lambda _, suite, folder: tampered_again(folder / suite.tests))
+    monkeypatch.setattr("holdfast_cluster.client_suites.sources.download", lambda *_: "archive")
+    monkeypatch.setattr(
+        "holdfast_cluster.client_suites.sources.unpack", lambda _, suite, folder: tampered_again(folder / suite.tests)
+    )
     with pytest.raises(ClusterError, match="not those that were pinned"):
         fetch(suite)
     assert not tampered.exists()

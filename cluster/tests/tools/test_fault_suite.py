@@ -7,19 +7,22 @@ from types import SimpleNamespace
 
 import pytest
 
-from faults import resources, rounds
-from faults.catalogue import FAMILIES, FAULTS, classes_of
-from faults.main import parse
-from faults.placed import PlacedNode
-from faults.proxied import ProxyNetwork
-from faults.proxy import Proxy
-from faults.report import command
-from faults.resources import Resources
-from faults.sites import ClientSite
-from faults.stage import Stage
-from faults.storage import ForgetfulStorage, PlainStorage, build_forgetful, why_no_fuse
-from nodes import Cluster, default_root, free_ports, wait_until
-from port_blocks import next_offset
+from holdfast_cluster.faults import resources, rounds
+from holdfast_cluster.faults.catalogue import FAMILIES, FAULTS, classes_of
+from holdfast_cluster.faults.main import parse
+from holdfast_cluster.faults.placed import PlacedNode
+from holdfast_cluster.faults.proxied import ProxyNetwork
+from holdfast_cluster.faults.proxy import Proxy
+from holdfast_cluster.faults.report import command
+from holdfast_cluster.faults.resources import Resources
+from holdfast_cluster.faults.sites import ClientSite
+from holdfast_cluster.faults.stage import Stage
+from holdfast_cluster.faults.storage import ForgetfulStorage, PlainStorage, build_forgetful, why_no_fuse
+from holdfast_cluster.nodes import Cluster
+from holdfast_cluster.paths import default_root
+from holdfast_cluster.ports import free_ports
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
 
 FOREVER = "exec sleep 60"
 
@@ -35,8 +38,14 @@ class ScriptedNode(PlacedNode):
 
 @pytest.fixture
 def node(scratch):
-    cluster = Cluster.create(scratch / "cluster", 1, free_ports(next_offset()), "none", ephemeral=True,
-                             node_type=lambda cluster, number: ScriptedNode(cluster, number, None))
+    cluster = Cluster.create(
+        scratch / "cluster",
+        1,
+        free_ports(next_offset()),
+        "none",
+        ephemeral=True,
+        node_type=lambda cluster, number: ScriptedNode(cluster, number, None),
+    )
     cluster.nodes[0].directory.mkdir()
     yield cluster.nodes[0]
     cluster.kill_all()
@@ -51,14 +60,17 @@ def run_to_its_end(node, script):
     node.start()
 
 
-@pytest.mark.parametrize("script, words", [
-    ("echo Fatal error; kill -ILL $$", "signal SIGILL; its log ends:\nFatal error"),
-    ("kill -KILL $$", "signal SIGKILL"),
-    ("echo log diverged; exit 1", "exit code 1; its log ends:\nlog diverged"),
-    ("echo No space left; echo log diverged; exit 1", "log diverged"),
-    ("echo No space left; exit 3", "exit code 3"),
-    ("exit 0", "exit code 0"),
-])
+@pytest.mark.parametrize(
+    "script, words",
+    [
+        ("echo Fatal error; kill -ILL $$", "signal SIGILL; its log ends:\nFatal error"),
+        ("kill -KILL $$", "signal SIGKILL"),
+        ("echo log diverged; exit 1", "exit code 1; its log ends:\nlog diverged"),
+        ("echo No space left; echo log diverged; exit 1", "log diverged"),
+        ("echo No space left; exit 3", "exit code 3"),
+        ("exit 0", "exit code 0"),
+    ],
+)
 def test_an_unexplained_end_is_reported_once(node, script, words):
     node.may_stop("No space left")
     run_to_its_end(node, script)
@@ -130,8 +142,19 @@ def stage(scratch, monkeypatch):
     stage.leader = lambda: wait_until(stage.cluster.leader, 0, "a leader")
     site = ClientSite("c1", [], stage.directory / "client-1.log")
     stage.records.sites.append(site)
-    site.ask("begin", site="c1", writer=1, acks="all", idempotent=True, rate=100, size=100, bootstrap="127.0.0.1:1",
-             topic="none", partitions=3, bases=[0] * 3)
+    site.ask(
+        "begin",
+        site="c1",
+        writer=1,
+        acks="all",
+        idempotent=True,
+        rate=100,
+        size=100,
+        bootstrap="127.0.0.1:1",
+        topic="none",
+        partitions=3,
+        bases=[0] * 3,
+    )
     yield stage
     stage.close()
     network.close()
@@ -156,12 +179,15 @@ def test_a_client_that_has_ended_fails_its_round(stage):
 def test_the_command_that_repeats_a_run_has_every_option():
     given = parse("--brief --proxy --lying-disks --rate 500 --only delay --only crash --rounds 3 --seed 0".split())
     assert parse(command(given, parse([])).split()[1:]) == given
-    assert command(given, parse([]), only=None, rounds=1, seed=1, rate=None) \
+    assert (
+        command(given, parse([]), only=None, rounds=1, seed=1, rate=None)
         == "cluster/faults --brief --lying-disks --proxy"
+    )
 
 
-@pytest.mark.parametrize("words, problem", [
-    ("--seconds 5", "need --measure"), ("--measure full-links --brief", "--measure takes only")])
+@pytest.mark.parametrize(
+    "words, problem", [("--seconds 5", "need --measure"), ("--measure full-links --brief", "--measure takes only")]
+)
 def test_options_of_rounds_and_of_measurements_do_not_mix(words, problem, capsys):
     with pytest.raises(SystemExit):
         parse(words.split())

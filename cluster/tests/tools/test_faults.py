@@ -11,11 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from browser import chromium, new_tab
-from nodes import REPOSITORY, default_root, require_binary, wait_until
-from port_blocks import next_offset
+from holdfast_cluster.browser import chromium, new_tab
+from holdfast_cluster.paths import REPOSITORY, default_root, require_binary
+from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
 
-PROGRAM = REPOSITORY / "cluster" / "tools" / "faults" / "main.py"
+PROGRAM = REPOSITORY / "cluster" / "holdfast_cluster" / "faults" / "main.py"
 # The classes are divided among so many runs, so that each stays within the time limit of a test.
 PARTS = 5
 
@@ -51,8 +52,12 @@ def known():
 def play(known, names):
     """Plays one round of each of these classes that can run here."""
     names = [name for name in names if known[name] is None]
-    done = subprocess.run(command("--brief", *(word for name in names for word in ("--only", name))),
-                          capture_output=True, text=True, timeout=890)
+    done = subprocess.run(
+        command("--brief", *(word for name in names for word in ("--only", name))),
+        capture_output=True,
+        text=True,
+        timeout=890,
+    )
     print(done.stdout, done.stderr)
     assert done.returncode == 0, failures(done)
     played = re.findall(r"^ *\d+/\d+ (\S+) .* ok$", done.stdout, re.MULTILINE)
@@ -122,7 +127,7 @@ def test_a_damaged_history_is_refused(content, words, scratch):
 @pytest.mark.parametrize("part", range(PARTS))
 def test_every_class_passes(known, part):
     """The order of the list keeps classes together that share a cluster."""
-    play(known, list(known)[part * len(known) // PARTS:(part + 1) * len(known) // PARTS])
+    play(known, list(known)[part * len(known) // PARTS : (part + 1) * len(known) // PARTS])
 
 
 @pytest.mark.slow
@@ -136,8 +141,14 @@ def test_classes_that_cannot_run_here_say_why(known):
 @pytest.mark.slow(seconds=15)
 def test_classes_pass_over_the_proxy(known):
     """Users other than root always have the proxy."""
-    done = subprocess.run(command("--proxy", "--brief", "--only", "isolate-leader", "--only", "one-way-2-1", "--only",
-                                  "leader-and-clients"), capture_output=True, text=True, timeout=400)
+    done = subprocess.run(
+        command(
+            "--proxy", "--brief", "--only", "isolate-leader", "--only", "one-way-2-1", "--only", "leader-and-clients"
+        ),
+        capture_output=True,
+        text=True,
+        timeout=400,
+    )
     assert done.returncode == 0, failures(done)
 
 
@@ -159,8 +170,12 @@ def test_a_lying_disk_is_noticed(known):
     """If syncs do nothing, a power cut loses acknowledged records, and the suite must fail."""
     if known["power-loss"]:
         pytest.skip(known["power-loss"])
-    done = subprocess.run(command("--lying-disks", "--brief", "--only", "power-loss", "--rounds", "1"),
-                          capture_output=True, text=True, timeout=400)
+    done = subprocess.run(
+        command("--lying-disks", "--brief", "--only", "power-loss", "--rounds", "1"),
+        capture_output=True,
+        text=True,
+        timeout=400,
+    )
     assert done.returncode == 1 and re.search(r"\b[1-9][\d,]* lost \(records\)", done.stdout), done.stdout
 
 
@@ -177,8 +192,13 @@ fi
 exec "{require_binary()}" "$@"
 """)
     program.chmod(0o755)
-    done = subprocess.run(command("--brief", "--only", "transfer"), capture_output=True, text=True, timeout=400,
-                          env={**os.environ, "CLUSTER_HOLDFAST": str(program), "CLUSTER_ROOT": str(scratch)})
+    done = subprocess.run(
+        command("--brief", "--only", "transfer"),
+        capture_output=True,
+        text=True,
+        timeout=400,
+        env={**os.environ, "CLUSTER_HOLDFAST": str(program), "CLUSTER_ROOT": str(scratch)},
+    )
     assert done.returncode == 1, done.stdout
     assert re.search(r"node \d ended by itself with signal SIGILL; its log ends:\n.* INFO ", done.stdout), done.stdout
     kept = Path(re.search(r"logs: (.*)", done.stdout)[1])
@@ -206,8 +226,12 @@ def test_an_interrupted_run_leaves_nothing_behind(known, number):
         pytest.skip(known["disk-stall"])
     directory = default_root() / "faults"
     interfaces = set(os.listdir("/sys/class/net"))
-    process = subprocess.Popen(command("--rounds", "20", "--only", "isolate-leader", "--only", "disk-stall"),
-                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    process = subprocess.Popen(
+        command("--rounds", "20", "--only", "isolate-leader", "--only", "disk-stall"),
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
     try:
         assert any(" 1/" in line for line in process.stdout)
         assert processes_of(directory)

@@ -6,8 +6,8 @@ import zipfile
 
 import pytest
 
-from fuzz.main import PLANTED, SAVED, named_in_sources
-from nodes import REPOSITORY
+from holdfast_cluster.fuzz.main import PLANTED, SAVED, named_in_sources
+from holdfast_cluster.paths import REPOSITORY
 
 # Seconds allowed, with the build of the targets.
 SECONDS = 2400
@@ -18,8 +18,11 @@ def counted(data):
 
 
 # An input for each planted target. The accents take about 50 times the budget of processor time.
-HARMFUL = {"planted": b".f.u.z.!", "planted-memory": b"\xff",
-           "planted-time": counted(counted(("a" + "\u0301" * 15000 + "\u0316" * 15000).encode()))}
+HARMFUL = {
+    "planted": b".f.u.z.!",
+    "planted-memory": b"\xff",
+    "planted-time": counted(counted(("a" + "\u0301" * 15000 + "\u0316" * 15000).encode())),
+}
 
 
 def fuzz(*words):
@@ -59,8 +62,9 @@ def test_a_saved_input_that_breaks_a_promise_is_reported(scratch):
         assert (REPOSITORY / re.search(r"--replay (\S+)", report)[1]).read_bytes() == HARMFUL[target]
 
 
-@pytest.mark.parametrize("words", [("--target", "nosuch"), ("--target", "json", "--replay", "nosuch"),
-                                   ("--saved", "nosuch")])
+@pytest.mark.parametrize(
+    "words", [("--target", "nosuch"), ("--target", "json", "--replay", "nosuch"), ("--saved", "nosuch")]
+)
 def test_a_wrong_name_is_refused_before_anything_is_built(words):
     code, _, errors = fuzz(*words)
     assert code == 2 and "nosuch" in errors and "building" not in errors

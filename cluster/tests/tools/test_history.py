@@ -2,7 +2,7 @@
 
 import copy
 
-from history import judge, payload
+from holdfast_cluster.history import judge, payload
 
 SENT, SIZE, PARTITIONS = 30, 100, 3
 

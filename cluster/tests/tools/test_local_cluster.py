@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from nodes import REPOSITORY, Cluster, free_ports, require_binary
-from port_blocks import next_offset
-from ports import KINDS
+from holdfast_cluster.nodes import Cluster
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.ports import KINDS, free_ports
+from holdfast_cluster.testing.port_blocks import next_offset
 
 PROGRAMS = {"development": ".build/development/debug/holdfast", "release": ".build/release/holdfast"}
 STUBS = """require_swift() {{ :; }}
@@ -30,13 +31,19 @@ def shell(scratch):
         (scratch / path).write_text(f'#!/bin/sh\nBUILD={build} exec "{require_binary().absolute()}" "$@"\n')
         (scratch / path).chmod(0o755)
     ports = free_ports(next_offset())
-    environment = {"PATH": os.environ["PATH"], "HOME": str(scratch), "CLUSTER_NAME": "mine",
-                   "CLUSTER_PORT_OFFSET": str(ports.offset), "CLUSTER_VOLATILE_DATA": "1",
-                   **{f"CLUSTER_{kind.upper()}_PORT": str(getattr(ports, kind)) for kind in KINDS}}
+    environment = {
+        "PATH": os.environ["PATH"],
+        "HOME": str(scratch),
+        "CLUSTER_NAME": "mine",
+        "CLUSTER_PORT_OFFSET": str(ports.offset),
+        "CLUSTER_VOLATILE_DATA": "1",
+        **{f"CLUSTER_{kind.upper()}_PORT": str(getattr(ports, kind)) for kind in KINDS},
+    }
 
     def run(line, code=0):
-        done = subprocess.run(["bash", "-ec", line], capture_output=True, text=True, timeout=120, cwd=scratch,
-                              env=environment)
+        done = subprocess.run(
+            ["bash", "-ec", line], capture_output=True, text=True, timeout=120, cwd=scratch, env=environment
+        )
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout + done.stderr
 

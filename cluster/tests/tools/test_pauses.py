@@ -5,14 +5,15 @@ import subprocess
 
 import pytest
 
-from nodes import REPOSITORY
+from holdfast_cluster.paths import REPOSITORY
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can make network namespaces")
 
 
 def clients_that_went_on(*options):
-    done = subprocess.run([REPOSITORY / "cluster/dev/pauses", "--seconds", "120", *options], capture_output=True,
-                          text=True, timeout=280)
+    done = subprocess.run(
+        [REPOSITORY / "cluster/dev/pauses", "--seconds", "120", *options], capture_output=True, text=True, timeout=280
+    )
     assert done.returncode == 0, done.stderr
     return [line.split(maxsplit=1)[1] for line in done.stdout.splitlines()[1:] if ">" not in line]
 
@@ -22,7 +23,12 @@ def clients_that_went_on(*options):
 @pytest.mark.timeout(300)
 def test_clients_leave_a_silent_leader():
     assert clients_that_went_on("--only", "librdkafka_producer", "--only", "command_line", "--only", "spool") == [
-        "a new leader", "librdkafka_producer", "librdkafka_producer socket.timeout.ms=5000", "command_line", "spool"]
+        "a new leader",
+        "librdkafka_producer",
+        "librdkafka_producer socket.timeout.ms=5000",
+        "command_line",
+        "spool",
+    ]
 
 
 @pytest.mark.long
@@ -30,4 +36,7 @@ def test_clients_leave_a_silent_leader():
 @pytest.mark.timeout(300)
 def test_silent_consumers_without_heartbeats_give_their_messages_and_queues_back():
     assert clients_that_went_on("--silent", "consumers", "--only", "sent-to", "--only", "idle", "--only", "queue") == [
-        "amqp_holder state=idle", "amqp_holder state=sent-to", "exclusive_queue"]
+        "amqp_holder state=idle",
+        "amqp_holder state=sent-to",
+        "exclusive_queue",
+    ]

@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from nodes import REPOSITORY
-from ports import Ports
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.ports import Ports
 
 
 class Machine:
@@ -20,8 +20,13 @@ class Machine:
         (folder / "bin").mkdir()
         for name in ("bash", "cat", "cksum", "cp", "dirname", "env", "grep", "mkdir", "rm", "touch", "tr"):
             (folder / "bin" / name).symlink_to(shutil.which(name))
-        for name, script in {"uname": "echo Linux", "id": "echo 0", "swift": "echo Swift version 6.3", "gcc": "cat",
-                             "g++": ""}.items():
+        for name, script in {
+            "uname": "echo Linux",
+            "id": "echo 0",
+            "swift": "echo Swift version 6.3",
+            "gcc": "cat",
+            "g++": "",
+        }.items():
             self.stub(name, script)
         self.python("3.11.2")
 
@@ -31,15 +36,24 @@ class Machine:
 
     def python(self, version, pip="true"):
         """Installs a python3 that reports `version`, accepts all arguments, and runs the shell command `pip` as pip."""
-        self.stub("python3", f"""case "$1 $2" in
+        self.stub(
+            "python3",
+            f"""case "$1 $2" in
             --version*) echo Python {version} ;;
             "-m venv") mkdir -p "$3/bin"; cp "$0" "$3/bin" ;;
             "-m pip") {pip} ;;
-            esac""")
+            esac""",
+        )
 
     def error_of(self, line):
-        done = subprocess.run(line.split(), cwd=self.folder, env={"PATH": str(self.folder / "bin")},
-                              capture_output=True, text=True, timeout=60)
+        done = subprocess.run(
+            line.split(),
+            cwd=self.folder,
+            env={"PATH": str(self.folder / "bin")},
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
         assert done.returncode == 1, done.stdout + done.stderr
         return done.stderr
 
@@ -49,9 +63,18 @@ def machine(scratch):
     return Machine(scratch)
 
 
-@pytest.mark.parametrize("line, build", [
-    ("up", "development"), ("up --release", "release"), ("demo", "development"), ("demo --release", "release"),
-    ("faults", "development"), ("faults --release", "release"), ("bench --readme", "release")])
+@pytest.mark.parametrize(
+    "line, build",
+    [
+        ("up", "development"),
+        ("up --release", "release"),
+        ("demo", "development"),
+        ("demo --release", "release"),
+        ("faults", "development"),
+        ("faults --release", "release"),
+        ("bench --readme", "release"),
+    ],
+)
 @pytest.mark.slow
 def test_a_command_goes_on_to_its_build_if_nothing_is_missing(machine, line, build):
     machine.stub("id", "echo 1000")

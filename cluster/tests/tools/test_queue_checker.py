@@ -2,8 +2,8 @@
 
 import pytest
 
-from faults.queue_history import Delivery, EchoConnection, Publish, QueueChecker, judge_echo
-from history import RoundVerdict
+from holdfast_cluster.faults.queue_history import Delivery, EchoConnection, Publish, QueueChecker, judge_echo
+from holdfast_cluster.history import RoundVerdict
 
 CONFIRMED = Publish("m", "q", sent=0, confirmed=1)
 UNCONFIRMED = Publish("m", "q", sent=0)
@@ -70,17 +70,20 @@ def test_a_bad_history_is_rejected(name):
     assert errors(*rounds) == {kind: 1}
 
 
-@pytest.mark.parametrize("node, received, broken, kinds", [
-    (1, [1, 2, 3], None, []),
-    (2, [1], 4, []),
-    (1, [1], 6, []),
-    (1, [1], 4, ["disconnected"]),
-    (1, [1, 2, 1, 3], None, ["duplicates"]),
-    (1, [1, 3, 2], None, ["reordered"]),
-    (1, [1, 2], None, ["lost"]),
-    (2, [1, 3], 4, ["lost"]),
-    (1, [1, 2, 3, 4], None, ["phantom"]),
-])
+@pytest.mark.parametrize(
+    "node, received, broken, kinds",
+    [
+        (1, [1, 2, 3], None, []),
+        (2, [1], 4, []),
+        (1, [1], 6, []),
+        (1, [1], 4, ["disconnected"]),
+        (1, [1, 2, 1, 3], None, ["duplicates"]),
+        (1, [1, 3, 2], None, ["reordered"]),
+        (1, [1, 2], None, ["lost"]),
+        (2, [1, 3], 4, ["lost"]),
+        (1, [1, 2, 3, 4], None, ["phantom"]),
+    ],
+)
 def test_a_connection_gets_its_three_messages_once_and_lasts_while_its_node_is_healthy(node, received, broken, kinds):
     verdict = RoundVerdict()
     judge_echo(verdict, EchoConnection("echo", node, 3, received, broken), healthy_until={1: 5})

@@ -2,8 +2,19 @@
 
 import pytest
 
-from faults.rocketmq_history import DELAYED, HALF, PLAIN, Commit, Read, Retry, RocketMQChecker, Send, SendBack, SentBack
-from history import RoundVerdict
+from holdfast_cluster.faults.rocketmq_history import (
+    DELAYED,
+    HALF,
+    PLAIN,
+    Commit,
+    Read,
+    Retry,
+    RocketMQChecker,
+    Send,
+    SendBack,
+    SentBack,
+)
+from holdfast_cluster.history import RoundVerdict
 
 SENT, UNSURE = Send("m", PLAIN, 0, True, offset=7), Send("m", PLAIN, 0, False)
 DUE_AT_5 = Send("m", DELAYED, 0, True, due=5)

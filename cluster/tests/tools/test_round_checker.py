@@ -4,7 +4,7 @@ from array import array
 
 import pytest
 
-from history import NOT_YET, NO_PLACE, SiteHistory, judge_again, judge_round, record
+from holdfast_cluster.history import NO_PLACE, NOT_YET, SiteHistory, judge_again, judge_round, record
 
 SIZE, PARTITIONS, RECORDS = 40, 3, 30
 
@@ -22,9 +22,21 @@ def good_round():
             found[partition].append((offset, *record(writer, number, SIZE)))
             places[writer].append(partition << 48 | offset)
             seen[partition].append(writer << 40 | number)
-    sites = [SiteHistory(site=f"c{writer}", writer=writer, idempotent=writer == 1, first=0, until=RECORDS,
-                         places=places[writer], refused={}, bases=list(starts),
-                         seen=[array("q", part) for part in seen], anomalies=[]) for writer in (1, 2)]
+    sites = [
+        SiteHistory(
+            site=f"c{writer}",
+            writer=writer,
+            idempotent=writer == 1,
+            first=0,
+            until=RECORDS,
+            places=places[writer],
+            refused={},
+            bases=list(starts),
+            seen=[array("q", part) for part in seen],
+            anomalies=[],
+        )
+        for writer in (1, 2)
+    ]
     return sites, starts, found
 
 
@@ -41,8 +53,9 @@ def append(found, partition, writer, number):
 def see_everything(sites, found):
     for site in sites:
         for partition, records in found.items():
-            site.seen[partition] = array("q", [
-                int(key.partition(b":")[0]) << 40 | int(key.partition(b":")[2]) for _, key, _ in records])
+            site.seen[partition] = array(
+                "q", [int(key.partition(b":")[0]) << 40 | int(key.partition(b":")[2]) for _, key, _ in records]
+            )
 
 
 def test_a_good_round_is_accepted():
@@ -165,12 +178,28 @@ def gave_up(sites, found):
     sites[1].fatal = "out of order sequence"
 
 
-@pytest.mark.parametrize("kind, change", [
-    ("lost", lose), ("lost", replace), ("phantom", invent), ("phantom", alter), ("phantom", strange),
-    ("duplicates", double), ("duplicates", double_of_an_earlier_round), ("reordered", swap),
-    ("inconsistent", misread), ("inconsistent", read_what_is_not_there), ("inconsistent", hole), ("unseen", unread),
-    ("unseen", began_behind), ("anomalies", anomaly), ("refused", refused), ("refused", gave_up),
-], ids=lambda value: value if isinstance(value, str) else value.__name__)
+@pytest.mark.parametrize(
+    "kind, change",
+    [
+        ("lost", lose),
+        ("lost", replace),
+        ("phantom", invent),
+        ("phantom", alter),
+        ("phantom", strange),
+        ("duplicates", double),
+        ("duplicates", double_of_an_earlier_round),
+        ("reordered", swap),
+        ("inconsistent", misread),
+        ("inconsistent", read_what_is_not_there),
+        ("inconsistent", hole),
+        ("unseen", unread),
+        ("unseen", began_behind),
+        ("anomalies", anomaly),
+        ("refused", refused),
+        ("refused", gave_up),
+    ],
+    ids=lambda value: value if isinstance(value, str) else value.__name__,
+)
 def test_a_bad_round_is_rejected(kind, change):
     verdict = verdict_after(change)
     assert not verdict.good and getattr(verdict, kind) > 0, str(verdict)
@@ -179,8 +208,11 @@ def test_a_bad_round_is_rejected(kind, change):
 
 def verdict_of_reading_again(change):
     archive = [array("q", [1 << 40 | number for number in range(p, RECORDS, 3)]) for p in range(PARTITIONS)]
-    records = [(p, offset, *record(1, packed & (1 << 40) - 1, SIZE))
-               for p, log in enumerate(archive) for offset, packed in enumerate(log)]
+    records = [
+        (p, offset, *record(1, packed & (1 << 40) - 1, SIZE))
+        for p, log in enumerate(archive)
+        for offset, packed in enumerate(log)
+    ]
     change(records)
     return judge_again(archive, records, SIZE)
 
@@ -190,12 +222,16 @@ def test_reading_again_accepts_what_has_not_changed():
     assert verdict.good and verdict.stored == RECORDS
 
 
-@pytest.mark.parametrize("kind, change", [
-    ("lost", lambda records: records.pop()),
-    ("inconsistent", lambda records: records.pop(4)),
-    ("inconsistent", lambda records: records.__setitem__(3, (*records[3][:3], b"x" * SIZE))),
-    ("inconsistent", lambda records: records.append((0, RECORDS // 3, *record(1, 999, SIZE)))),
-], ids=["cut", "hole", "altered", "more"])
+@pytest.mark.parametrize(
+    "kind, change",
+    [
+        ("lost", lambda records: records.pop()),
+        ("inconsistent", lambda records: records.pop(4)),
+        ("inconsistent", lambda records: records.__setitem__(3, (*records[3][:3], b"x" * SIZE))),
+        ("inconsistent", lambda records: records.append((0, RECORDS // 3, *record(1, 999, SIZE)))),
+    ],
+    ids=["cut", "hole", "altered", "more"],
+)
 def test_reading_again_rejects_what_has_changed(kind, change):
     verdict = verdict_of_reading_again(change)
     assert not verdict.good and getattr(verdict, kind) > 0, str(verdict)

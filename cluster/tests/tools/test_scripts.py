@@ -7,18 +7,38 @@ from dataclasses import replace
 
 import pytest
 
-from nodes import REPOSITORY, free_ports
-from port_blocks import next_offset
-from ports import BLOCK, KINDS, Ports, block, port_is_free
+from holdfast_cluster.paths import REPOSITORY
+from holdfast_cluster.ports import BLOCK, KINDS, Ports, block, free_ports, port_is_free
+from holdfast_cluster.testing.port_blocks import next_offset
 
-COMMANDS = sorted(path for pattern in ("cluster/*", "cluster/dev/*") for path in REPOSITORY.glob(pattern)
-                  if path.is_file() and not path.suffix)
+COMMANDS = sorted(
+    path
+    for pattern in ("cluster/*", "cluster/dev/*")
+    for path in REPOSITORY.glob(pattern)
+    if path.is_file() and not path.suffix
+)
 
 
 @pytest.mark.slow
 def test_scripts_refuse_wrong_arguments_by_name():
-    for script in ("up", "down", "status", "kill", "start", "demo", "bench", "test", "cut", "heal", "faults",
-                   "holdfast", "dev/screenshots", "dev/fuzz", "dev/planted", "dev/check-incremental"):
+    for script in (
+        "up",
+        "down",
+        "status",
+        "kill",
+        "start",
+        "demo",
+        "bench",
+        "test",
+        "cut",
+        "heal",
+        "faults",
+        "holdfast",
+        "dev/screenshots",
+        "dev/fuzz",
+        "dev/planted",
+        "dev/check-incremental",
+    ):
         command = str(REPOSITORY / "cluster" / script)
         node = ["1"] if script in ("kill", "start", "cut") else []
         done = subprocess.run([command, *node, "--no-such-flag"], capture_output=True, text=True, timeout=60)
@@ -69,13 +89,22 @@ def test_the_blocks_of_temporary_clusters_share_no_port():
 
 def scripts_for(scratch, ports):
     """Function that runs a command of cluster/ on a cluster in `scratch` with these ports."""
-    environment = {**os.environ, "CLUSTER_ROOT": str(scratch), "CLUSTER_NAME": "mine",
-                   "CLUSTER_PORT_OFFSET": str(ports.offset),
-                   **{f"CLUSTER_{kind.upper()}_PORT": str(getattr(ports, kind)) for kind in KINDS}}
+    environment = {
+        **os.environ,
+        "CLUSTER_ROOT": str(scratch),
+        "CLUSTER_NAME": "mine",
+        "CLUSTER_PORT_OFFSET": str(ports.offset),
+        **{f"CLUSTER_{kind.upper()}_PORT": str(getattr(ports, kind)) for kind in KINDS},
+    }
 
     def script(name, *arguments):
-        return subprocess.run([str(REPOSITORY / "cluster" / name), *arguments], capture_output=True, text=True,
-                              timeout=120, env=environment)
+        return subprocess.run(
+            [str(REPOSITORY / "cluster" / name), *arguments],
+            capture_output=True,
+            text=True,
+            timeout=120,
+            env=environment,
+        )
 
     return script
 
@@ -135,7 +164,8 @@ def test_a_cluster_gets_a_second_shard_and_the_commands_reach_each(scratch):
         assert "cluster/down --name mine" in check(1, "up", "--shards", "2")
         check(0, "down")
         assert f"127.0.0.1:{ports.of('rocketmq', 1)};127.0.0.1:{ports.of('rocketmq', 11)}" in check(
-            0, "up", "--shards", "2")
+            0, "up", "--shards", "2"
+        )
         assert "all 2 nodes run already" in check(0, "up")
         check(0, "holdfast", "--shard", "1", "topic", "create", "second")
         assert "second" not in check(0, "holdfast", "topic", "list")

@@ -6,9 +6,9 @@ import subprocess
 
 import pytest
 
-from builds import fast_allocator
-from nodes import REPOSITORY, require_binary
-from planted.main import DEFECTS
+from holdfast_cluster.builds import fast_allocator
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.planted.main import DEFECTS
 
 # Last seeds of the fast and the release tier. The rarest planted defect without a stored plan first shows in seed 229,
 # which --all runs.
@@ -21,13 +21,22 @@ pytestmark = pytest.mark.timeout(4500)
 def simulate(*arguments, program=None):
     """Runs `holdfast-devtools simulate`. Returns its exit code and output."""
     environment = dict(os.environ | fast_allocator(), SWIFT_BACKTRACE="enable=no")
-    result = subprocess.run([program or require_binary("CLUSTER_DEVTOOLS"), "simulate", *arguments],
-                            capture_output=True, text=True, env=environment)
+    result = subprocess.run(
+        [program or require_binary("CLUSTER_DEVTOOLS"), "simulate", *arguments],
+        capture_output=True,
+        text=True,
+        env=environment,
+    )
     return result.returncode, result.stdout + result.stderr
 
 
-@pytest.mark.parametrize("seeds", [pytest.param(f"1..{FAST_SEEDS}", marks=pytest.mark.essential),
-                                   pytest.param(f"{FAST_SEEDS + 1}..{SEEDS}", marks=pytest.mark.optimised)])
+@pytest.mark.parametrize(
+    "seeds",
+    [
+        pytest.param(f"1..{FAST_SEEDS}", marks=pytest.mark.essential),
+        pytest.param(f"{FAST_SEEDS + 1}..{SEEDS}", marks=pytest.mark.optimised),
+    ],
+)
 def test_no_seed_fails(seeds):
     code, words = simulate("--seeds", seeds)
     assert code == 0, words[-4000:]
@@ -57,12 +66,15 @@ def test_all_other_stored_plans_are_valid():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("choices, event", [
-    ("features = +spool; workloads = transactions groups compaction queues rocketmq dedup upgrade", "spool"),
-    ("features = -spool; workloads = swift-client", "client"),
-    ("features = -spool; workloads = backup", "operator +restores"),
-    ("features = -spool; workloads = backup; backup.tiering = yes", "tiering operator"),
-])
+@pytest.mark.parametrize(
+    "choices, event",
+    [
+        ("features = +spool; workloads = transactions groups compaction queues rocketmq dedup upgrade", "spool"),
+        ("features = -spool; workloads = swift-client", "client"),
+        ("features = -spool; workloads = backup", "operator +restores"),
+        ("features = -spool; workloads = backup; backup.tiering = yes", "tiering operator"),
+    ],
+)
 def test_a_seed_and_its_printed_plan_give_the_same_output(choices, event, scratch):
     """Compares two processes, because Swift orders hash tables differently in each."""
     first = simulate("--seed", "7", "--set", choices)
@@ -115,19 +127,22 @@ def test_the_continuous_backup_survives_its_schedules():
     assert code == 0 and "6 bucket runs, 0 failed" in words, words[-4000:]
 
 
-@pytest.mark.parametrize("arguments, words", [
-    (["--seed", "x"], "is no seed"),
-    (["--seeds", "5..2"], "is no range"),
-    (["--seeds", "5"], "is no range"),
-    (["--seeds", "1..2", "--set", "machine = 3"], "no choice 'machine'"),
-    (["--seed", "1", "--set", "features = +tls"], "expected some of kafka, amqp"),
-    (["--plan", "missing.plan"], "missing.plan"),
-    (["--seeds", "1..2", "--print-plan"], "needs --seed"),
-    (["--seed", "1", "--bucket", "--first-start"], "not both"),
-    ([], "give one of --seed"),
-    (["--seed", "1", "--seeds", "1..2"], "give one of --seed"),
-    (["--seeds", "1..2", "--jobs", "0"], "--jobs"),
-])
+@pytest.mark.parametrize(
+    "arguments, words",
+    [
+        (["--seed", "x"], "is no seed"),
+        (["--seeds", "5..2"], "is no range"),
+        (["--seeds", "5"], "is no range"),
+        (["--seeds", "1..2", "--set", "machine = 3"], "no choice 'machine'"),
+        (["--seed", "1", "--set", "features = +tls"], "expected some of kafka, amqp"),
+        (["--plan", "missing.plan"], "missing.plan"),
+        (["--seeds", "1..2", "--print-plan"], "needs --seed"),
+        (["--seed", "1", "--bucket", "--first-start"], "not both"),
+        ([], "give one of --seed"),
+        (["--seed", "1", "--seeds", "1..2"], "give one of --seed"),
+        (["--seeds", "1..2", "--jobs", "0"], "--jobs"),
+    ],
+)
 def test_wrong_arguments_are_refused(arguments, words):
     """The error names the argument."""
     code, said = simulate(*arguments)

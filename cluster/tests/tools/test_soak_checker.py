@@ -2,10 +2,10 @@
 
 import pytest
 
-from faults.main import parse
-from faults.soak.ledger import WINDOW, Ledger, body
-from faults.soak.levels import CHECKER, OUTAGE, Sample, judge, judge_restarts
-from faults.soak.space import Reading, judge_space
+from holdfast_cluster.faults.main import parse
+from holdfast_cluster.faults.soak.ledger import WINDOW, Ledger, body
+from holdfast_cluster.faults.soak.levels import CHECKER, OUTAGE, Sample, judge, judge_restarts
+from holdfast_cluster.faults.soak.space import Reading, judge_space
 
 
 def objections(process="node 1", **curves):
@@ -19,28 +19,38 @@ def objections(process="node 1", **curves):
     return " ".join(judge(samples)[1])
 
 
-@pytest.mark.parametrize("process, curves", [
-    ("node 1", {"disk": lambda minute: 60 + minute % 3 * 20}),
-    ("node 1", {"memory": lambda minute: min(10 * minute, 70)}),
-    ("node 1", {"descriptors": lambda minute: 200 if minute == 58 else 50}),
-    ("node 1", {"disk": lambda minute: min(60 + 20 * (minute - 15), 150) if 15 < minute < 46 else 60}),
-    ("node 3", {"memory": lambda minute: 90 if minute > 46 else 30}),
-], ids=["sawtooth", "warming up", "spike", "bounded segments for the follower", "buffers for catching up"])
+@pytest.mark.parametrize(
+    "process, curves",
+    [
+        ("node 1", {"disk": lambda minute: 60 + minute % 3 * 20}),
+        ("node 1", {"memory": lambda minute: min(10 * minute, 70)}),
+        ("node 1", {"descriptors": lambda minute: 200 if minute == 58 else 50}),
+        ("node 1", {"disk": lambda minute: min(60 + 20 * (minute - 15), 150) if 15 < minute < 46 else 60}),
+        ("node 3", {"memory": lambda minute: 90 if minute > 46 else 30}),
+    ],
+    ids=["sawtooth", "warming up", "spike", "bounded segments for the follower", "buffers for catching up"],
+)
 def test_a_level_curve_passes(process, curves):
     assert objections(process, **curves) == ""
 
 
-@pytest.mark.parametrize("process, field", [
-    ("node 1", "disk"), ("node 2", "memory"), ("node 1", "descriptors"), ("node 2", "snapshot"), (CHECKER, "memory")])
+@pytest.mark.parametrize(
+    "process, field",
+    [("node 1", "disk"), ("node 2", "memory"), ("node 1", "descriptors"), ("node 2", "snapshot"), (CHECKER, "memory")],
+)
 def test_a_growing_curve_fails(process, field):
     found = objections(process, **{field: lambda minute: 60 + 1.5 * minute})
     assert field in found and "over the run" in found and (CHECKER in found) == (process == CHECKER)
 
 
-@pytest.mark.parametrize("process, curve, when", [
-    ("node 1", lambda minute: 60 + 3 * (minute - 15) if 15 < minute < 45 else 60, "during the outage"),
-    ("node 3", lambda minute: 60 + 6 * max(minute - 45, 0), "after the return"),
-    ("node 1", lambda minute: 60 + minute % 2 * 90, "at its peak")])
+@pytest.mark.parametrize(
+    "process, curve, when",
+    [
+        ("node 1", lambda minute: 60 + 3 * (minute - 15) if 15 < minute < 45 else 60, "during the outage"),
+        ("node 3", lambda minute: 60 + 6 * max(minute - 45, 0), "after the return"),
+        ("node 1", lambda minute: 60 + minute % 2 * 90, "at its peak"),
+    ],
+)
 def test_each_condition_fails_alone(process, curve, when):
     found = objections(process, disk=curve)
     assert when in found and found.count("The curve") == 1
@@ -69,9 +79,17 @@ def test_only_an_acknowledged_message_that_nobody_reads_is_lost():
     assert ledger.verdict.examples == [f"lost: message {lost} was acknowledged, but never read"]
 
 
-@pytest.mark.parametrize("content, kind", [
-    (body("jobs", 0)[:-1], "phantom"), (body("other", 0), "phantom"), (body("jobs", 2), "phantom"), (b"", "phantom"),
-    (body("jobs", 1), "aborted")], ids=["cut", "other stream", "never sent", "empty", "aborted"])
+@pytest.mark.parametrize(
+    "content, kind",
+    [
+        (body("jobs", 0)[:-1], "phantom"),
+        (body("other", 0), "phantom"),
+        (body("jobs", 2), "phantom"),
+        (b"", "phantom"),
+        (body("jobs", 1), "aborted"),
+    ],
+    ids=["cut", "other stream", "never sent", "empty", "aborted"],
+)
 def test_a_wrong_message_is_an_error_and_replaces_no_other(content, kind):
     ledger = Ledger("jobs")
     ledger.acknowledge(ledger.begin()[0])

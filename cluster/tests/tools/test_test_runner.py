@@ -5,27 +5,31 @@ import sys
 
 import pytest
 
-from builds import DEVELOPMENT
-from nodes import ClusterError
-from test_runner.main import is_complete, modules_of, parse
-from test_runner.parts import Part
-from test_runner.reports import Counts, count
-from test_runner.runs import PythonRun, workers
-from test_runner.skips import unexpected
-from test_runner.tiers import SLOW_SWIFT_TEST, append_history
+from holdfast_cluster.builds import DEVELOPMENT
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.test_runner.main import is_complete, modules_of, parse
+from holdfast_cluster.test_runner.parts import Part
+from holdfast_cluster.test_runner.reports import Counts, count
+from holdfast_cluster.test_runner.runs import PythonRun, workers
+from holdfast_cluster.test_runner.skips import unexpected
+from holdfast_cluster.test_runner.tiers import SLOW_SWIFT_TEST, append_history
 
 PASSED, FAILED = '<testcase name="a"/>', '<testcase name="b"><failure message="wrong"/></testcase>'
 
 
-@pytest.mark.parametrize("code, cases, passed, failed", [
-    (0, PASSED, 1, 0),
-    (1, PASSED + FAILED, 1, 1),
-    (0, PASSED + FAILED, 1, 1),
-    (-9, PASSED, 1, 1),
-    (0, "", 0, 1),
-    (0, "<damaged", 0, 1),
-    (0, None, 0, 1),
-], ids=["passed", "failed", "failed with code 0", "crashed", "no test", "damaged report", "no report"])
+@pytest.mark.parametrize(
+    "code, cases, passed, failed",
+    [
+        (0, PASSED, 1, 0),
+        (1, PASSED + FAILED, 1, 1),
+        (0, PASSED + FAILED, 1, 1),
+        (-9, PASSED, 1, 1),
+        (0, "", 0, 1),
+        (0, "<damaged", 0, 1),
+        (0, None, 0, 1),
+    ],
+    ids=["passed", "failed", "failed with code 0", "crashed", "no test", "damaged report", "no report"],
+)
 def test_reports_are_counted(tmp_path, code, cases, passed, failed):
     if cases is not None:
         (tmp_path / "report.xml").write_text(f"<testsuite>{cases}</testsuite>")
@@ -55,8 +59,12 @@ def test_a_part_without_its_tests_is_shown_as_skipped():
 
 @pytest.mark.slow
 def test_quick_chooses_a_module_whose_sources_or_tests_have_changed():
-    paths = ["Sources/Programs/CLICore/A.swift", "Tests/Core/RaftTests/B.swift", "Sources/Handbook/README.md",
-             "cluster/up"]
+    paths = [
+        "Sources/Programs/CLICore/A.swift",
+        "Tests/Core/RaftTests/B.swift",
+        "Sources/Handbook/README.md",
+        "cluster/up",
+    ]
     assert modules_of(paths) == ["CLICore", "Raft"]
 
 
@@ -68,9 +76,14 @@ def test_a_skip_is_expected_only_on_a_machine_that_has_its_reason():
 @pytest.mark.slow
 def test_a_test_that_kills_its_worker_runs_once_and_fails(tmp_path):
     (tmp_path / "test_crash.py").write_text(
-        "import os\n\ndef test_crash():\n    os.mkdir(f'run-{os.getpid()}')\n    os.abort()\n")
-    done = subprocess.run([sys.executable, "-m", "pytest", "--junitxml=report.xml", *workers(1)], cwd=tmp_path,
-                          capture_output=True, timeout=120)
+        "import os\n\ndef test_crash():\n    os.mkdir(f'run-{os.getpid()}')\n    os.abort()\n"
+    )
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "--junitxml=report.xml", *workers(1)],
+        cwd=tmp_path,
+        capture_output=True,
+        timeout=120,
+    )
     assert len(list(tmp_path.glob("run-*"))) == 1
     assert count("run", done.returncode, tmp_path / "report.xml").problems
 
@@ -84,15 +97,25 @@ def test_a_slow_swift_test_is_left_to_the_release_tier_and_other_skips_are_repor
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("tier, passed, left", [
-    ("quick", 1, {"fast": 1, "release": 2, "all": 1}), ("fast", 2, {"release": 2, "all": 1}),
-    ("release", 4, {"all": 1}), ("all", 5, {})])
+@pytest.mark.parametrize(
+    "tier, passed, left",
+    [
+        ("quick", 1, {"fast": 1, "release": 2, "all": 1}),
+        ("fast", 2, {"release": 2, "all": 1}),
+        ("release", 4, {"all": 1}),
+        ("all", 5, {}),
+    ],
+)
 def test_each_client_test_runs_or_is_left_to_a_slower_tier(tmp_path, monkeypatch, tier, passed, left):
     markers = [], ["slow", "essential"], ["slow"], ["optimised"], ["slow", "long"]
-    (tmp_path / "test_tiers.py").write_text("import pytest\n" + "".join(
-        "".join(f"@pytest.mark.{name}\n" for name in names) + f"def test_{number}(): pass\n"
-        for number, names in enumerate(markers)))
-    monkeypatch.setattr("test_runner.runs.RESULTS", tmp_path)
+    (tmp_path / "test_tiers.py").write_text(
+        "import pytest\n"
+        + "".join(
+            "".join(f"@pytest.mark.{name}\n" for name in names) + f"def test_{number}(): pass\n"
+            for number, names in enumerate(markers)
+        )
+    )
+    monkeypatch.setattr("holdfast_cluster.test_runner.runs.RESULTS", tmp_path)
     run = PythonRun("run", DEVELOPMENT, tier, *workers(2), paths=[tmp_path])
     assert run.run(niceness=0) == Counts(passed=passed, left=left)
     assert run.progress() == f"{passed} of {passed}"
@@ -105,4 +128,5 @@ def test_the_history_has_a_line_for_each_complete_run(tmp_path, monkeypatch):
         append_history("abc", arguments.tier, 90, Counts(passed=1, problems=["wrong"] * arguments.all))
     assert [line.split()[1:6] for line in (tmp_path / "test-history").read_text().splitlines()] == [
         ["abc", tier, "1.5", "min", result]
-        for tier, result in (("fast", "passed"), ("release", "passed"), ("all", "failed"))]
+        for tier, result in (("fast", "passed"), ("release", "passed"), ("all", "failed"))
+    ]

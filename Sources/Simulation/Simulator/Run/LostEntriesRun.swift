@@ -4,9 +4,9 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 
-/// Random search over the faults of `cluster/tools/model/voting.m`, with production nodes. The cluster grows and
-/// shrinks between one and three voters. Any node loses its tail or is rolled back, as long as another member has
-/// all committed entries. All copies of a tail may be destroyed once a node has stored its commit.
+/// Random search over the faults of `cluster/holdfast_cluster/model/voting.m`, with production nodes. The cluster
+/// grows and shrinks between one and three voters. Any node loses its tail or is rolled back, as long as another
+/// member has all committed entries. All copies of a tail may be destroyed once a node has stored its commit.
 package final class LostEntriesRun {
     private enum Action: CaseIterable {
         case stop, start, cutLink, freezeLeader, isolate, heal, changeMembers, copy, rollBack, damageTail

@@ -1,0 +1,1 @@
+"""cluster/bench: measures throughput, latency and resource use."""

@@ -1,0 +1,223 @@
+"""Section pages of cluster/bench: what open pages cost a node, and what a producer notices of them.
+
+The pages are replayed, because 50 browsers would only measure this machine. A browser test checks that a real page
+makes the requests in `POLLS`.
+"""
+
+import http.client
+import json
+import multiprocessing
+import operator
+import os
+import statistics
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+from holdfast_cluster.bench.neighbours import TOPIC, leader_of, produce_for
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.wire import Connection, batch, commit, create_topic, create_topics, produce_to_leader
+
+POLL_SECONDS = 2
+PAGES = 50
+# Time in which the nodes do all work for one poll, also what they begin after the answer.
+WINDOW_SECONDS = 0.6
+# Requests that each view repeats, by the view's address. {topic} is a topic; {end} is where its last answer ended.
+POLLS = {
+    "overview": ("overview", "groups?sort=lag&limit=4", "queues?sort=messages&limit=4"),
+    "topics?sort=bytes": ("overview", "topics?sort=bytes&limit=50"),
+    "queues": ("overview", "queues?limit=50"),
+    "groups": ("overview", "groups?sort=lag&limit=50"),
+    "connections": ("overview", "connections?sort=name&limit=50"),
+    "topic?name={topic}&live=1": (
+        "overview",
+        "topic?name={topic}&limit=50",
+        "messages?topic={topic}&maxBytes=512&from={end}&limit=50",
+    ),
+}
+
+
+class Page:
+    """An open page. Like a browser, it keeps a connection for each request that it makes at the same time."""
+
+    def __init__(self, node, view):
+        self.requests = {path: http.client.HTTPConnection(node.admin, timeout=30) for path in POLLS[view]}
+        self.end = "0"
+
+    def poll(self):
+        for path, connection in self.requests.items():
+            connection.request("GET", "/api/v1/" + path.format(topic=TOPIC, end=self.end))
+        for path, connection in self.requests.items():
+            response = connection.getresponse()
+            body = response.read()
+            if response.status != 200:
+                raise ClusterError(f"{path} was answered with status {response.status}: {body[:200]!r}")
+            if path.startswith("messages"):
+                self.end = json.loads(body)["before"]
+
+    def close(self):
+        for connection in self.requests.values():
+            connection.close()
+
+
+def processor_nanoseconds(node):
+    """Processor time of a node's threads. /proc/PID/stat counts in steps of 10 ms, which is too coarse for one page."""
+    return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{node.pid}/task").glob("*/schedstat"))
+
+
+def nanoseconds_used(cluster, action):
+    """Processor time of each node in a window that begins with `action`."""
+    before, end = list(map(processor_nanoseconds, cluster.nodes)), time.monotonic() + WINDOW_SECONDS
+    action()
+    time.sleep(max(0, end - time.monotonic()))
+    return [processor_nanoseconds(node) - used for node, used in zip(cluster.nodes, before)]
+
+
+def load_of(cluster, page, rounds):
+    """(Idle load, load that `page` adds) of each node, in percent of a core. New records arrive before each poll.
+
+    The idle load of a node drifts by more than a page costs. So each poll is compared with the moment before it.
+    """
+    ports, records = [node.kafka_port for node in cluster.nodes], batch([bytes(200)] * 50)
+    idle, busy = [], []
+    for _ in range(rounds):
+        produce_to_leader(ports, TOPIC, 0, records)
+        time.sleep(POLL_SECONDS - 2 * WINDOW_SECONDS)
+        idle.append(nanoseconds_used(cluster, lambda: None))
+        busy.append(nanoseconds_used(cluster, page.poll))
+    return [
+        (
+            statistics.median(calm) / WINDOW_SECONDS / 1e7,
+            statistics.median(map(operator.sub, polled, calm)) / POLL_SECONDS / 1e7,
+        )
+        for calm, polled in zip(zip(*idle), zip(*busy))
+    ]
+
+
+def replay(node, showing, closing, polls):
+    # Browsers run on other machines, so the replay only gets processor time that nodes and producer do not want.
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+    views = list(POLLS)
+
+    def keep_open(number):
+        page, due = Page(node, views[number % len(views)]), time.monotonic() + POLL_SECONDS * number / PAGES
+        while not closing.wait(max(0, due - time.monotonic())):
+            if showing.is_set():
+                page.poll()
+                polls[number] += 1
+            due += POLL_SECONDS
+
+    with ThreadPoolExecutor(PAGES) as pool:
+        list(pool.map(keep_open, range(PAGES)))
+
+
+@contextmanager
+def many_pages(node):
+    """Yields (event that shows the pages, polls of each page). Another process keeps them open, hidden at first."""
+    showing, closing, polls = multiprocessing.Event(), multiprocessing.Event(), multiprocessing.RawArray("i", PAGES)
+    process = multiprocessing.Process(target=replay, args=(node, showing, closing, polls), daemon=True)
+    process.start()
+    try:
+        yield showing, polls
+    finally:
+        closing.set()
+        process.join()
+    if process.exitcode != 0:
+        raise ClusterError("a replayed page has failed")
+
+
+def beside_pages(cluster, other, rounds):
+    """Figures of a producer of `cluster`: without pages, with pages on its leader, and with pages on that of `other`.
+
+    The third case tells what the same work costs the producer only because it runs on the same machine. The latency
+    of a disk changes within seconds, and by more than the pages add. So the cases alternate, and each is short.
+    """
+    with many_pages(leader_of(cluster)) as (here, polls), many_pages(leader_of(other)) as (elsewhere, _):
+        cases = [("without", multiprocessing.Event()), ("with", here), ("elsewhere", elsewhere)]
+        seen = {name: [] for name, _ in cases}
+        for _ in range(rounds):
+            for name, showing in cases:
+                showing.set()
+                seen[name].append(produce_for(cluster, POLL_SECONDS))
+                showing.clear()
+            cases.append(cases.pop(0))
+    return {**seen, "polls_done": sum(polls) / (rounds * PAGES)}
+
+
+def fill(cluster, topics):
+    """Creates `topics` topics, and a tenth as many groups and queues."""
+    ports, leader = [node.kafka_port for node in cluster.nodes], leader_of(cluster)
+    create_topic(ports, TOPIC, 1)
+    for first in range(0, topics, 500):
+        create_topics(ports, [f"topic-{number}" for number in range(first, first + 500)], 1)
+    admin = http.client.HTTPConnection(leader.admin, timeout=30)
+    headers = {"Authorization": f"Bearer {admin_token(cluster)}", "Content-Type": "application/json"}
+    with Connection(leader.kafka_port) as connection:
+        for number in range(topics // 10):
+            commit(connection, f"group-{number}", TOPIC, 1, 0)
+            admin.request("POST", "/api/v1/queue/declare", json.dumps({"name": f"queue-{number}"}), headers)
+            response = admin.getresponse()
+            if (body := response.read()) and response.status != 200:
+                raise ClusterError(f"declaring a queue was answered with status {response.status}: {body[:200]!r}")
+    admin.close()
+
+
+class OpenPages:
+    """Part of `Bench`."""
+
+    def section_pages(self):
+        topics = self.scaled(10_000, 500)
+        with self.filled(topics) as cluster:
+            load = self.load_of_one_page(cluster)
+            with self.filled(topics, "-other") as other:
+                latency = beside_pages(cluster, other, self.arguments.runs * self.scaled(15, 1))
+        self.raw["pages"] = {"topics": topics, "load": load, **latency}
+
+    @contextmanager
+    def filled(self, topics, suffix=""):
+        cluster = self.own_cluster(suffix)
+        try:
+            fill(cluster, topics)
+            yield cluster
+        finally:
+            self.discard(cluster)
+
+    def load_of_one_page(self, cluster):
+        """Load of each node, by view. The page is open on a follower, so that questions to the leader count, too."""
+        rounds, leader = self.scaled(5, 1), leader_of(cluster)
+        follower = next(node for node in cluster.nodes if node is not leader)
+        load = {}
+        for view in POLLS:
+            page = Page(follower, view)
+            load[view] = load_of(cluster, page, rounds)
+            page.close()
+        return load
+
+    def row_pages(self):
+        seen = self.raw["pages"]
+        for view in POLLS:
+            idle, added = max(seen["load"][view], key=lambda pair: pair[1])
+            self.row(
+                f"{seen['topics']:,} topics, one page on {view.partition('?')[0]}: load added",
+                f"{added:.2f} % of a core",
+                "< 1 %",
+                added < 1,
+                f"{idle:.2f} %",
+                (idle + added) / idle,
+            )
+        for label, key, most in (("median", "median_us", 1.1), ("99th percentile", "p99_us", 1.25)):
+            for case, words in (("without", "no pages"), ("elsewhere", "pages on another cluster")):
+                ours, peer = (statistics.median(result[key] for result in seen[name]) for name in ("with", case))
+                self.row(
+                    f"producer beside {PAGES} pages, against {words}: {label}",
+                    f"{ours:.0f} µs",
+                    f"≤ {most} ×",
+                    ours <= most * peer,
+                    f"{peer:.0f} µs",
+                    ours / peer,
+                )
+        self.row(
+            "polls that the pages made, of those due", f"{seen['polls_done']:.0%}", "≥ 95 %", seen["polls_done"] >= 0.95
+        )

@@ -1,0 +1,1 @@
+"""Other brokers and clients that the benchmark compares with."""

@@ -1,0 +1,185 @@
+"""Sections loads and curve of cluster/bench --against: the same loads for Holdfast and any other broker."""
+
+import math
+import os
+import secrets
+import statistics
+
+from holdfast_cluster.bench.peers.brokers import Holdfast
+from holdfast_cluster.bench.peers.picture import SYNC_WORDS, Curve, draw
+from holdfast_cluster.paths import default_root
+
+# Arguments of load.c, by series
+LOADS = {
+    "one": (1024,),
+    "connections": (1024, "connections=200"),
+    "large": (1024, "window=1000"),
+    "small": (100, "window=1000"),
+}
+# Rows of the section loads: label, series, key of its result
+ROWS = (
+    ("1 KB, one in flight: median, µs", "one", "median_us"),
+    ("    99th percentile, µs", "one", "p99_us"),
+    ("1 KB, 200 connections, one in flight each: messages/s", "connections", "records_per_s"),
+    ("1 KB, 1,000 in flight: messages/s", "large", "records_per_s"),
+    ("100 bytes, 1,000 in flight: messages/s", "small", "records_per_s"),
+    ("librdkafka producer, 1 KB: MB/s", "producer-1024", "mb_per_s"),
+    ("librdkafka producer, 100 bytes: records/s", "producer-100", "records_per_s"),
+    ("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),
+    ("queue consumer, 100 bytes, an ack for each: messages/s", "queue-consumer", "per_s"),
+)
+RATES = [1000 << step for step in range(8)]
+# A broker whose median latency is above this does not keep up, and gets no higher rate.
+OVERLOAD_MICROSECONDS = 100_000
+
+
+def figure(value):
+    if value is None or isinstance(value, str):
+        return value or ""
+    return f"{value:,.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
+
+
+def curve_points(runs):
+    """{rate: (median, 99th percentile)} in ms, for the rates with which the broker kept up in most of the `runs`.
+
+    Each run has results for the rates with which it kept up. At the other rates it counts as the slowest run.
+    """
+
+    def median(rate, key):
+        return statistics.median(run[rate][key] if rate in run else math.inf for run in runs) / 1000
+
+    return {
+        rate: (median(rate, "median_us"), median(rate, "p99_us"))
+        for rate in RATES
+        if median(rate, "median_us") < math.inf
+    }
+
+
+def new_topic(create):
+    """Creates a topic or queue with a random name. Returns host and port of its leader, and the name."""
+    name = f"bench-{secrets.token_hex(4)}-1"
+    return *create(name), name
+
+
+class Loads:
+    """Part of `Against`."""
+
+    def in_turn(self, measure):
+        """Calls `measure(broker, create)` for each broker in each run. Returns the results by the broker's name."""
+        results = {}
+        for run in range(self.arguments.runs):
+            for broker in self.arguments.against:
+                self.note(f"  run {run + 1} of {self.arguments.runs}: {broker.name}")
+                with broker.running(self.bench) as create:
+                    self.load(broker, new_topic(create), 100, "connections=16")  # Warms the broker up.
+                    results.setdefault(broker.name, []).append(measure(broker, create))
+        return results
+
+    def load(self, broker, target, *options):
+        # Otherwise this load pays for the writes that an earlier one has left in the page cache.
+        os.sync()
+        return self.bench.run(
+            f"{broker.protocol}-load", *target, *options, f"ms={math.ceil(self.arguments.load_seconds * 1000)}"
+        )
+
+    def add_table(self, rows):
+        """Adds a table with a column for each broker. A row is a label, and values by the broker's name."""
+
+        def cell(broker, values):
+            own, ours = values.get(broker.name), values.get(broker.counterpart.name)
+            has_ratio = own and ours and not isinstance(broker, Holdfast)
+            return figure(own) + (f" ({figure(ours / own)} ×)" if has_ratio else "")
+
+        brokers = self.arguments.against
+        self.tables.append(
+            [
+                (
+                    f"{self.bench.section} (in brackets: Holdfast ÷ this broker; for times, below 1 is better)",
+                    *(broker.title for broker in brokers),
+                ),
+                ("before it acknowledges", *(SYNC_WORDS[broker.syncs] for broker in brokers)),
+                *((label, *(cell(broker, values) for broker in brokers)) for label, values in rows if values),
+            ]
+        )
+
+    def section_loads(self):
+        seen = self.in_turn(
+            lambda broker, create: {
+                series: self.keep(f"{broker.name}, {series}", result)
+                for series, result in self.all_loads(broker, create)
+            }
+        )
+        self.add_table(
+            (
+                label,
+                {
+                    name: statistics.median(run[series][key] for run in runs)
+                    for name, runs in seen.items()
+                    if series in runs[0]
+                },
+            )
+            for label, series, key in ROWS
+        )
+
+    def all_loads(self, broker, create):
+        """Yields series and result of each load that the broker's protocol allows."""
+        for series, options in LOADS.items():
+            host, port, name = new_topic(create)
+            result = self.load(broker, (host, port, name), *options)
+            yield series, result
+            if series == "small" and broker.protocol == "amqp":
+                yield "queue-consumer", self.bench.run("queues", "consume", port, name, result["sent"], 1)
+        if broker.protocol == "kafka":
+            for size, per_second in ((100, 1_000_000), (1024, 150_000)):
+                host, port, name = new_topic(create)
+                arguments = f"{host}:{port}", name, math.ceil(per_second * self.arguments.load_seconds)
+                os.sync()
+                yield f"producer-{size}", self.bench.run("producer", *arguments, size)
+            yield "consumer", self.bench.run("consumer", *arguments)
+
+    def section_curve(self):
+        points = {name: curve_points(runs) for name, runs in self.in_turn(self.all_rates).items()}
+        self.add_table(
+            (label, {name: curve[rate][place] for name, curve in points.items() if rate in curve})
+            for rate in RATES
+            for place, label in enumerate((f"{rate:,} messages/s: median, ms", "    99th percentile, ms"))
+        )
+        options = self.arguments
+        curves = [
+            Curve(broker.title, broker.syncs, points[broker.name], isinstance(broker, Holdfast))
+            for broker in options.against
+        ]
+        who = "Holdfast's three nodes" if any(broker.address for broker in options.against) else "Three nodes"
+        runs = f"Median of {options.runs} runs" if options.runs > 1 else "One run"
+        path = options.picture or default_root() / "bench-curve.svg"
+        path.write_text(
+            draw(
+                curves,
+                RATES,
+                (
+                    f"Messages of 1 KB, one per request; producers: {options.producers}. {who} and the client share "
+                    f"{os.cpu_count()} cores and one disk. {runs} of {options.load_seconds:g} s."
+                ),
+            ),
+            encoding="utf-8",
+        )
+        self.note(f"  the picture: {path}")
+
+    def all_rates(self, broker, create):
+        results, target, producers = {}, new_topic(create), self.arguments.producers
+        for rate in RATES:
+            result = self.keep(
+                f"{broker.name}, {rate}/s",
+                self.load(
+                    broker,
+                    target,
+                    1024,
+                    f"rate={rate}",
+                    f"connections={producers}",
+                    f"window={math.ceil(1000 / producers)}",
+                ),
+            )
+            if result["missed"] or result["median_us"] > OVERLOAD_MICROSECONDS:
+                break
+            results[rate] = result
+        return results

@@ -1,0 +1,1 @@
+"""cluster/dev/check-incremental: compares incremental builds with clean ones."""

@@ -1,0 +1,1 @@
+"""cluster/dev/compare-management: compares the management APIs of Holdfast and RabbitMQ."""

@@ -1,0 +1,46 @@
+"""Copies the data of a node, and restores it later."""
+
+import re
+import shutil
+import signal
+from pathlib import Path
+
+from holdfast_cluster.waiting import wait_until
+
+
+def restart_and_meet(node, other):
+    """Kills and starts the node. Waits until it is ready and connected to `other`."""
+
+    def meetings():
+        return len(re.findall(rf"peer connected.* peer={node.number}\b", other.log.read_text()))
+
+    node.kill()
+    before = meetings()
+    node.start()
+    wait_until(lambda: meetings() > before and node.ready(), 30, f"node {node.number} to meet node {other.number}")
+
+
+def copy_data(node):
+    """Copies the data directory while the process is paused. Returns the path of the copy."""
+
+    def is_paused():
+        tasks = Path(f"/proc/{node.pid}/task").glob("*/stat")
+        return all(task.read_text().rpartition(")")[2].split()[0] == "T" for task in tasks)
+
+    node.signal(signal.SIGSTOP)
+    try:
+        wait_until(is_paused, 30, f"node {node.number} to pause")
+        return shutil.copytree(node.data, node.directory / "copy")
+    finally:
+        node.signal(signal.SIGCONT)
+
+
+def restore_data(node, copy, as_image):
+    """Replaces the data of the stopped node by `copy`. With `as_image`, the state file keeps its creation time, as
+    on a restored image of the disk."""
+    if as_image:
+        state = Path("group-0") / "term-and-vote"
+        shutil.copyfile(copy / state, node.data / state)
+        (node.data / state).replace(copy / state)
+    shutil.rmtree(node.data)
+    copy.rename(node.data)

@@ -1,0 +1,1 @@
+"""cluster/demo: cuts off and kills leaders, and counts lost messages."""

@@ -1,0 +1,1 @@
+"""cluster/faults: injects faults into real nodes, and checks what the clients observe."""

@@ -1,0 +1,238 @@
+"""All rounds of a run of cluster/faults, grouped by stage."""
+
+import os
+import random
+import subprocess
+import time
+
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.faults import links, measurements, report, storage
+from holdfast_cluster.faults.catalogue import FAULTS, classes_of
+from holdfast_cluster.faults.checkers import Checkers
+from holdfast_cluster.faults.machines import ClockNode, MovingNode, why_no_compiler
+from holdfast_cluster.faults.outcomes import READ_AGAIN, RunFolder
+from holdfast_cluster.faults.placed import PlacedNode
+from holdfast_cluster.faults.proxied import ProxyNetwork
+from holdfast_cluster.faults.rounds import Round, read_again
+from holdfast_cluster.faults.stage import GrownStage, Stage
+from holdfast_cluster.paths import default_root, require_binary
+
+SITES = 3
+# Stages that do not begin with three nodes, and those whose nodes are no plain `PlacedNode`
+NODE_COUNTS = {"five": 5, "grown": 1}
+NODE_TYPES = {"clocks": ClockNode, "moving": MovingNode}
+# Further rounds that the control gets to lose a record. A stalled disk can keep a cut-off leader from acknowledging.
+CONTROL_ATTEMPTS = 3
+
+
+def default_rate(program):
+    """Records per second of a full-speed client. A development build could not keep up with the usual rate."""
+    version = subprocess.run([program, "version"], capture_output=True, text=True).stdout
+    return 250 if "development build" in version else 2000
+
+
+def conclude(folder, outcomes):
+    """Prints the results of a run, writes its report, and returns the exit code."""
+    run = folder.description()
+    print(f"\n{report.summary(outcomes, run)}", flush=True)
+    # matplotlib takes a second to load, and only this step needs it.
+    from holdfast_cluster.faults.html_report import write_report
+
+    write_report(folder, outcomes)
+    print(f"Report: {report.shown(folder.report)}")
+    return 1 if report.objections(outcomes, run) else 0
+
+
+def explain_failure(folder, number, outcome):
+    counts = ", ".join(f"{count:,} {kind} ({name})" for (name, kind), count in outcome.errors.items())
+    for words in filter(None, [counts, *outcome.examples[:5]]):
+        print(report.wrapped(words, 10, 10))
+    print(
+        f"  logs: {report.shown(folder.logs(number))}\n  repeat: {report.repetition(outcome, folder.description())}",
+        flush=True,
+    )
+
+
+def check_again(path):
+    """Judges the saved history in the folder `path`, without a cluster. Returns the exit code."""
+    folder, checkers, outcomes = RunFolder(path), Checkers(), []
+    print(report.wrapped(f"Checking the history of: {folder.description()['command']}", 0), flush=True)
+    for number, outcome in enumerate(folder.rounds(), 1):
+        try:
+            checkers.judge(outcome)
+        except (LookupError, TypeError, ValueError) as error:
+            raise ClusterError(f"the history of round {number} in {path} is damaged: {error!r}") from error
+        outcomes.append(forget_history(outcome))
+        if not outcome.good:
+            print(f"{outcome.fault}, seed {outcome.seed}: FAILED")
+            explain_failure(folder, number, outcome)
+    return conclude(folder, outcomes)
+
+
+def forget_history(outcome):
+    """Frees the memory that only the checkers have needed."""
+    outcome.histories = {}
+    for verdict in outcome.verdicts.values():
+        verdict.log = {}
+    return outcome
+
+
+class Campaign:
+    def __init__(self, arguments, defaults):
+        self.arguments, self.defaults = arguments, defaults
+        self.outcomes, self.checkers = [], Checkers()
+        self.networks = {}
+        self.pace = 1 / 3 if arguments.brief else 1.0
+        root_problem = "--proxy" if arguments.proxy else "not root" if os.geteuid() != 0 else None
+        self.kernel_problem = root_problem or links.why_not()
+        self.no_namespaces = f"it needs network namespaces and nftables ({self.kernel_problem})"
+        self.machine = {
+            "strace": storage.why_no_strace(),
+            "loop": root_problem or storage.why_no_loop_devices(),
+            "fuse": root_problem or storage.why_no_fuse(),
+            "gcc": why_no_compiler(),
+            "bandwidth": self.no_namespaces if self.kernel_problem else links.why_no_limits(),
+        }
+
+    def run(self):
+        if self.arguments.list:
+            return self.print_list()
+        if self.arguments.measure:
+            if reason := self.machine["bandwidth"]:
+                raise ClusterError(f"the measurement '{self.arguments.measure}' cannot run here: {reason}")
+            return measurements.run(self.arguments)
+        plan, skipped = {}, {}
+        for name in classes_of(self.arguments.only):
+            if reason := self.why_not(FAULTS[name]):
+                skipped[name] = reason
+                print(report.wrapped(f"The class '{name}' cannot run here: {reason}", 0), flush=True)
+                continue
+            plan.setdefault(FAULTS[name].stage, []).extend(
+                (FAULTS[name], self.arguments.seed + number) for number in range(self.arguments.rounds)
+            )
+        self.total, self.number = sum(map(len, plan.values())), 0
+        self.folder = RunFolder.create(self.description(skipped))
+        print(
+            f"Each round breaks something while clients write, heals it, and checks all they were told.\n"
+            f"Rounds: {self.total}, most of about 10 s. History: {report.shown(self.folder.path)}\n",
+            flush=True,
+        )
+        try:
+            for stage, rounds in plan.items():
+                random.Random(self.arguments.seed).shuffle(rounds)
+                self.play(stage, rounds)
+            self.let_control_lose()
+        finally:
+            for network in self.networks.values():
+                network.close()
+        return conclude(self.folder, self.outcomes)
+
+    def description(self, skipped):
+        network = "a proxy" if self.kernel_problem else "network namespaces and nftables"
+        one_round = {name: getattr(self.defaults, name) for name in ("only", "rounds", "seed")}
+        return {
+            "command": report.command(self.arguments, self.defaults),
+            "rounds": self.total,
+            "skipped": skipped,
+            "options": report.command(self.arguments, self.defaults, **one_round),
+            "started": time.strftime("%Y-%m-%d %H:%M:%S %Z"),
+            "network": f"connected through {network}",
+        }
+
+    def let_control_lose(self):
+        for attempt in range(CONTROL_ATTEMPTS):
+            if report.control_proves_nothing(self.outcomes):
+                print("The control has lost nothing yet, so the leader is cut off once more.", flush=True)
+                self.total += 1
+                self.play("links", [(FAULTS["isolate-leader"], self.arguments.seed + self.arguments.rounds + attempt)])
+
+    def print_list(self):
+        for fault in sorted(map(FAULTS.get, classes_of(self.arguments.only)), key=lambda fault: fault.family):
+            reason = self.why_not(fault)
+            remark = f"  [cannot run here: {reason}]" if reason else ""
+            print(f"{fault.name:<21}{fault.family:<11}{fault.words}{remark}")
+        return 0
+
+    def why_not(self, fault):
+        network = ProxyNetwork if self.uses_proxy(fault.stage) else links.KernelNetwork
+        for need in sorted(fault.needs - network.can):
+            if need not in self.machine:
+                return self.no_namespaces
+            if self.machine[need] is not None:
+                return self.machine[need]
+        return None
+
+    def uses_proxy(self, stage):
+        """Only the proxy can delay, reorder and reset. All other stages use the network of the kernel if possible."""
+        return stage == "proxy" or self.kernel_problem is not None
+
+    def network(self, stage):
+        kind = ProxyNetwork if self.uses_proxy(stage) else links.KernelNetwork
+        if kind not in self.networks:
+            self.networks[kind] = kind(max(NODE_COUNTS.values()), SITES)
+        return self.networks[kind]
+
+    @staticmethod
+    def storage(stage):
+        if stage == "small":
+            return storage.SmallStorage()
+        if stage == "watched":
+            return storage.WatchedStorage()
+        if stage in ("forgetful", "rebooting"):
+            kind = storage.ForgetfulStorage if stage == "forgetful" else storage.RebootingStorage
+            return kind(storage.build_forgetful(default_root() / "faults-build"))
+        return storage.PlainStorage()
+
+    def open_stage(self, name):
+        rate = self.arguments.rate or default_rate(require_binary())
+        kind = GrownStage if name == "grown" else Stage
+        stage = kind(
+            name,
+            self.network(name),
+            self.storage(name),
+            require_binary(),
+            self.arguments.port_offset,
+            rate,
+            NODE_COUNTS.get(name, 3),
+            NODE_TYPES.get(name, PlacedNode),
+        )
+        try:
+            stage.open()
+            if self.arguments.lying_disks and name == "forgetful":
+                stage.storage.lie()
+        except BaseException:
+            stage.close()
+            raise
+        return stage
+
+    def play(self, name, rounds):
+        """Plays rounds on one stage. A new one replaces it after a failed round and when its disks are too full."""
+        stage = None
+        try:
+            for number, (fault, seed) in enumerate(rounds, 1):
+                stage = stage or self.open_stage(name)
+                self.number += 1
+                is_good = self.judge(stage, Round(stage, fault, seed, self.pace).play())
+                if is_good and (number == len(rounds) or stage.storage.is_worn()):
+                    is_good = self.judge(stage, read_again(stage))
+                    if is_good:
+                        stage.close()
+                    stage = None
+                stage = stage if is_good else None
+        finally:
+            if stage is not None:
+                stage.close()
+
+    def judge(self, stage, outcome):
+        """Saves, judges and reports a round. Returns whether it was good. After a bad one, closes the stage."""
+        number = len(self.outcomes) + 1
+        self.folder.save(number, outcome)
+        self.checkers.judge(outcome)
+        if outcome.good and outcome.fault != READ_AGAIN:
+            stage.records.keep_log(outcome.verdicts["records"].log)
+        self.outcomes.append(forget_history(outcome))
+        print(report.progress_line(self.number, self.total, outcome), flush=True)
+        if not outcome.good:
+            stage.close(keep=self.folder.logs(number))
+            explain_failure(self.folder, number, outcome)
+        return outcome.good

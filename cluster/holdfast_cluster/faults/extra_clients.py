@@ -1,0 +1,57 @@
+"""Kafka clients that only some classes need. They write to the round's topic, and no checker judges their records.
+
+Classes reach them through the stage, because `cluster/faults --help` loads the classes without the client libraries.
+"""
+
+import time
+from contextlib import contextmanager
+
+from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME, Producer
+
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.faults.bulk import KafkaWriter, running, write_records
+from holdfast_cluster.faults.records import RecordTraffic
+from holdfast_cluster.faults.rounds import LIVENESS_SECONDS
+from holdfast_cluster.history import QUIET
+
+
+class ExtraClients:
+    def __init__(self, stage):
+        self.stage = stage
+
+    @contextmanager
+    def filling(self, topic, size):
+        """Writes records of `size` bytes at full speed. Yields the producer when the first one is acknowledged."""
+        with running(writer := KafkaWriter(self.stage.cluster.bootstrap, topic, size)):
+            writer.wait_for(size, LIVENESS_SECONDS)
+            yield writer
+
+    def burst(self, topic, total):
+        write_records(self.stage.cluster.bootstrap, topic, total)
+
+    @contextmanager
+    def advised_producer(self):
+        """Yields the traffic of a producer at the first site that has only the timeout that the handbook advises."""
+        traffic = RecordTraffic(self.stage, self.stage.replace_topic(), [("all", True, 0.025)], "advised")
+        try:
+            traffic.open()
+            traffic.resume()
+            traffic.wait_served(time.monotonic(), LIVENESS_SECONDS)
+            yield traffic
+        finally:
+            for site in traffic.sites:
+                site.close()
+
+    def append_time_error(self, topic):
+        """Writes a record. Returns the seconds by which its append time is after the answer, or before the request."""
+        answers, sent = [], time.time()
+        producer = Producer(
+            {"bootstrap.servers": self.stage.cluster.bootstrap, **QUIET, "message.timeout.ms": LIVENESS_SECONDS * 1000}
+        )
+        producer.produce(topic, b"now", on_delivery=lambda error, message: answers.append((error, message.timestamp())))
+        producer.flush()
+        [(error, (kind, milliseconds))] = answers
+        if error or kind != TIMESTAMP_LOG_APPEND_TIME:
+            raise ClusterError(f"a record of '{topic}' got no append time: {error or 'its answer has none'}")
+        stamp = milliseconds / 1000
+        return stamp - min(max(stamp, sent), time.time())

@@ -1,0 +1,1 @@
+"""Kafka workloads of the fault suite, and their checkers."""

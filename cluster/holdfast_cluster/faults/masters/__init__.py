@@ -1,0 +1,1 @@
+"""cluster/faults --shards: plain RocketMQ sends while whole shards are killed."""

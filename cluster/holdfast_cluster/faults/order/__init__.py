@@ -1,0 +1,1 @@
+"""cluster/faults --order: RocketMQ's keyed producers and orderly consumers."""

@@ -1,0 +1,1 @@
+"""Share group workload of the fault suite, and its checker."""

@@ -1,0 +1,1 @@
+"""cluster/faults --measure soak: the ageing run on small disks."""

@@ -1,0 +1,1 @@
+"""cluster/dev/fuzz: runs the decoders under a coverage-guided fuzzer."""

@@ -1,0 +1,1 @@
+"""Commands for a local cluster, such as cluster/up and cluster/kill."""

@@ -1,0 +1,1 @@
+"""cluster/dev/model: model-checks the voting rules."""

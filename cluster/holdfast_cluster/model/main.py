@@ -1,0 +1,121 @@
+"""Checks the Murphi model of the voting rules, cluster/holdfast_cluster/model/voting.m, with Debian's rumur.
+
+The rules as built must have no violation. The model must have one when any single safety rule is removed.
+"""
+
+import argparse
+import os
+import platform
+import re
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from holdfast_cluster.arguments import positive
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.processes import running_as
+
+MODEL = Path(__file__).with_name("voting.m")
+# Values of the model's constants
+CLUSTERS = {
+    "three-founders": {"FOUNDERS": 3, "CHANGES": "true", "LOSSES": 1},
+    "two-founders": {"FOUNDERS": 2, "CHANGES": "true", "LOSSES": 1},
+    "one-founder": {"FOUNDERS": 1, "CHANGES": "true", "LOSSES": 1},
+    "two-losses": {"FOUNDERS": 3, "CHANGES": "false", "LOSSES": 2},
+}
+# Each safety rule, with a cluster that needs it
+RULES = {
+    "MarkTornTail": "three-founders",
+    "MarkVote": "three-founders",
+    "AskNonVoters": "two-founders",
+    "LearnTerm": "three-founders",
+    "DoubtSoleVoter": "one-founder",
+    "FormerLeaderOnly": "three-founders",
+    "NoRestart": "three-founders",
+    "NoExceptionForCopy": "three-founders",
+    "CurrentCommit": "three-founders",
+    "KnownCommit": "two-losses",
+}
+
+
+def check(constants):
+    """Output of the model checker for these values of the constants."""
+    text = MODEL.read_text()
+    for name, value in constants.items():
+        text = re.sub(rf"(?m)^  {name}: \w+;", f"  {name}: {value};", text, count=1)
+    # A counterexample is found early, so an optimised checker would not pay for its compilation.
+    flags = ["-O2" if constants["WITHOUT"] == "None" else "-O1"] + ["-mcx16"] * (platform.machine() == "x86_64")
+    with tempfile.TemporaryDirectory() as folder:
+        (Path(folder) / "model.m").write_text(text)
+        for command in (
+            [
+                "rumur",
+                "--deadlock-detection",
+                "off",
+                "--threads",
+                "1",
+                "--colour",
+                "off",
+                "--pack-state",
+                "off",
+                "-o",
+                "model.c",
+                "model.m",
+            ],
+            ["gcc", "-std=c11", *flags, "-o", "model", "model.c", "-lpthread", "-latomic"],
+        ):
+            done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
+            if done.returncode != 0:
+                raise ClusterError(f"{command[0]} failed:\n{done.stderr}")
+        return subprocess.run(["./model"], cwd=folder, capture_output=True, text=True).stdout
+
+
+def run(name, length):
+    """Prints the result for a cluster or a removed rule. Returns whether it is the expected one."""
+    without = name if name in RULES else "None"
+    output = check({**CLUSTERS[RULES.get(name, name)], "WITHOUT": without, "LENGTH": length})
+    violated = re.search(r'invariant "(.*)" failed', output)
+    if not violated and "No error found" not in output:
+        raise ClusterError(f"the model checker has not finished:\n{output[-2000:]}")
+    states = int(re.search(r"(\d+) states, ", output)[1])
+    result = f"violates '{violated[1]}'" if violated else "no violation"
+    print(f"{'without ' * (name in RULES)}{name}: {result}, {states:,} states")
+    for step in re.findall(r"(?m)^Rule (.*) fired", output):
+        print("    " + step)
+    sys.stdout.flush()
+    return bool(violated) == (name in RULES)
+
+
+def parse():
+    parser = argparse.ArgumentParser(prog="cluster/dev/model", description=__doc__, allow_abbrev=False)
+    parser.add_argument(
+        "--only",
+        nargs="+",
+        choices=[*CLUSTERS, *RULES],
+        default=[*CLUSTERS, *RULES],
+        metavar="NAME",
+        help="clusters to check, and rules to remove: %(choices)s",
+    )
+    parser.add_argument(
+        "--length",
+        type=positive,
+        default=3,
+        choices=range(3, 10),
+        metavar="N",
+        help="maximum number of entries in a log (default: 3)",
+    )
+    return parser.parse_args()
+
+
+def main():
+    arguments = parse()
+    if os.environ.get("CLUSTER_ONLY_CHECK"):
+        return
+    if unexpected := [name for name in arguments.only if not run(name, arguments.length)]:
+        raise ClusterError("unexpected results: " + ", ".join(unexpected))
+
+
+if __name__ == "__main__":
+    with running_as("cluster/dev/model"):
+        main()

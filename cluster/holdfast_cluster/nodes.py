@@ -1,0 +1,541 @@
+"""One local cluster: its files, and how its nodes are formatted, started, watched and stopped.
+
+Uses only the standard library, so that it runs before .venv/ exists. A cluster has one directory:
+
+    cluster.json          cluster id, ports, and which nodes founded it, joined, left and were formatted
+    cluster.key           key of the cluster, see keys.py
+    cuts                  links that are cut, see link_cuts.py
+    node-N/data           data directory of the node
+    node-N/log            standard output and error of all runs of the node
+    node-N/pid            "PID START". START is the time at which the kernel started that process: a later process
+                          with the same PID must not get the node's signals.
+"""
+
+import http.client
+import json
+import os
+import shutil
+import signal
+import subprocess
+import uuid
+from contextlib import suppress
+from dataclasses import asdict
+from pathlib import Path
+
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.keys import admin_token, keyed_environment, link_key
+from holdfast_cluster.paths import default_root, name_flag
+from holdfast_cluster.ports import KINDS, free_ports, port_is_free
+from holdfast_cluster.processes import start_time
+from holdfast_cluster.shape import Shape
+from holdfast_cluster.waiting import wait_until
+
+
+class Node:
+    """One node of a cluster. Its process may have been started by this program or by an earlier one."""
+
+    def __init__(self, cluster, number):
+        self.cluster = cluster
+        self.number = number
+        self.directory = cluster.directory / f"node-{number}"
+        self.data = self.directory / "data"
+        self.log = self.directory / "log"
+        self.pid_file = self.directory / "pid"
+        ports = cluster.shape.ports
+        self.kafka_port = ports.of("kafka", number)
+        self.amqp_port = ports.of("amqp", number)
+        self.rocketmq_port = ports.of("rocketmq", number)
+        self.broker_port = ports.of("broker", number)
+        self.management_port = ports.of("management", number)
+        self.peer_port = ports.of("peer", number)
+        self.admin_port = ports.of("admin", number)
+        self.child = None
+
+    def __repr__(self):
+        return f"node {self.number}"
+
+    @property
+    def host(self):
+        """Address that the node listens on."""
+        return "127.0.0.1"
+
+    @property
+    def bootstrap(self):
+        return f"{self.host}:{self.kafka_port}"
+
+    @property
+    def amqp(self):
+        return f"{self.host}:{self.amqp_port}"
+
+    @property
+    def rocketmq(self):
+        return f"{self.host}:{self.rocketmq_port}"
+
+    @property
+    def rocketmq_broker(self):
+        """Address that RocketMQ's routes name. Without shards, `rocketmq` serves the same requests."""
+        return f"{self.host}:{self.broker_port}"
+
+    @property
+    def admin(self):
+        return f"{self.host}:{self.admin_port}"
+
+    @property
+    def pid(self):
+        """Process id, or None if the node does not run."""
+        if self.child is not None:
+            if self.child.poll() is not None:
+                return None
+            return self.child.pid
+        try:
+            pid, started = self.pid_file.read_text().split()
+        except (FileNotFoundError, ValueError):
+            return None
+        return int(pid) if start_time(pid) == started else None
+
+    def serve_command(self):
+        shape = self.cluster.shape
+        return [
+            str(self.cluster.binary),
+            "serve",
+            "--data",
+            str(self.data),
+            "--node-id",
+            str(self.number),
+            "--kafka-listen",
+            self.bootstrap,
+            "--peer-listen",
+            f"{self.host}:{self.peer_port}",
+            "--admin-listen",
+            self.admin,
+            "--peers",
+            shape.address_list("peer"),
+            *self.amqp_options(),
+            *self.rocketmq_options(),
+            *self.management_options(),
+            *self.storage_options(),
+            *self.cluster.serve_options,
+        ]
+
+    def storage_options(self):
+        """The tests set CLUSTER_VOLATILE_DATA, because their folder may be on any file system."""
+        return ["--allow-volatile-data=true"] if os.environ.get("CLUSTER_VOLATILE_DATA") else []
+
+    def amqp_options(self):
+        return ["--amqp-listen", self.amqp]
+
+    def management_options(self):
+        """Without logins, the management API listens only on loopback."""
+        return ["--management-listen", f"127.0.0.1:{self.management_port}"]
+
+    def rocketmq_options(self):
+        return ["--rocketmq-listen", self.rocketmq]
+
+    def format(self):
+        """Formats the node if that was never done. A node whose data has gone since is not formatted again, because it
+        would come back without the records that it has acknowledged."""
+        shape = self.cluster.shape
+        if self.number in shape.formatted:
+            if not self.data.is_dir():
+                name = name_flag(self.cluster.directory)
+                raise ClusterError(
+                    f"node {self.number} was formatted before, but {self.data} is gone. Restore it, or copy the data "
+                    f"from the other nodes with: cluster/reseed{name} {self.number}, or start from nothing with: "
+                    f"cluster/up{name} --fresh (deletes the data of all nodes)"
+                )
+            return
+        self.directory.mkdir(parents=True, exist_ok=True)
+        if self.number in shape.added:
+            role = ["--join"]
+        else:
+            role = ["--peers", shape.address_list("peer", shape.founders())]
+        command = [
+            str(self.cluster.binary),
+            "format",
+            "--data",
+            str(self.data),
+            "--cluster-id",
+            shape.cluster_id,
+            "--node-id",
+            str(self.number),
+            *role,
+            *self.cluster.format_options,
+        ]
+        done = subprocess.run(command, capture_output=True, text=True, env=keyed_environment(self.cluster))
+        if done.returncode != 0:
+            raise ClusterError(
+                f"formatting node {self.number} failed (exit {done.returncode}): {(done.stderr or done.stdout).strip()}"
+            )
+        shape.formatted.append(self.number)
+        self.cluster.save()
+
+    def start(self):
+        """Starts the process unless it runs already. Does not wait until the node is ready."""
+        if self.pid is not None:
+            return
+        self.check_ports()
+        if self.cluster.node_type is Node:  # Other types are not on loopback.
+            link_key(self)
+        command = self.serve_command()
+        if self.cluster.ephemeral and shutil.which("setpriv"):
+            # If the test process is killed, the kernel ends its nodes, too.
+            command = ["setpriv", "--pdeathsig", "KILL", *command]
+        with open(self.log, "ab") as log:
+            self.child = subprocess.Popen(
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+                env=self.cluster.environment(),
+            )
+        self.pid_file.write_text(f"{self.child.pid} {start_time(self.child.pid)}\n")
+
+    def named_ports(self):
+        return [(name, self.cluster.shape.ports.of(kind, self.number)) for kind, name in KINDS.items()]
+
+    def check_ports(self):
+        """Raises ClusterError if one of the node's ports is in use."""
+        for kind, port in self.named_ports():
+            if not port_is_free(port):
+                raise ClusterError(
+                    f"port {port} (the {kind} port of node {self.number}) is in use. Choose others with "
+                    f"--port-offset, or see which process uses it: ss -ltnp 'sport = :{port}'"
+                )
+
+    def signal(self, number):
+        pid = self.pid
+        if pid is not None:
+            with suppress(ProcessLookupError):  # The process has just ended.
+                os.kill(pid, number)
+
+    def kill(self):
+        """Sends SIGKILL and waits until the process is gone. Returns False if the node did not run."""
+        if self.pid is None:
+            return False
+        self.signal(signal.SIGKILL)
+        self.wait_gone(10)
+        return True
+
+    def wait_gone(self, seconds):
+        wait_until(lambda: self.pid is None, seconds, f"node {self.number} to end")
+
+    def stop(self, seconds=20):
+        """Ends the node with SIGTERM and returns its exit code, if known. Raises ClusterError if it must be killed.
+
+        The node does not wait for its RocketMQ clients to move, because it gets a second signal.
+        """
+
+        def has_ended():
+            # The kernel merges two signals that the node has not read yet, so sending exactly two is not enough.
+            self.signal(signal.SIGTERM)
+            return self.pid is None
+
+        if self.pid is not None:
+            try:
+                wait_until(has_ended, seconds, f"node {self.number} to end")
+            except ClusterError:
+                self.kill()
+                raise ClusterError(
+                    f"node {self.number} did not end within {seconds} s of SIGTERM and was killed; "
+                    f"its log ends:\n{self.log_tail()}"
+                ) from None
+        return None if self.child is None else self.child.returncode
+
+    def get(self, path, seconds=2.0, **headers):
+        """Requests `path` from the admin port, with the admin token unless `headers` has another Authorization.
+
+        Returns (HTTP status, body), or None if there is no answer.
+        """
+        connection = http.client.HTTPConnection(self.host, self.admin_port, timeout=seconds)
+        try:
+            connection.request("GET", path, headers={"Authorization": "Bearer " + admin_token(self.cluster), **headers})
+            response = connection.getresponse()
+            return response.status, response.read()
+        except (OSError, http.client.HTTPException):
+            return None
+        finally:
+            connection.close()
+
+    def ready(self):
+        answer = self.get("/health/ready")
+        return answer is not None and answer[0] == 200
+
+    def status(self):
+        """The JSON document at /status, or None if the node does not serve it."""
+        return self._document("/status")
+
+    def digest(self):
+        """Hashes of the applied log and of the state (/api/v1/digest). Raises ClusterError if the node gives none."""
+        return wait_until(lambda: self._document("/api/v1/digest"), 30, f"the digest of node {self.number}")
+
+    def _document(self, path):
+        answer = self.get(path)
+        if answer is None or answer[0] != 200:
+            return None
+        try:
+            return json.loads(answer[1])
+        except ValueError as error:
+            raise ClusterError(f"{path} of node {self.number} is not JSON ({error}): {answer[1][:200]!r}") from error
+
+    def resident_kilobytes(self, key="VmRSS"):
+        """Memory of the process in KiB: the field `key` of /proc/PID/status. None if the node does not run."""
+        pid = self.pid
+        if pid is None:
+            return None
+        for line in Path(f"/proc/{pid}/status").read_text().splitlines():
+            if line.startswith(key + ":"):
+                return int(line.split()[1])
+        return None
+
+    def written_bytes(self):
+        """Bytes that the process has written to disk (write_bytes in proc(5)). None if the node does not run."""
+        pid = self.pid
+        if pid is None:
+            return None
+        counts = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
+        return int(counts["write_bytes"])
+
+    def log_tail(self, lines=15):
+        try:
+            text = self.log.read_text(errors="replace")
+        except FileNotFoundError:
+            return "(no log)"
+        return "\n".join(text.splitlines()[-lines:])
+
+
+class Cluster:
+    """All nodes of one cluster.
+
+    `node_type` is the class of the nodes. The fault suite has its own, to place nodes in its networks.
+    An `ephemeral` cluster belongs to one run of a test or benchmark. Its nodes end with this process, and variables
+    HOLDFAST_… of the environment do not reach them.
+    """
+
+    def __init__(self, directory, shape, binary, ephemeral=False, serve_options=(), format_options=(), node_type=Node):
+        self.directory = Path(directory)
+        self.shape = shape
+        self.binary = binary
+        self.ephemeral = ephemeral
+        self.serve_options = list(serve_options)
+        self.format_options = list(format_options)
+        self.node_type = node_type
+        self.nodes = [node_type(self, n) for n in shape.members()]
+
+    @staticmethod
+    def find(directory, binary=None):
+        """The cluster in `directory`, or None if there is none."""
+        shape = Shape.read(Path(directory) / "cluster.json")
+        return None if shape is None else Cluster(directory, shape, binary)
+
+    @staticmethod
+    def create(directory, nodes, ports, binary, **options):
+        ports.check(nodes)
+        cluster = Cluster(directory, Shape(nodes, str(uuid.uuid4()), ports), binary, **options)
+        cluster.save()
+        return cluster
+
+    def save(self):
+        self.directory.mkdir(parents=True, exist_ok=True)
+        fresh = self.directory / "cluster.json.new"
+        fresh.write_text(json.dumps(asdict(self.shape), indent=2) + "\n")
+        fresh.rename(self.directory / "cluster.json")
+
+    def environment(self):
+        if not self.ephemeral:
+            return None
+        return {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
+
+    def node(self, number):
+        for node in self.nodes:
+            if node.number == number:
+                return node
+        names = ", ".join(str(node.number) for node in self.nodes)
+        raise ClusterError(f"there is no node {number}: the nodes of this cluster are {names}")
+
+    @property
+    def bootstrap(self):
+        return ",".join(node.bootstrap for node in self.nodes)
+
+    @property
+    def admin(self):
+        return ",".join(node.admin for node in self.nodes)
+
+    def running(self):
+        return [node for node in self.nodes if node.pid is not None]
+
+    def format_and_start(self):
+        for node in self.nodes:
+            node.format()
+        for node in self.nodes:
+            node.start()
+
+    def leader(self):
+        """The running node that leads in the highest term, or None."""
+        claims = []
+        for node in self.running():
+            status = node.status()
+            if status is not None and status.get("role") == "leader":
+                claims.append((status.get("term", 0), node.number))
+        return self.node(max(claims)[1]) if claims else None
+
+    def fail_if_ended(self, nodes):
+        for node in nodes:
+            if node.pid is None:
+                advice = ""
+                if "which this build cannot read" in node.log_tail(1):
+                    advice = (
+                        f"\nAnother build made this cluster. Start from nothing with: "
+                        f"cluster/up{name_flag(self.directory)} --fresh (deletes the data of all nodes)"
+                    )
+                raise ClusterError(f"node {node.number} ended; its log ({node.log}) ends:\n{node.log_tail()}{advice}")
+
+    def wait_ready(self, seconds=30, nodes=None):
+        """Waits until `nodes` (by default all) are ready and the cluster has a leader. Returns the leader."""
+        nodes = self.nodes if nodes is None else nodes
+
+        def leader_when_ready():
+            self.fail_if_ended(nodes)
+            return all(node.ready() for node in nodes) and self.leader()
+
+        names = ", ".join(str(node.number) for node in nodes)
+        try:
+            return wait_until(leader_when_ready, seconds, f"a leader and for node {names} to be ready")
+        except ClusterError as error:
+            logs = "\n".join(f"--- log of node {node.number} ends:\n{node.log_tail(8)}" for node in nodes)
+            raise ClusterError(f"{error}\n{logs}") from None
+
+    # Changes of membership
+
+    def change(self, *words, seconds=120, via=None):
+        """Runs `holdfast cluster WORDS` against `via`, by default all running nodes. Returns its standard error."""
+        asked = self.running() if via is None else via
+        if not asked:
+            raise ClusterError(
+                "no other node runs, and a majority has to agree. Start the nodes with: "
+                f"cluster/up{name_flag(self.directory)}"
+            )
+        admin = ",".join(node.admin for node in asked)
+        command = [str(self.binary), "cluster", *map(str, words), "--admin", admin]
+        try:
+            done = subprocess.run(command, capture_output=True, text=True, timeout=seconds, env=keyed_environment(self))
+        except subprocess.TimeoutExpired:
+            raise ClusterError(f"{' '.join(command)} did not end within {seconds} s") from None
+        if done.returncode != 0:
+            raise ClusterError(f"cluster {' '.join(map(str, words))}: {done.stderr.strip()}")
+        return done.stderr
+
+    def grow(self, seconds=120):
+        """Starts an additional node and waits until it has caught up and votes. Returns it."""
+        number = max(self.shape.ever()) + 1
+        node = self.node_type(self, number)
+        node.check_ports()
+        self.shape.added.append(number)
+        self.nodes.append(node)
+        node.format()
+        try:
+            self.add(node, seconds)
+        except ClusterError as error:
+            raise ClusterError(
+                f"{error}\nnode {number} is not a voter yet. When a majority of the other nodes runs, "
+                f"use: cluster/reseed{name_flag(self.directory)} {number}"
+            ) from None
+        return node
+
+    def add(self, node, seconds=120, as_learner=False):
+        """Starts a node that was formatted with --join, and waits until it votes, unless it stays a learner."""
+        node.start()
+        others = [other for other in self.running() if other is not node]
+        self.change(
+            "add",
+            "--node",
+            node.number,
+            "--peer",
+            f"{node.host}:{node.peer_port}",
+            "--wait-s",
+            int(seconds),
+            *["--learner"] * as_learner,
+            seconds=seconds + 30,
+            via=others,
+        )
+
+    def shrink(self, node):
+        """Removes a node and waits until its process has ended. Its data stays, but no node can use it again."""
+        self.change("remove", "--node", node.number, via=[other for other in self.running() if other is not node])
+        node.wait_gone(20)
+        self.nodes.remove(node)
+        self.shape.removed.append(node.number)
+        self.save()
+
+    def reseed(self, node, seconds=120, as_learner=False):
+        """DELETES the data of a node and copies it again from the other nodes. The node keeps its number.
+
+        The node runs until the others have removed it. They refuse that if they are no majority without it, and then
+        nothing is deleted.
+        """
+        others = [other for other in self.running() if other is not node]
+        status = next((status for status in map(Node.status, others) if status), None)
+        if status is None or node.number in [*status["voters"], *status["learners"]]:
+            self.change("remove", "--node", node.number, via=others)
+        node.stop()
+        if node.data.exists():
+            shutil.rmtree(node.data)
+        if node.number in self.shape.formatted:
+            self.shape.formatted.remove(node.number)
+        if node.number not in self.shape.added:
+            self.shape.added.append(node.number)
+        self.save()
+        node.format()
+        self.add(node, seconds, as_learner)
+
+    def kill_all(self):
+        """Sends SIGKILL to all nodes at once, then waits until they have ended."""
+        running = self.running()
+        for node in running:
+            node.signal(signal.SIGKILL)
+        for node in running:
+            node.wait_gone(10)
+
+    def stop_all(self, seconds=20):
+        """Sends SIGTERM to all nodes and waits. Returns the exit codes by node number, as `Node.stop` does."""
+        running = self.running()
+        for node in running:
+            node.signal(signal.SIGTERM)
+        problems, codes = [], {}
+        for node in running:
+            try:
+                codes[node.number] = node.stop(seconds)
+            except ClusterError as error:
+                problems.append(str(error))
+        if problems:
+            raise ClusterError("\n".join(problems))
+        return codes
+
+    def delete(self):
+        """Ends the nodes and deletes everything the cluster has stored."""
+        self.kill_all()
+        shutil.rmtree(self.directory, ignore_errors=False)
+
+
+def ephemeral_cluster(name, offset, binary, nodes=3, prepare=None, ports=None, **options):
+    """Starts a new cluster for one run in .cluster/NAME.run, on `ports` or free ones, and waits until it is ready.
+
+    `prepare` is called with the cluster before its nodes are formatted. `options` are those of `Cluster`.
+    """
+    # This folder is deleted first. It never holds a user's cluster, because --name allows no dot.
+    directory = default_root() / f"{name}.run"
+    old = Cluster.find(directory)
+    if old is not None:
+        old.delete()
+    elif directory.exists():
+        shutil.rmtree(directory)
+    cluster = Cluster.create(directory, nodes, ports or free_ports(offset), binary, ephemeral=True, **options)
+    try:
+        if prepare is not None:
+            prepare(cluster)
+        cluster.format_and_start()
+        cluster.wait_ready()
+    except BaseException:
+        cluster.kill_all()
+        raise
+    return cluster

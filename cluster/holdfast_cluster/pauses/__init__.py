@@ -1,0 +1,1 @@
+"""cluster/dev/pauses: measures how long clients wait when a host becomes unreachable."""

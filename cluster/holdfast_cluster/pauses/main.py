@@ -1,0 +1,224 @@
+"""cluster/dev/pauses: lets the machine of the leader, or of consumers, fall silent, and times the clients' pauses."""
+
+import argparse
+import json
+import os
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+from holdfast_cluster.arguments import positive
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.faults import spaces
+from holdfast_cluster.faults.links import KernelNetwork
+from holdfast_cluster.faults.placed import PlacedNode
+from holdfast_cluster.nodes import Cluster
+from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.ports import Ports
+from holdfast_cluster.processes import running_as
+from holdfast_cluster.remoting import Connection
+from holdfast_cluster.waiting import wait_until
+
+HERE = Path(__file__).parent
+# Clients that work while the leader falls silent: a function of pause_clients.py, and its settings
+WORKERS = [
+    *(
+        (f"librdkafka_{role}", settings)
+        for role in ("producer", "consumer")
+        for settings in ({}, {"socket.timeout.ms": 5000})
+    ),
+    *(
+        (f"java_{role}", settings)
+        for role in ("producer", "consumer")
+        for settings in ({}, {"request.timeout.ms": 5000, "socket.connection.setup.timeout.ms": 2000})
+    ),
+    *(
+        (f"{name}_{role}", settings)
+        for name in ("kafka_python", "aiokafka")
+        for role in ("producer", "consumer")
+        for settings in ({}, {"request_timeout_ms": 5000})
+    ),
+    ("command_line", {}),
+    ("spool", {}),
+]
+# Clients that any node can serve. They reach only the leader while they start, so that they use it.
+ANY_NODE_WORKERS = [
+    ("pika_publisher", {}),
+    ("pika_publisher", {"heartbeat": 5}),
+    ("rocketmq_producer", {}),
+    ("rocketmq_consumer", {}),
+    ("grpc_producer", {}),
+    ("grpc_consumer", {}),
+]
+# Consumers whose machine falls silent. Each reports progress once it holds a message, a queue or a lock.
+HOLDERS = [
+    *(("amqp_holder", {"state": state}) for state in ("idle", "sent-to", "not-reading")),
+    *((name, {}) for name in ("exclusive_queue", "librdkafka_consumer", "share_holder", "lock_holder", "push_holder")),
+]
+
+
+def parse():
+    parser = argparse.ArgumentParser(
+        prog="cluster/dev/pauses",
+        allow_abbrev=False,
+        description="Starts three nodes and many clients in network namespaces. Then a machine falls silent: none of "
+        "its connections is closed. Prints for how many seconds each client waits. Needs root.",
+    )
+    parser.add_argument(
+        "--silent",
+        choices=("leader", "consumers"),
+        default="leader",
+        help="whose machine falls silent; for consumers, the time is that until another one takes over "
+        "(default: leader)",
+    )
+    parser.add_argument("--only", action="append", metavar="TEXT", help="run only the clients that match TEXT")
+    parser.add_argument("--seconds", type=positive, default=200, help="longest wait (default: 200)")
+    parser.add_argument("--tcp-retries", type=positive, metavar="N", help="net.ipv4.tcp_retries2 of the clients")
+    parser.add_argument("--java", metavar="CLASSPATH", help="jars of kafka-clients and slf4j-api, for Java clients")
+    return parser.parse_args()
+
+
+class Client:
+    """Process of pause_clients.py. Each line of its output reports progress."""
+
+    def __init__(self, run, place, number, name, settings):
+        self.name = " ".join([name, *(f"{key}={value}" for key, value in settings.items())])
+        self.times, self.log = [], run.folder / f"{place}-{number}.log"
+        home = run.folder / f"{place}-{number}"
+        home.mkdir()
+        task = {"name": f"client-{number}", "settings": settings, "java": run.arguments.java, **run.addresses}
+        environment = {**os.environ, "HOME": str(home)}
+        if name.startswith("rocketmq"):  # This package has the same module name as the gRPC client.
+            folder = Path(os.environ.get("CLUSTER_ROCKETMQ_CLIENTS") or REPOSITORY / ".venv" / "rocketmq")
+            environment["PYTHONPATH"] = str(folder / "rocketmq-client-python")
+        with open(self.log, "w") as log:
+            self.process = subprocess.Popen(
+                [*run.network.prefix(place), sys.executable, HERE / "pause_clients.py", name, json.dumps(task)],
+                stdout=subprocess.PIPE,
+                stderr=log,
+                env=environment,
+                cwd=home,
+            )
+        threading.Thread(target=self._listen, daemon=True).start()
+
+    def _listen(self):
+        for line in self.process.stdout:
+            if line == b"progress\n":
+                self.times.append(time.monotonic())
+
+    def has_worked(self, since=0):
+        if self.process.poll() is not None:
+            raise ClusterError(f"{self.name} has ended:\n{self.log.read_text()[-2000:]}")
+        return self.times and self.times[-1] > since
+
+    def longest_pause(self, since):
+        times = [since, *(moment for moment in self.times if moment > since), time.monotonic()]
+        return max(later - earlier for earlier, later in zip(times, times[1:]))
+
+
+class Run:
+    """A cluster and two places for clients, c1 and c2. All processes end with the namespaces."""
+
+    def __init__(self, arguments, folder):
+        self.arguments, self.folder, self.network = arguments, folder, KernelNetwork(3, 2)
+        for place in ("c1", "c2") if arguments.tcp_retries else ():
+            self.network.spaces[place].run("sysctl", f"net.ipv4.tcp_retries2={arguments.tcp_retries}")
+        cluster = Cluster.create(
+            folder / "cluster",
+            3,
+            Ports(),
+            require_binary(),
+            ephemeral=True,
+            serve_options=("--amqp-remote-guests", "true"),
+            node_type=lambda of, n: PlacedNode(of, n, self.network),
+        )
+        cluster.format_and_start()
+        self.cluster, self.leader = cluster, cluster.wait_ready()
+        self.followers = [node for node in cluster.nodes if node is not self.leader]
+        self.addresses = {
+            kind: [getattr(node, kind) for node in (self.leader, *self.followers)]
+            for kind in ("bootstrap", "amqp", "rocketmq")
+        }
+        self.raw = Connection(self.followers[0].rocketmq_port, self.followers[0].host)
+
+    def start(self, place, clients):
+        only, java = self.arguments.only or [""], self.arguments.java
+        return [
+            Client(self, place, number, name, settings)
+            for number, (name, settings) in enumerate(clients)
+            if any(text in f"{name} {settings}" for text in only) and (java or not name.startswith("java"))
+        ]
+
+    def silence(self, place):
+        others = [other for other in self.network.places if other != place]
+        self.network.cut(*(pair for other in others for pair in ((place, other), (other, place))))
+        return time.monotonic()
+
+    def feed(self, until, seconds):
+        """Sends ten messages a second through a follower. Returns False if `until()` is still false in the end."""
+        end = time.monotonic() + seconds
+        while not until() and time.monotonic() < end:
+            self.raw.send("feed", b"message")
+            time.sleep(0.1)
+        return until()
+
+    def wait_for_all(self, clients):
+        if not self.feed(lambda: all(client.has_worked() for client in clients), 120):
+            raise ClusterError(f"these clients do not work: {[one.name for one in clients if not one.has_worked()]}")
+
+    def silent_leader(self):
+        self.raw.send("feed", b"message").ok()
+        self.network.cut(*(("c2", f"n{node.number}") for node in self.followers))
+        clients = self.start("c1", WORKERS) + self.start("c2", ANY_NODE_WORKERS)
+        self.wait_for_all(clients)
+        self.network.heal()
+        self.feed(lambda: False, 10)
+        if self.cluster.leader() is not self.leader:
+            raise ClusterError("the leader has changed without a fault; is this machine busy?")
+        begin = self.silence(f"n{self.leader.number}")
+        self.leader.kill()
+        wait_until(self.cluster.leader, 30, "a new leader")
+        print(f"{time.monotonic() - begin:8.1f}  a new leader")
+        self.feed(
+            lambda: all(client.has_worked(max(begin + 10, time.monotonic() - 1)) for client in clients),
+            self.arguments.seconds,
+        )
+        return [(client, client.longest_pause(begin), client.has_worked(begin + 3)) for client in clients]
+
+    def silent_consumers(self):
+        self.raw.send("feed", b"message").ok()
+        self.wait_for_all(self.start("c2", HOLDERS))
+        # The kernel probes a client that does not read less and less often. Let these pauses grow.
+        self.feed(lambda: False, 30)
+        begin = self.silence("c2")
+        heirs = self.start("c1", [(name, {**settings, "heir": True}) for name, settings in HOLDERS])
+        self.feed(lambda: all(heir.has_worked() for heir in heirs), self.arguments.seconds)
+        return [(heir, [*heir.times, time.monotonic()][0] - begin, heir.has_worked()) for heir in heirs]
+
+
+def measure(arguments, folder):
+    try:
+        run = Run(arguments, folder)
+        print(" seconds  client")
+        for client, seconds, is_over in run.silent_leader() if arguments.silent == "leader" else run.silent_consumers():
+            print(f"{'' if is_over else '>'}{seconds:.1f}".rjust(8), "", client.name.removesuffix(" heir=True"))
+    except ClusterError as error:
+        print(f"cluster/dev/pauses: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+def main():
+    arguments = parse()
+    if os.environ.get("CLUSTER_ONLY_CHECK"):
+        return 0
+    with tempfile.TemporaryDirectory(prefix="holdfast-pauses-") as folder:
+        return spaces.run_inside(lambda: measure(arguments, Path(folder)))
+
+
+if __name__ == "__main__":
+    with running_as("cluster/dev/pauses"):
+        sys.exit(main())

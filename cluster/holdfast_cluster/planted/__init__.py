@@ -1,0 +1,1 @@
+"""cluster/dev/planted: checks that the simulator finds known defects."""

@@ -1,0 +1,1 @@
+"""cluster/dev/screenshots: takes pictures of the web UI."""

@@ -1,0 +1,41 @@
+"""SeaweedFS as an S3 server on this machine, for tests and benchmarks."""
+
+import json
+import socket
+from contextlib import ExitStack
+
+from holdfast_cluster.paths import REPOSITORY
+
+KEY_ID, SECRET = "AKIAHOLDFASTTESTS", "secret/of+the/tests"
+WEED = REPOSITORY / ".build" / "seaweedfs" / "bin" / "weed"
+
+
+def unused_ports(count):
+    with ExitStack() as stack:
+        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+
+
+def server_command(folder, anonymous=False):
+    """Returns the command, which must run in `folder`, and its S3 port. `anonymous` allows unsigned requests, too."""
+    users = [{"name": "tests", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}], "actions": ["Admin"]}]
+    if anonymous:
+        users.append({"name": "anonymous", "actions": ["Admin"]})
+    (folder / "users.json").write_text(json.dumps({"identities": users}))
+    names = [f"{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
+    ports = dict(zip(names, unused_ports(len(names)), strict=True))
+    return [
+        WEED,
+        "server",
+        "-s3",
+        "-dir=.",
+        "-ip=127.0.0.1",
+        "-s3.config=users.json",
+        "-s3.port.iceberg=0",
+        "-master.telemetry=false",
+        "-master.volumeSizeLimitMB=256",
+        "-volume.max=1000",
+        "-volume.minFreeSpace=0",
+        "-filer.localSocket=filer.socket",
+        "-s3.localSocket=s3.socket",
+        *(f"-{name}={port}" for name, port in ports.items()),
+    ], ports["s3.port"]

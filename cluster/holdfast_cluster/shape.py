@@ -1,0 +1,54 @@
+"""The file cluster.json of a local cluster."""
+
+import json
+from dataclasses import dataclass, field
+
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.paths import name_flag
+from holdfast_cluster.ports import Ports
+
+
+@dataclass
+class Shape:
+    """Identity, ports and nodes of a cluster, as stored in cluster.json."""
+
+    # Number of founders. They are the nodes 1 to `nodes`.
+    nodes: int
+    cluster_id: str
+    ports: Ports
+    formatted: list = field(default_factory=list)
+    # Nodes that joined the running cluster. A founder that was removed and has joined again is among them.
+    added: list = field(default_factory=list)
+    removed: list = field(default_factory=list)
+
+    def founders(self):
+        return list(range(1, self.nodes + 1))
+
+    def ever(self):
+        return sorted({*self.founders(), *self.added})
+
+    def members(self):
+        return [n for n in self.ever() if n not in self.removed]
+
+    def address_list(self, kind, numbers=None):
+        return ",".join(f"{n}=127.0.0.1:{self.ports.of(kind, n)}" for n in numbers or self.ever())
+
+    @staticmethod
+    def read(path):
+        try:
+            raw = json.loads(path.read_text())
+            return Shape(
+                raw["nodes"],
+                raw["cluster_id"],
+                Ports(**raw["ports"]),
+                raw["formatted"],
+                raw.get("added", []),
+                raw.get("removed", []),
+            )
+        except FileNotFoundError:
+            return None
+        except (ValueError, KeyError, TypeError) as error:
+            raise ClusterError(
+                f"{path} is damaged ({error}). Start from nothing with: "
+                f"cluster/up{name_flag(path.parent)} --fresh (deletes the data of all nodes)"
+            ) from error

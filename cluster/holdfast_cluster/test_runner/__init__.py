@@ -1,0 +1,1 @@
+"""cluster/test: builds, and runs a tier of tests."""

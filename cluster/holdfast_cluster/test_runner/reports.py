@@ -1,0 +1,60 @@
+"""Counts the results of tests from JUnit reports."""
+
+import xml.etree.ElementTree as ElementTree
+from collections import Counter
+from dataclasses import dataclass, field
+
+from holdfast_cluster.test_runner.tiers import SLOW_SWIFT_TEST
+
+
+@dataclass
+class Counts:
+    """`problems` and `skipped` have one line for each test, with its name and the reason."""
+
+    passed: int = 0
+    problems: list = field(default_factory=list)
+    skipped: list = field(default_factory=list)
+    # Number of tests that are left to each slower tier.
+    left: Counter = field(default_factory=Counter)
+
+    def __add__(self, other):
+        return Counts(
+            self.passed + other.passed,
+            self.problems + other.problems,
+            self.skipped + other.skipped,
+            self.left + other.left,
+        )
+
+
+def count(name, code, report):
+    """Results of the test run `name`, which has ended with exit code `code`.
+
+    A failure that the report does not explain, such as a crash, counts as one failed test.
+    """
+    try:
+        root = ElementTree.parse(report).getroot()
+    except (OSError, ElementTree.ParseError):
+        return Counts(problems=[f"{name}: ended with exit code {code} and without a report"])
+    counts = Counts()
+    for case in root.iter("testcase"):
+        test = f"{case.get('classname')} {case.get('name')}"
+        problem = next((child for child in case if child.tag in ("failure", "error")), None)
+        if problem is not None:
+            counts.problems.append(f"{test}: {summary(problem)}")
+        elif (skip := case.find("skipped")) is None:
+            counts.passed += 1
+        elif summary(skip).startswith(SLOW_SWIFT_TEST):
+            counts.left["release"] += 1
+        else:
+            counts.skipped.append(f"{test}: {summary(skip)}")
+    if counts == Counts(left=counts.left):
+        counts.problems.append(f"{name}: no test has run (exit code {code}); does --filter or --select match none?")
+    elif not counts.problems and code != 0:
+        counts.problems.append(f"{name}: ended with exit code {code} after {counts.passed} tests, of which none failed")
+    return counts
+
+
+def summary(element):
+    """Message of a failed or skipped test on one line, cut to 300 characters."""
+    words = " ".join((element.get("message") or element.text or "no reason given").split())
+    return words if len(words) <= 300 else words[:300] + " …"

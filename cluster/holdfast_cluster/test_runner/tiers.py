@@ -1,0 +1,52 @@
+"""The tiers of tests, and the history of complete runs."""
+
+import subprocess
+import time
+
+from holdfast_cluster.paths import REPOSITORY, default_root
+
+# Each tier includes those before it. Only the last three have complete runs.
+TIERS = ("quick", "fast", "release", "all")
+# Start of the reason with which a debug build skips a slow Swift test; see Tests/TestTiers.
+SLOW_SWIFT_TEST = "slow: runs in a release build"
+
+
+def tier_of(markers):
+    """First tier that runs a client test with this set of markers. cluster/pyproject.toml explains them."""
+    if "long" in markers:
+        return "all"
+    if "essential" in markers:
+        return "fast"
+    return "release" if markers & {"slow", "optimised"} else "quick"
+
+
+def describe_left(left):
+    """Sentence about the tests that a run has left out. `left` has their number by tier."""
+    commands = {"fast": "cluster/test", "release": "cluster/test --release", "all": "cluster/test --all"}
+    return (
+        "Left to other tiers: "
+        + ", ".join(f"{left[tier]:,} tests to {command}" for tier, command in commands.items() if left[tier])
+        + "."
+    )
+
+
+def current_commit():
+    """Short hash of the checkout, with -dirty after an edit. "unknown" outside of a Git repository."""
+    done = subprocess.run(
+        ["git", "describe", "--always", "--dirty", "--exclude=*"], cwd=REPOSITORY, capture_output=True, text=True
+    )
+    return done.stdout.strip() or "unknown"
+
+
+def append_history(commit, tier, seconds, counts):
+    result = "failed" if counts.problems else "passed"
+    with open(default_root() / "test-history", "a") as file:
+        print(
+            time.strftime("%Y-%m-%dT%H:%MZ", time.gmtime()),
+            commit,
+            tier,
+            f"{seconds / 60:.1f} min",
+            result,
+            f"({counts.passed} of {counts.passed + len(counts.problems)} tests)",
+            file=file,
+        )

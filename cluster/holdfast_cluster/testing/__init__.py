@@ -1,0 +1,1 @@
+"""Clients and helpers that the tests in cluster/tests share."""
