@@ -19,6 +19,10 @@ static void await_topic(rd_kafka_t *client, rd_kafka_topic_t *topic) {
     if (error) fail("metadata: %s", rd_kafka_err2str(error));
     if (metadata->topic_cnt != 1 || metadata->topics[0].partition_cnt < 1) fail("the topic has no partition");
     rd_kafka_metadata_destroy(metadata);
+    // The library may not have passed the partition to the leader's thread yet. A start would then wait for 500 ms.
+    int64_t low, high;
+    error = rd_kafka_query_watermark_offsets(client, rd_kafka_topic_name(topic), 0, &low, &high, 30000);
+    if (error) fail("offsets: %s", rd_kafka_err2str(error));
 }
 
 static size_t consume(rd_kafka_topic_t *topic, size_t records) {
