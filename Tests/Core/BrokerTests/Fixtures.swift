@@ -199,7 +199,7 @@ struct Leader {
     }
 
     /// `applied` is in order of log indexes, with gaps where the leader changed.
-    private func entry(_ index: UInt64) -> LogEntry? {
+    func entry(_ index: UInt64) -> LogEntry? {
         let position = applied.lowerBound { $0.index < index }
         return position < applied.count && applied[position].index == index ? applied[position] : nil
     }

@@ -252,6 +252,26 @@ def test_damage_stops_the_spool_only_if_it_hits_a_waiting_record(cluster, topic,
 
 
 @pytest.mark.slow
+def test_a_spool_delivers_half_of_a_damaged_transaction_only_on_request(cluster, topic, spool):
+    queue, one = topic() + "-queue", spool(cluster, "--to-amqp", NOWHERE)
+    with Client(one.amqp_port) as client:
+        client.channel.queue_declare(queue, durable=True)
+        channel = client.connection.channel()
+        channel.tx_select()
+        for body in (b"the debit", b"the credit"):
+            channel.basic_publish("", queue, body)
+        channel.tx_commit()
+        client.publish(queue, b"later")
+    one.kill()
+    damage(one.data, b"the credit")
+    one.options = [*one.options, "--give-up-damaged"]
+    Node.start(one)
+    wait_until(lambda: "and --give-up-atomicity" in one.log.read_text(), SECONDS, "the refusal")
+    restart(one, "--give-up-atomicity")
+    one.wait_for(lambda figures: (figures["waiting"] or {}).get("records"), "the spool to go on")
+
+
+@pytest.mark.slow
 def test_a_full_spool_refuses_with_a_retriable_error_and_drops_nothing(cluster, topic, spool):
     name, bound = topic(), 64 << 20
     one = spool(cluster, "--max-bytes", bound, to=NOWHERE)
