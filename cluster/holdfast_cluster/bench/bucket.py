@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from xml.etree import ElementTree
 
+from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.costs import processor_seconds
 from holdfast_cluster.bench.long_log import RECORD_BYTES, holdfast
 from holdfast_cluster.paths import default_root
@@ -102,105 +103,98 @@ def await_upload(cluster):
     )
 
 
-class Bucket:
-    """Part of `Bench`."""
-
-    def section_bucket(self):
-        seen = self.raw["bucket"] = {"without": [], "with": []}
-        if not WEED.exists():
-            self.note(f"  {WEED} is missing; cluster/bench installs SeaweedFS if the machine has micromamba")
-            return
-        folder = default_root() / "bench-bucket-server.run"
-        for _ in range(self.arguments.runs):
-            with running_bucket(folder) as (_, flags):
-                seen["without"].append(self.leader_at_fixed_rate(()))
-                seen["with"].append(self.leader_at_fixed_rate(("--object-store=s3://bench/one", *flags)))
-        with running_bucket(folder) as (url, flags):
-            cluster = self.own_cluster(nodes=1, serve_options=("--object-store=s3://bench/one", *flags))
-            try:
-                create_topic([cluster.nodes[0].kafka_port], "t", 1)
-                self.run(
-                    "producer",
-                    cluster.bootstrap,
-                    "t",
-                    max(int(self.arguments.gigabytes * 1e9 / RECORD_BYTES), 1),
-                    RECORD_BYTES,
-                    "enable.idempotence=true",
-                    "queue.buffering.max.kbytes=65536",
-                )
-                await_upload(cluster)
-            finally:
-                cluster.delete()
-            # Only the first download could find the server's caches cold, so both are measured after another one.
-            download(url, folder / "plain")
-            seen["download"] = download(url, folder / "plain")
-            os.sync()
-            began = time.monotonic()
-            holdfast(
-                cluster,
-                "restore",
-                "--from=s3://bench/one",
-                *flags,
-                "--data",
-                folder / "restored",
-                "--node-id=1",
-                "--peers=1=127.0.0.1:7001",
-            )
-            seen["restore_s"] = time.monotonic() - began
-            holdfast(cluster, "verify", folder / "restored")
-
-    def leader_at_fixed_rate(self, options):
-        cluster = self.own_cluster(serve_options=options)
+def measure_bucket(bench: Bench) -> None:
+    seen = bench.raw["bucket"] = {"without": [], "with": []}
+    if not WEED.exists():
+        note(f"  {WEED} is missing; cluster/bench installs SeaweedFS if the machine has micromamba")
+        return
+    folder = default_root() / "bench-bucket-server.run"
+    for _ in range(bench.arguments.runs):
+        with running_bucket(folder) as (_, flags):
+            seen["without"].append(leader_at_fixed_rate(bench, ()))
+            seen["with"].append(leader_at_fixed_rate(bench, ("--object-store=s3://bench/one", *flags)))
+    with running_bucket(folder) as (url, flags):
+        cluster = bench.own_cluster(nodes=1, serve_options=("--object-store=s3://bench/one", *flags))
         try:
-            leader = cluster.leader()
-            create_topic([leader.kafka_port], "t", 1)
-            before = processor_seconds(leader)
-            self.run(
-                "kafka-load",
-                leader.host,
-                leader.kafka_port,
+            create_topic([cluster.nodes[0].kafka_port], "t", 1)
+            bench.run(
+                "producer",
+                cluster.bootstrap,
                 "t",
+                max(int(bench.arguments.gigabytes * 1e9 / RECORD_BYTES), 1),
                 RECORD_BYTES,
-                f"rate={RATE}",
-                "window=100",
-                f"ms={self.scaled(30_000, 5_000)}",
+                "enable.idempotence=true",
+                "queue.buffering.max.kbytes=65536",
             )
-            if options:
-                await_upload(cluster)
-            seen = {
-                "processor_s": processor_seconds(leader) - before,
-                "peak_mb": leader.resident_kilobytes("VmHWM") / 1024,
-            }
-            self.note(f"  {'with' if options else 'without'} the bucket: {seen}")
-            return seen
+            await_upload(cluster)
         finally:
-            self.discard(cluster)
+            cluster.delete()
+        # Only the first download could find the server's caches cold, so both are measured after another one.
+        download(url, folder / "plain")
+        seen["download"] = download(url, folder / "plain")
+        os.sync()
+        began = time.monotonic()
+        holdfast(
+            cluster,
+            "restore",
+            "--from=s3://bench/one",
+            *flags,
+            "--data",
+            folder / "restored",
+            "--node-id=1",
+            "--peers=1=127.0.0.1:7001",
+        )
+        seen["restore_s"] = time.monotonic() - began
+        holdfast(cluster, "verify", folder / "restored")
 
-    def row_bucket(self):
-        seen = self.raw["bucket"]
-        if not seen["with"]:
-            self.row("continuous backup", "not measured: SeaweedFS is missing")
-            return
-        (seconds, memory), (more_seconds, more_memory) = (
-            [statistics.median(run[key] for run in seen[name]) for key in ("processor_s", "peak_mb")]
-            for name in ("without", "with")
+
+def leader_at_fixed_rate(bench: Bench, options):
+    with bench.new_cluster(serve_options=options) as cluster:
+        leader = cluster.leader()
+        create_topic([leader.kafka_port], "t", 1)
+        before = processor_seconds(leader)
+        bench.run(
+            "kafka-load",
+            leader.host,
+            leader.kafka_port,
+            "t",
+            RECORD_BYTES,
+            f"rate={RATE}",
+            "window=100",
+            f"ms={bench.scaled(30_000, 5_000)}",
         )
-        self.row(
-            "20 MB/s, records of 10 KB: the leader's processor time with a bucket",
-            f"{more_seconds / seconds:.2f} × {seconds:.1f} s",
-            "≤ 1.3 ×",
-            more_seconds <= 1.3 * seconds,
-        )
-        self.row(
-            "    its largest memory",
-            f"{memory:.0f} {more_memory - memory:+.0f} MB",
-            "≤ +128 MB",
-            more_memory - memory <= 128,
-        )
-        plain = seen["download"]
-        self.row(
-            f"plain download of {plain['bytes'] / 1e9:.1f} GB: written; synced",
-            f"{plain['written_s']:.1f}; {plain['synced_s']:.1f} s",
-        )
-        ratio = seen["restore_s"] / plain["synced_s"]
-        self.row("    restore, which syncs too", f"{seen['restore_s']:.1f} s, {ratio:.2f} ×", "≤ 2 ×", ratio <= 2)
+        if options:
+            await_upload(cluster)
+        seen = {"processor_s": processor_seconds(leader) - before, "peak_mb": leader.resident_kilobytes("VmHWM") / 1024}
+        note(f"  {'with' if options else 'without'} the bucket: {seen}")
+        return seen
+
+
+def report_bucket(bench: Bench) -> None:
+    seen = bench.raw["bucket"]
+    if not seen["with"]:
+        bench.row("continuous backup", "not measured: SeaweedFS is missing")
+        return
+    (seconds, memory), (more_seconds, more_memory) = (
+        [statistics.median(run[key] for run in seen[name]) for key in ("processor_s", "peak_mb")]
+        for name in ("without", "with")
+    )
+    bench.row(
+        "20 MB/s, records of 10 KB: the leader's processor time with a bucket",
+        f"{more_seconds / seconds:.2f} × {seconds:.1f} s",
+        "≤ 1.3 ×",
+        more_seconds <= 1.3 * seconds,
+    )
+    bench.row(
+        "    its largest memory",
+        f"{memory:.0f} {more_memory - memory:+.0f} MB",
+        "≤ +128 MB",
+        more_memory - memory <= 128,
+    )
+    plain = seen["download"]
+    bench.row(
+        f"plain download of {plain['bytes'] / 1e9:.1f} GB: written; synced",
+        f"{plain['written_s']:.1f}; {plain['synced_s']:.1f} s",
+    )
+    ratio = seen["restore_s"] / plain["synced_s"]
+    bench.row("    restore, which syncs too", f"{seen['restore_s']:.1f} s, {ratio:.2f} ×", "≤ 2 ×", ratio <= 2)

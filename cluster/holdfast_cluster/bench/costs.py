@@ -9,8 +9,10 @@ import os
 import struct
 import subprocess
 import time
+from pathlib import Path
 
 from holdfast_cluster import remoting
+from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.paths import default_root
 from holdfast_cluster.ports import free_ports
@@ -82,119 +84,122 @@ def write_everywhere(ports, names, partitions):
         raise WireError(f"writing to {len(names)} topics was answered with errors {sorted(set(errors))}")
 
 
-class Costs:
-    """Part of `Bench`."""
-
-    def section_groups(self):
-        groups, partitions, topic = self.scaled(1000, 100), 100, "bench-offsets"
-        cluster = self.own_cluster()
-        try:
-            ports = [node.kafka_port for node in cluster.nodes]
-            create_topic(ports, topic, 1)
-            create_topics(ports, [f"{topic}-all"], partitions)
-            before = resident_megabytes(cluster)
-            began = time.monotonic()
-            with Connection(leader_port(ports, topic)) as connection:
-                for number in range(groups):
-                    commit(connection, f"group-{number}", f"{topic}-all", partitions, number)
-            took, after = time.monotonic() - began, resident_megabytes(cluster)
-            restart = restart_seconds(cluster)
-            with Connection(leader_port(ports, topic)) as connection:
-                for number in range(groups):
-                    found = committed(connection, f"group-{number}", f"{topic}-all", partitions)
-                    if found != {partition: number + partition for partition in range(partitions)}:
-                        raise ClusterError(f"the offsets of group-{number} are not those committed: {found}")
-            self.offsets = {
-                "groups": groups,
-                "partitions": partitions,
-                "before_mb": before,
-                "after_mb": after,
-                "restarted_mb": resident_megabytes(cluster),
-                "commit_s": took,
-                "restart_s": restart,
-            }
-            self.raw["groups"] = self.offsets
-            self.note(f"  {json.dumps(self.offsets)}")
-        finally:
-            self.discard(cluster)
-
-    def row_groups(self):
-        seen = self.offsets
-        added = seen["after_mb"] - seen["before_mb"]
-        label = f"{seen['groups']:,} groups × {seen['partitions']} offsets"
-        self.row(f"{label}: memory added", f"{added:.0f} MB", "≤ 100 MB", added <= 100)
-        self.row("    kill -9 of all: all ready", f"{seen['restart_s']:.2f} s", "≤ 5 s", seen["restart_s"] <= 5)
-        self.row("    one group after the other, all committed in", f"{seen['commit_s']:.2f} s")
-
-    def section_partitions(self):
-        cluster = self.own_cluster()
-        try:
-            self.curve, made = [self.cost_of(cluster, 0, 0.0)], 0
-            for step in self.scaled((1_000, 10_000, 30_000, 100_000), (1_000, 5_000)):
-                self.curve.append(self.grow(cluster, made, step // PARTITIONS))
-                made = step // PARTITIONS
-                self.note(f"  {json.dumps(self.curve[-1])}")
-            self.raw["partitions"] = self.curve
-        finally:
-            self.discard(cluster)
-
-    def grow(self, cluster, made, wanted):
-        """Creates topics until there are `wanted`, then writes to each new partition. Returns what both steps cost."""
+def measure_groups(bench: Bench) -> None:
+    groups, partitions, topic = bench.scaled(1000, 100), 100, "bench-offsets"
+    with bench.new_cluster() as cluster:
         ports = [node.kafka_port for node in cluster.nodes]
-        names = [f"many-{number}" for number in range(made, wanted)]
-        requests = [names[at : at + 50] for at in range(0, len(names), 50)]
+        create_topic(ports, topic, 1)
+        create_topics(ports, [f"{topic}-all"], partitions)
+        before = resident_megabytes(cluster)
         began = time.monotonic()
-        for some in requests:
-            create_topics(ports, some, PARTITIONS)
-        empty = self.cost_of(cluster, wanted * PARTITIONS, time.monotonic() - began)
-        began = time.monotonic()
-        for some in requests:
-            write_everywhere(ports, some, PARTITIONS)
-        return {**empty, "filled": self.cost_of(cluster, wanted * PARTITIONS, time.monotonic() - began)}
-
-    def cost_of(self, cluster, partitions, took):
-        resident, idle = resident_megabytes(cluster), idle_percent(cluster, self.scaled(20, 3))
-        return {
+        with Connection(leader_port(ports, topic)) as connection:
+            for number in range(groups):
+                commit(connection, f"group-{number}", f"{topic}-all", partitions, number)
+        took, after = time.monotonic() - began, resident_megabytes(cluster)
+        restart = restart_seconds(cluster)
+        with Connection(leader_port(ports, topic)) as connection:
+            for number in range(groups):
+                found = committed(connection, f"group-{number}", f"{topic}-all", partitions)
+                if found != {partition: number + partition for partition in range(partitions)}:
+                    raise ClusterError(f"the offsets of group-{number} are not those committed: {found}")
+        seen = {
+            "groups": groups,
             "partitions": partitions,
-            "took_s": took,
-            "resident_mb": resident,
-            "idle_percent": idle,
-            "restart_s": restart_seconds(cluster),
+            "before_mb": before,
+            "after_mb": after,
             "restarted_mb": resident_megabytes(cluster),
+            "commit_s": took,
+            "restart_s": restart,
         }
+        bench.raw["groups"] = seen
+        note(f"  {json.dumps(seen)}")
 
-    def row_partitions(self):
-        for seen in self.curve:
-            for which, kind in ((seen, "made"), (seen.get("filled"), "a record in each, written")):
-                if which is not None:
-                    self.row(
-                        f"{which['partitions']:,} partitions, {kind} in {which['took_s']:.2f} s",
-                        f"{which['resident_mb']:.0f} MB, idle {which['idle_percent']:.1f} % of a core, all ready "
-                        f"in {which['restart_s']:.2f} s",
-                    )
 
-    def section_dev(self):
-        for _ in range(self.arguments.runs):
-            ports = free_ports(self.arguments.port_offset)
-            port = {kind: ports.of(kind, 1) for kind in ("kafka", "amqp", "rocketmq", "admin")}
-            command = [self.binary, "dev", *(f"--{kind}-listen=127.0.0.1:{number}" for kind, number in port.items())]
-            began = time.monotonic()
-            with session(command, stdout=subprocess.PIPE, env={"TMPDIR": default_root()}) as node:
-                if b"is ready" not in node.stdout.readline():
-                    raise ClusterError("holdfast dev did not start")
-                ready = time.monotonic() - began
-                create_topic([port["kafka"]], "first", 1)
-                if produce_to_leader([port["kafka"]], "first", 0, batch([b"hello"]))[0] != NO_ERROR:
-                    raise ClusterError("holdfast dev refused a Kafka record")
-                self.run("queues", "declare", port["amqp"], "second", 1, 10_000)
-                self.run("queues", "publish", port["amqp"], "second-1", 1, 10_000, 100, 1)
-                with remoting.Connection(port["rocketmq"]) as connection:
-                    connection.send("third", b"hello").ok()
-                self.raw.setdefault("dev", []).append({"ready_s": ready, "stored_s": time.monotonic() - began})
+def report_groups(bench: Bench) -> None:
+    seen = bench.raw["groups"]
+    added = seen["after_mb"] - seen["before_mb"]
+    label = f"{seen['groups']:,} groups × {seen['partitions']} offsets"
+    bench.row(f"{label}: memory added", f"{added:.0f} MB", "≤ 100 MB", added <= 100)
+    bench.row("    kill -9 of all: all ready", f"{seen['restart_s']:.2f} s", "≤ 5 s", seen["restart_s"] <= 5)
+    bench.row("    one group after the other, all committed in", f"{seen['commit_s']:.2f} s")
 
-    def row_dev(self):
-        seen = self.median("dev", "stored_s")
-        self.row(
-            "from the start to a message of each protocol", f"{seen['stored_s']:.2f} s", "≤ 1 s", seen["stored_s"] <= 1
-        )
-        self.row("    until it prints its addresses", f"{seen['ready_s']:.2f} s")
+
+def measure_partitions(bench: Bench) -> None:
+    with bench.new_cluster() as cluster:
+        curve, made = [cost_of(bench, cluster, 0, 0.0)], 0
+        for step in bench.scaled((1_000, 10_000, 30_000, 100_000), (1_000, 5_000)):
+            curve.append(grow(bench, cluster, made, step // PARTITIONS))
+            made = step // PARTITIONS
+            note(f"  {json.dumps(curve[-1])}")
+        bench.raw["partitions"] = curve
+
+
+def grow(bench: Bench, cluster, made, wanted):
+    """Creates topics until there are `wanted`, then writes to each new partition. Returns what both steps cost."""
+    ports = [node.kafka_port for node in cluster.nodes]
+    names = [f"many-{number}" for number in range(made, wanted)]
+    requests = [names[at : at + 50] for at in range(0, len(names), 50)]
+    began = time.monotonic()
+    for some in requests:
+        create_topics(ports, some, PARTITIONS)
+    empty = cost_of(bench, cluster, wanted * PARTITIONS, time.monotonic() - began)
+    began = time.monotonic()
+    for some in requests:
+        write_everywhere(ports, some, PARTITIONS)
+    return {**empty, "filled": cost_of(bench, cluster, wanted * PARTITIONS, time.monotonic() - began)}
+
+
+def cost_of(bench: Bench, cluster, partitions, took):
+    resident, idle = resident_megabytes(cluster), idle_percent(cluster, bench.scaled(20, 3))
+    return {
+        "partitions": partitions,
+        "took_s": took,
+        "resident_mb": resident,
+        "idle_percent": idle,
+        "restart_s": restart_seconds(cluster),
+        "restarted_mb": resident_megabytes(cluster),
+    }
+
+
+def report_partitions(bench: Bench) -> None:
+    for seen in bench.raw["partitions"]:
+        for which, kind in ((seen, "made"), (seen.get("filled"), "a record in each, written")):
+            if which is not None:
+                bench.row(
+                    f"{which['partitions']:,} partitions, {kind} in {which['took_s']:.2f} s",
+                    f"{which['resident_mb']:.0f} MB, idle {which['idle_percent']:.1f} % of a core, all ready "
+                    f"in {which['restart_s']:.2f} s",
+                )
+
+
+def measure_dev(bench: Bench) -> None:
+    for _ in range(bench.arguments.runs):
+        ports = free_ports(bench.arguments.port_offset)
+        port = {kind: ports.of(kind, 1) for kind in ("kafka", "amqp", "rocketmq", "admin")}
+        command = [bench.binary, "dev", *(f"--{kind}-listen=127.0.0.1:{number}" for kind, number in port.items())]
+        began = time.monotonic()
+        with session(command, stdout=subprocess.PIPE, env={"TMPDIR": default_root()}) as node:
+            if b"is ready" not in node.stdout.readline():
+                raise ClusterError("holdfast dev did not start")
+            ready = time.monotonic() - began
+            create_topic([port["kafka"]], "first", 1)
+            if produce_to_leader([port["kafka"]], "first", 0, batch([b"hello"]))[0] != NO_ERROR:
+                raise ClusterError("holdfast dev refused a Kafka record")
+            bench.run("queues", "declare", port["amqp"], "second", 1, 10_000)
+            bench.run("queues", "publish", port["amqp"], "second-1", 1, 10_000, 100, 1)
+            with remoting.Connection(port["rocketmq"]) as connection:
+                connection.send("third", b"hello").ok()
+            bench.raw.setdefault("dev", []).append({"ready_s": ready, "stored_s": time.monotonic() - began})
+
+
+def report_dev(bench: Bench) -> None:
+    seen = bench.median("dev", "stored_s")
+    bench.row(
+        "from the start to a message of each protocol", f"{seen['stored_s']:.2f} s", "≤ 1 s", seen["stored_s"] <= 1
+    )
+    bench.row("    until it prints its addresses", f"{seen['ready_s']:.2f} s")
+
+
+def processor_nanoseconds(node):
+    """Processor time of a node's threads. /proc/PID/stat counts in steps of 10 ms, which is too coarse for a request."""
+    return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{node.pid}/task").glob("*/schedstat"))

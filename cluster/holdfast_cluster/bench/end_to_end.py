@@ -2,14 +2,16 @@
 
 import itertools
 import statistics
-from contextlib import contextmanager
 
+from holdfast_cluster.bench.context import Bench
+from holdfast_cluster.bench.leader_cost import load_target
 from holdfast_cluster.bench.peers.brokers import PROTOCOLS
-from holdfast_cluster.bench.sections import PLACES, RATES
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import create_topic
 
+# Messages per second in the section end-to-end, and the places of its consumer
+RATES, PLACES = (1000, 10_000), ("leader", "follower")
 # Only a run without --quick has this rate, too.
 HIGH_RATE = 30_000
 NUMBERS = itertools.count()
@@ -26,63 +28,54 @@ class RackedNode(Node):
         return [*super().serve_command(), f"--rack={self.rack}"]
 
 
-class EndToEnd:
-    """Part of `Bench`."""
+def end_to_end(bench: Bench, protocol, place, rate, milliseconds):
+    """Sends to a new topic or queue at the leader, and consumes at `place`. Returns the result of the load."""
+    name, leader = f"path-{next(NUMBERS)}", bench.cluster.wait_ready()
+    node = leader if place == "leader" else bench.followers()[0]
+    if protocol != "amqp":
+        create_topic(bench.ports, name, 1)
+    target, applied = load_target(bench, protocol, leader, name), leader.status()["applied"]
+    wait_until(lambda: node.status()["applied"] >= applied, 30, f"{node} to know {name}")
+    return bench.run(
+        f"{protocol}-load",
+        *target,
+        1024,
+        f"rate={rate}",
+        f"ms={milliseconds}",
+        "window=1000",
+        f"consumer={getattr(node, f'{protocol}_port')}",
+        variables={"BENCH_RACK": node.rack},
+    )
 
-    @contextmanager
-    def racked_cluster(self):
-        self.cluster = self.own_cluster(node_type=RackedNode)
-        try:
-            yield
-        finally:
-            self.discard(self.cluster)
 
-    def end_to_end(self, protocol, place, rate, milliseconds):
-        """Sends to a new topic or queue at the leader, and consumes at `place`. Returns the result of the load."""
-        name, leader = f"path-{next(NUMBERS)}", self.cluster.wait_ready()
-        node = leader if place == "leader" else self.followers()[0]
-        if protocol != "amqp":
-            create_topic(self.ports, name, 1)
-        target, applied = self.target(protocol, leader, name), leader.status()["applied"]
-        wait_until(lambda: node.status()["applied"] >= applied, 30, f"{node} to know {name}")
-        return self.run(
-            f"{protocol}-load",
-            *target,
-            1024,
-            f"rate={rate}",
-            f"ms={milliseconds}",
-            "window=1000",
-            f"consumer={getattr(node, f'{protocol}_port')}",
-            variables={"BENCH_RACK": node.rack},
+def paths(bench: Bench):
+    """Rate, place of the consumer, and protocol of each measurement."""
+    return itertools.product(bench.scaled((*RATES, HIGH_RATE), RATES), PLACES, PROTOCOLS)
+
+
+def measure_end_to_end(bench: Bench) -> None:
+    for _ in range(bench.arguments.runs):
+        with bench.new_cluster(node_type=RackedNode):
+            for rate, place, protocol in paths(bench):
+                bench.keep(
+                    f"end-to-end-{protocol}-{place}-{rate}",
+                    end_to_end(bench, protocol, place, rate, bench.scaled(3000, 500)),
+                )
+
+
+def report_end_to_end(bench: Bench) -> None:
+    def medians(protocol, place, rate, key="median_us"):
+        return [result[key] for result in bench.raw[f"end-to-end-{protocol}-{place}-{rate}"]]
+
+    for rate, place, protocol in paths(bench):
+        ours, kafka = medians(protocol, place, rate), medians("kafka", "leader", rate)
+        ratio = statistics.median(one / other for one, other in zip(ours, kafka))
+        p99 = statistics.median(medians(protocol, place, rate, "p99_us"))
+        bench.row(
+            f"{rate:,}/s, {PROTOCOLS[protocol]}, consumer at the {place}: median; 99th percentile",
+            f"{statistics.median(ours):,.0f} µs; {p99:,.0f} µs",
+            "≤ 2 × Kafka at the leader",
+            ratio <= 2,
+            f"{statistics.median(kafka):,.0f} µs",
+            ratio,
         )
-
-    @property
-    def paths(self):
-        """Rate, place of the consumer, and protocol of each measurement."""
-        return itertools.product(self.scaled((*RATES, HIGH_RATE), RATES), PLACES, PROTOCOLS)
-
-    def section_end_to_end(self):
-        for _ in range(self.arguments.runs):
-            with self.racked_cluster():
-                for rate, place, protocol in self.paths:
-                    self.keep(
-                        f"end-to-end-{protocol}-{place}-{rate}",
-                        self.end_to_end(protocol, place, rate, self.scaled(3000, 500)),
-                    )
-
-    def row_end_to_end(self):
-        def medians(protocol, place, rate, key="median_us"):
-            return [result[key] for result in self.raw[f"end-to-end-{protocol}-{place}-{rate}"]]
-
-        for rate, place, protocol in self.paths:
-            ours, kafka = medians(protocol, place, rate), medians("kafka", "leader", rate)
-            ratio = statistics.median(one / other for one, other in zip(ours, kafka))
-            p99 = statistics.median(medians(protocol, place, rate, "p99_us"))
-            self.row(
-                f"{rate:,}/s, {PROTOCOLS[protocol]}, consumer at the {place}: median; 99th percentile",
-                f"{statistics.median(ours):,.0f} µs; {p99:,.0f} µs",
-                "≤ 2 × Kafka at the leader",
-                ratio <= 2,
-                f"{statistics.median(kafka):,.0f} µs",
-                ratio,
-            )

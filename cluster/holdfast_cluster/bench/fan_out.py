@@ -1,6 +1,7 @@
 """Section of cluster/bench that publishes to a fanout exchange with many queues."""
 
 from holdfast_cluster.bench.against import UNLIMITED
+from holdfast_cluster.bench.context import Bench
 
 SIZE, UNCONFIRMED = 10_000, 100
 QUEUE_COUNTS = (1, 10, 100)
@@ -8,30 +9,28 @@ QUEUE_COUNTS = (1, 10, 100)
 MILLISECONDS = 10_000
 
 
-class FanOut:
-    """Part of `Bench`."""
+def measure_fan_out(bench: Bench) -> None:
+    for queues in QUEUE_COUNTS:
+        for _ in range(bench.arguments.runs):
+            with bench.new_topic() as (_, _, name):
+                port = bench.cluster.leader().amqp_port
+                bench.run("queues", "declare", port, name, queues, UNLIMITED)
+                bench.run("queues", "bind", port, name, queues)
+                bench.record(
+                    f"fan-out-{queues}",
+                    "queues",
+                    "fan-out",
+                    port,
+                    name,
+                    bench.scaled(40_000, 4000),
+                    bench.scaled(MILLISECONDS, MILLISECONDS // 4),
+                    SIZE,
+                    UNCONFIRMED,
+                )
 
-    def section_fan_out(self):
-        for queues in QUEUE_COUNTS:
-            for _ in range(self.arguments.runs):
-                with self.new_topic() as (_, _, name):
-                    port = self.cluster.leader().amqp_port
-                    self.run("queues", "declare", port, name, queues, UNLIMITED)
-                    self.run("queues", "bind", port, name, queues)
-                    self.record(
-                        f"fan-out-{queues}",
-                        "queues",
-                        "fan-out",
-                        port,
-                        name,
-                        self.scaled(40_000, 4000),
-                        self.scaled(MILLISECONDS, MILLISECONDS // 4),
-                        SIZE,
-                        UNCONFIRMED,
-                    )
 
-    def row_fan_out(self):
-        for queues in QUEUE_COUNTS:
-            rate, written = (self.median(f"fan-out-{queues}", key)[key] for key in ("per_s", "written_per_byte"))
-            self.row(f"10 KB, fan-out to {queues}", f"{rate:,.0f} publishes/s", "≥ 1,500 publishes/s", rate >= 1500)
-            self.row("    written to disk per byte published, each node", f"{written:.2f}", "≤ 1.5", written <= 1.5)
+def report_fan_out(bench: Bench) -> None:
+    for queues in QUEUE_COUNTS:
+        rate, written = (bench.median(f"fan-out-{queues}", key)[key] for key in ("per_s", "written_per_byte"))
+        bench.row(f"10 KB, fan-out to {queues}", f"{rate:,.0f} publishes/s", "≥ 1,500 publishes/s", rate >= 1500)
+        bench.row("    written to disk per byte published, each node", f"{written:.2f}", "≤ 1.5", written <= 1.5)

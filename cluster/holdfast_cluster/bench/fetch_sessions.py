@@ -7,8 +7,9 @@ a fetch is the leader's processor time for a round, less that of a round without
 import statistics
 import struct
 from contextlib import ExitStack
-from pathlib import Path
 
+from holdfast_cluster.bench.context import Bench, note
+from holdfast_cluster.bench.costs import processor_nanoseconds
 from holdfast_cluster.wire import FETCH, PRODUCE, Connection, WireError, batch, create_topics, string
 
 ACTIVE = 10
@@ -17,10 +18,6 @@ IDLE_PARTITIONS = 999
 # With several consumers, their cost is large compared with the noise in the producer's cost.
 CONSUMERS = 10
 VALUE = b"v" * 100
-
-
-def processor_microseconds(node):
-    return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{node.pid}/task").glob("*/schedstat")) / 1000
 
 
 def wanted(topic, partitions, offset):
@@ -50,59 +47,58 @@ class Consumer(Connection):
             self.epoch += 1
 
 
-class FetchSessions:
-    """Part of `Bench`."""
+def measure_fetch_sessions(bench: Bench) -> None:
+    with bench.new_topic(ACTIVE) as (_, port, topic):
+        create_topics(bench.ports, IDLE_TOPICS, IDLE_PARTITIONS)
+        for _ in range(bench.arguments.runs):
+            alone = cost_of_round(bench, port, topic, 0, [], False)
+            loads = {"few_us": ([], True), "many_us": (IDLE_TOPICS, True), "full_us": (IDLE_TOPICS, False)}
+            result = {
+                key: round((cost_of_round(bench, port, topic, CONSUMERS, *load) - alone) / CONSUMERS, 1)
+                for key, load in loads.items()
+            }
+            bench.raw.setdefault("fetch-sessions", []).append(result)
+            note(f"  a round without consumers: {alone:.0f} µs; a fetch: {result}")
 
-    def section_fetch_sessions(self):
-        with self.new_topic(ACTIVE) as (_, port, topic):
-            create_topics(self.ports, IDLE_TOPICS, IDLE_PARTITIONS)
-            for _ in range(self.arguments.runs):
-                alone = self.cost_of_round(port, topic, 0, [], False)
-                loads = {"few_us": ([], True), "many_us": (IDLE_TOPICS, True), "full_us": (IDLE_TOPICS, False)}
-                result = {
-                    key: round((self.cost_of_round(port, topic, CONSUMERS, *load) - alone) / CONSUMERS, 1)
-                    for key, load in loads.items()
-                }
-                self.raw.setdefault("fetch-sessions", []).append(result)
-                self.note(f"  a round without consumers: {alone:.0f} µs; a fetch: {result}")
 
-    def cost_of_round(self, port, topic, count, idle, wants_session):
-        """The leader's processor time for one round with `count` consumers, in µs."""
-        leader, records = self.cluster.leader(), batch([VALUE])
-        write = (
-            struct.pack(">hhii", -1, -1, 10_000, 1)
-            + string(topic)
-            + struct.pack(">i", ACTIVE)
-            + b"".join(struct.pack(">ii", index, len(records)) + records for index in range(ACTIVE))
-        )
-        with Connection(port) as producer, ExitStack() as stack:
-            consumers = [stack.enter_context(Consumer(port, idle, wants_session)) for _ in range(count)]
+def cost_of_round(bench: Bench, port, topic, count, idle, wants_session):
+    """The leader's processor time for one round with `count` consumers, in µs."""
+    leader, records = bench.cluster.leader(), batch([VALUE])
+    write = (
+        struct.pack(">hhii", -1, -1, 10_000, 1)
+        + string(topic)
+        + struct.pack(">i", ACTIVE)
+        + b"".join(struct.pack(">ii", index, len(records)) + records for index in range(ACTIVE))
+    )
+    with Connection(port) as producer, ExitStack() as stack:
+        consumers = [stack.enter_context(Consumer(port, idle, wants_session)) for _ in range(count)]
 
-            def play(rounds):
-                start, before = producer.list_offset(topic, 0, -1)[2], processor_microseconds(leader)
-                for offset in range(start, start + rounds):
-                    for consumer in consumers:
-                        consumer.request(wanted(topic, ACTIVE, offset))
-                    producer.ask(PRODUCE, 7, write)
-                    for consumer in consumers:
-                        consumer.read()
-                return (processor_microseconds(leader) - before) / rounds
+        def play(rounds):
+            start, before = producer.list_offset(topic, 0, -1)[2], processor_nanoseconds(leader)
+            for offset in range(start, start + rounds):
+                for consumer in consumers:
+                    consumer.request(wanted(topic, ACTIVE, offset))
+                producer.ask(PRODUCE, 7, write)
+                for consumer in consumers:
+                    consumer.read()
+            return (processor_nanoseconds(leader) - before) / 1000 / rounds
 
-            # The first rounds open the sessions.
-            play(2)
-            return play(self.scaled(20, 2) if idle and not consumers[0].session else self.scaled(2000, 200))
+        # The first rounds open the sessions.
+        play(2)
+        return play(bench.scaled(20, 2) if idle and not consumers[0].session else bench.scaled(2000, 200))
 
-    def row_fetch_sessions(self):
-        few, many, full = (
-            statistics.median(result[key] for result in self.raw["fetch-sessions"])
-            for key in ("few_us", "many_us", "full_us")
-        )
-        self.row(
-            "a fetch of 10,000 partitions, 10 with records",
-            f"{many:.0f} µs",
-            f"≤ {2 * few:.0f} µs (2 × these 10)",
-            many <= 2 * few,
-            f"{few:.0f} µs",
-            many / few,
-        )
-        self.row("    without a session", f"{full:,.0f} µs", "", None, f"{few:.0f} µs", full / few)
+
+def report_fetch_sessions(bench: Bench) -> None:
+    few, many, full = (
+        statistics.median(result[key] for result in bench.raw["fetch-sessions"])
+        for key in ("few_us", "many_us", "full_us")
+    )
+    bench.row(
+        "a fetch of 10,000 partitions, 10 with records",
+        f"{many:.0f} µs",
+        f"≤ {2 * few:.0f} µs (2 × these 10)",
+        many <= 2 * few,
+        f"{few:.0f} µs",
+        many / few,
+    )
+    bench.row("    without a session", f"{full:,.0f} µs", "", None, f"{few:.0f} µs", full / few)

@@ -8,6 +8,7 @@ import time
 from collections import Counter
 from pathlib import Path
 
+from holdfast_cluster.bench.context import TOPIC, Bench
 from holdfast_cluster.bench.mixed import metric
 from holdfast_cluster.bench.peers.brokers import PROTOCOLS, declare_queue
 from holdfast_cluster.errors import ClusterError
@@ -15,7 +16,6 @@ from holdfast_cluster.nodes import Node
 from holdfast_cluster.paths import default_root
 from holdfast_cluster.wire import create_topic
 
-TOPIC = "bench"
 # Node 1 is about 50 times slower under callgrind. It calls the first election, and the others never call one.
 COUNTED_ELECTION_MS, OTHER_ELECTION_MS, HEARTBEAT_MS = 2000, 60_000, 600
 
@@ -104,107 +104,105 @@ def turns_and_entries(node):
     return metric(node, "loop_turn_seconds_count"), metric(node, "proposed_entries_total")
 
 
-class LeaderCost:
-    """Part of `Bench`."""
+def load_target(bench: Bench, protocol, node, name=TOPIC):
+    """Host, port and name for a load of `protocol` at `node`. The topic `name` must exist; a queue is declared."""
+    if protocol == "amqp":
+        return *declare_queue(bench, node, f"{name}-1"), f"{name}-1"
+    port = node.kafka_port + bench.kafka_offset if protocol == "kafka" else node.rocketmq_port
+    return node.host, port, name
 
-    def target(self, protocol, node, name=TOPIC):
-        """Host, port and name for a load of `protocol` at `node`. The topic `name` must exist; a queue is declared."""
-        if protocol == "amqp":
-            return *declare_queue(self, node, f"{name}-1"), f"{name}-1"
-        port = node.kafka_port + self.kafka_offset if protocol == "kafka" else node.rocketmq_port
-        return node.host, port, name
 
-    def observed_load(self, protocol, node, options, before, after):
-        """Sends messages of 1 KB to `node`. Calls `before` after the warm-up, and `after` before the connections close.
+def observed_load(bench: Bench, protocol, node, options, before, after):
+    """Sends messages of 1 KB to `node`. Calls `before` after the warm-up, and `after` before the connections close.
 
-        Returns the result of the load generator, and what the two functions returned.
-        """
-        command = [self.directory / f"{protocol}-load", *self.target(protocol, node), 1024, *options, "pause=1"]
-        with subprocess.Popen(
-            list(map(str, command)),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-            env=os.environ | self.login_variables,
-        ) as load:
+    Returns the result of the load generator, and what the two functions returned.
+    """
+    command = [bench.directory / f"{protocol}-load", *load_target(bench, protocol, node), 1024, *options, "pause=1"]
+    with subprocess.Popen(
+        list(map(str, command)),
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+        env=os.environ | bench.login_variables,
+    ) as load:
 
-            def next_line():
-                if line := load.stdout.readline():
-                    return line
-                raise ClusterError(f"{' '.join(load.args)} failed (exit {load.wait()})")
+        def next_line():
+            if line := load.stdout.readline():
+                return line
+            raise ClusterError(f"{' '.join(load.args)} failed (exit {load.wait()})")
 
-            try:
-                next_line()
-                first = before()
-                print(file=load.stdin, flush=True)
-                return json.loads(next_line()), first, after()
-            finally:
-                load.kill()
+        try:
+            next_line()
+            first = before()
+            print(file=load.stdin, flush=True)
+            return json.loads(next_line()), first, after()
+        finally:
+            load.kill()
 
-    def section_connections(self):
-        options = f"count={self.scaled(100_000, 20_000)}", "connections=200"
-        with self.new_topic():
-            for protocol in list(PROTOCOLS) * self.arguments.runs:
-                leader = self.cluster.wait_ready()
-                result, before, after = self.observed_load(
-                    protocol, leader, options, lambda: loop_nanoseconds(leader), lambda: loop_nanoseconds(leader)
-                )
-                loop = round((after - before) / 1000 / result["records"], 1)
-                self.keep(f"connections-{protocol}", {**result, "loop_us": loop})
 
-    def row_connections(self):
-        for protocol, title in PROTOCOLS.items():
-            rate, loop = (self.median(f"connections-{protocol}", key)[key] for key in ("records_per_s", "loop_us"))
-            self.row(f"{title}, 1 KB, 200 connections", f"{rate:,.0f} acks/s")
-            self.row("    the leader's loop, for a request", f"{loop:.1f} µs")
+def measure_connections(bench: Bench) -> None:
+    options = f"count={bench.scaled(100_000, 20_000)}", "connections=200"
+    with bench.new_topic():
+        for protocol in list(PROTOCOLS) * bench.arguments.runs:
+            leader = bench.cluster.wait_ready()
+            result, before, after = observed_load(
+                bench, protocol, leader, options, lambda: loop_nanoseconds(leader), lambda: loop_nanoseconds(leader)
+            )
+            loop = round((after - before) / 1000 / result["records"], 1)
+            bench.keep(f"connections-{protocol}", {**result, "loop_us": loop})
 
-    def count_instructions(self, protocol, connections, requests):
-        """Counts the work of the leader of `cluster` for one request. The cluster has `CountedNode`s, and is new."""
-        leader = self.cluster.node(1)
-        create_topic([leader.kafka_port], TOPIC, 1)
 
-        def start():
-            counts = turns_and_entries(leader)
-            leader.slow_all_clocks()
-            leader.tell_callgrind("instrumentation", "on")
-            return counts
+def report_connections(bench: Bench) -> None:
+    for protocol, title in PROTOCOLS.items():
+        rate, loop = (bench.median(f"connections-{protocol}", key)[key] for key in ("records_per_s", "loop_us"))
+        bench.row(f"{title}, 1 KB, 200 connections", f"{rate:,.0f} acks/s")
+        bench.row("    the leader's loop, for a request", f"{loop:.1f} µs")
 
-        def stop():
-            leader.tell_callgrind("dump")
-            return turns_and_entries(leader)
 
-        _, before, after = self.observed_load(
-            protocol, leader, (f"count={requests}", f"connections={connections}"), start, stop
+def count_instructions(bench: Bench, protocol, connections, requests):
+    """Counts the work of the leader of `cluster` for one request. The cluster has `CountedNode`s, and is new."""
+    leader = bench.cluster.node(1)
+    create_topic([leader.kafka_port], TOPIC, 1)
+
+    def start():
+        counts = turns_and_entries(leader)
+        leader.slow_all_clocks()
+        leader.tell_callgrind("instrumentation", "on")
+        return counts
+
+    def stop():
+        leader.tell_callgrind("dump")
+        return turns_and_entries(leader)
+
+    _, before, after = observed_load(
+        bench, protocol, leader, (f"count={requests}", f"connections={connections}"), start, stop
+    )
+    threads = [read_profile(path.read_text(errors="replace").splitlines(True)) for path in leader.profiles()]
+    calls = sum((calls for _, calls in threads), Counter())
+    return {
+        "instructions": round(sum(count for count, _ in threads) / requests),
+        "loop_instructions": round(threads[0][0] / requests),
+        "system_calls": round(calls.total() / requests, 2),
+        "loop_system_calls": round(threads[0][1].total() / requests, 2),
+        "requests_per_turn": round(requests / (after[0] - before[0]), 2),
+        "requests_per_entry": round(requests / (after[1] - before[1]), 2),
+        "calls": {name: round(count / requests, 3) for name, count in calls.most_common(10)},
+    }
+
+
+def measure_instructions(bench: Bench) -> None:
+    for protocol in list(PROTOCOLS) * bench.arguments.runs:
+        with bench.new_cluster(node_type=CountedNode):
+            bench.keep(f"instructions-{protocol}", count_instructions(bench, protocol, 200, bench.scaled(10_000, 4000)))
+
+
+def report_instructions(bench: Bench) -> None:
+    for protocol, title in PROTOCOLS.items():
+        seen = bench.median(f"instructions-{protocol}", "instructions")
+        bench.row(f"{title}, 1 KB, 200 connections: instructions of the leader", f"{seen['instructions']:,} a request")
+        bench.row("    in its loop", f"{seen['loop_instructions']:,} a request")
+        bench.row("    system calls", f"{seen['system_calls']:.2f} a request")
+        bench.row(
+            "    requests in a turn; in a log entry",
+            f"{seen['requests_per_turn']:.0f}; {seen['requests_per_entry']:.0f}",
         )
-        threads = [read_profile(path.read_text(errors="replace").splitlines(True)) for path in leader.profiles()]
-        calls = sum((calls for _, calls in threads), Counter())
-        return {
-            "instructions": round(sum(count for count, _ in threads) / requests),
-            "loop_instructions": round(threads[0][0] / requests),
-            "system_calls": round(calls.total() / requests, 2),
-            "loop_system_calls": round(threads[0][1].total() / requests, 2),
-            "requests_per_turn": round(requests / (after[0] - before[0]), 2),
-            "requests_per_entry": round(requests / (after[1] - before[1]), 2),
-            "calls": {name: round(count / requests, 3) for name, count in calls.most_common(10)},
-        }
-
-    def section_instructions(self):
-        for protocol in list(PROTOCOLS) * self.arguments.runs:
-            self.cluster = self.own_cluster(node_type=CountedNode)
-            try:
-                self.keep(f"instructions-{protocol}", self.count_instructions(protocol, 200, self.scaled(10_000, 4000)))
-            finally:
-                self.discard(self.cluster)
-
-    def row_instructions(self):
-        for protocol, title in PROTOCOLS.items():
-            seen = self.median(f"instructions-{protocol}", "instructions")
-            self.row(
-                f"{title}, 1 KB, 200 connections: instructions of the leader", f"{seen['instructions']:,} a request"
-            )
-            self.row("    in its loop", f"{seen['loop_instructions']:,} a request")
-            self.row("    system calls", f"{seen['system_calls']:.2f} a request")
-            self.row(
-                "    requests in a turn; in a log entry",
-                f"{seen['requests_per_turn']:.0f}; {seen['requests_per_entry']:.0f}",
-            )

@@ -12,6 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 
+from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.costs import restart_seconds
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.waiting import wait_until
@@ -257,30 +258,28 @@ LOADS = (
 )
 
 
-class Limits:
-    """Part of `Bench`."""
+def measure_limits(bench: Bench) -> None:
+    for make in LOADS:
+        cluster = bench.own_cluster(nodes=1)
+        try:
+            with ExitStack() as stack:
+                load = Load(cluster, stack, most=bench.scaled(10**7, 2_000))
+                name = make(load)
+                load.observe()
+        except Refused as refusal:
+            raise ClusterError(f"the load '{make.__name__}' was refused: {refusal}") from None
+        finally:
+            bench.discard(cluster)
+        seen = {"load": name, "turn_ms": load.turn_ms, "memory_mb": load.memory_mb, "restart_s": load.restart_s}
+        bench.raw.setdefault("limits", []).append(seen)
+        note(f"  {json.dumps(seen)}")
 
-    def section_limits(self):
-        for make in LOADS:
-            cluster = self.own_cluster(nodes=1)
-            try:
-                with ExitStack() as stack:
-                    load = Load(cluster, stack, most=self.scaled(10**7, 2_000))
-                    name = make(load)
-                    load.observe()
-            except Refused as refusal:
-                raise ClusterError(f"the load '{make.__name__}' was refused: {refusal}") from None
-            finally:
-                self.discard(cluster)
-            seen = {"load": name, "turn_ms": load.turn_ms, "memory_mb": load.memory_mb, "restart_s": load.restart_s}
-            self.raw.setdefault("limits", []).append(seen)
-            self.note(f"  {json.dumps(seen)}")
 
-    def row_limits(self):
-        for seen in self.raw["limits"]:
-            self.row(
-                f"{seen['load']}: longest turn; memory; restart",
-                f"{seen['turn_ms']:.0f} ms; {seen['memory_mb']:.0f} MB; {seen['restart_s']:.1f} s",
-                f"≤ {LONGEST_TURN_MS} ms",
-                seen["turn_ms"] <= LONGEST_TURN_MS,
-            )
+def report_limits(bench: Bench) -> None:
+    for seen in bench.raw["limits"]:
+        bench.row(
+            f"{seen['load']}: longest turn; memory; restart",
+            f"{seen['turn_ms']:.0f} ms; {seen['memory_mb']:.0f} MB; {seen['restart_s']:.1f} s",
+            f"≤ {LONGEST_TURN_MS} ms",
+            seen["turn_ms"] <= LONGEST_TURN_MS,
+        )

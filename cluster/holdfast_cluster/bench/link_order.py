@@ -6,7 +6,10 @@ The linker stores these functions side by side. A node that wakes for one messag
 import re
 from collections import Counter
 
-from holdfast_cluster.bench.leader_cost import TOPIC, CountedNode
+from holdfast_cluster.bench.context import Bench
+from holdfast_cluster.bench.context import TOPIC
+from holdfast_cluster.bench.leader_cost import CountedNode
+from holdfast_cluster.bench.leader_cost import observed_load
 from holdfast_cluster.bench.peers.brokers import PROTOCOLS
 from holdfast_cluster.builds import LINK_ORDER
 from holdfast_cluster.wire import create_topic
@@ -34,44 +37,36 @@ def count_calls(lines):
     return calls
 
 
-class LinkOrder:
-    """Part of `Bench`."""
+def frequent_functions(bench: Bench, protocol):
+    """Functions that the nodes call for at least a third of the requests, if one request is in flight."""
+    with bench.new_cluster(node_type=ProfiledNode):
+        nodes = [node for node in bench.cluster.nodes if node.is_counted]
+        create_topic([nodes[0].kafka_port], TOPIC, 1)
 
-    def frequent_functions(self, protocol):
-        """Functions that the nodes call for at least a third of the requests, if one request is in flight."""
-        self.cluster = self.own_cluster(node_type=ProfiledNode)
-        try:
-            nodes = [node for node in self.cluster.nodes if node.is_counted]
-            create_topic([nodes[0].kafka_port], TOPIC, 1)
+        def start():
+            nodes[0].slow_all_clocks()
+            for node in nodes:
+                node.tell_callgrind("instrumentation", "on")
 
-            def start():
-                nodes[0].slow_all_clocks()
-                for node in nodes:
-                    node.tell_callgrind("instrumentation", "on")
+        observed_load(
+            bench,
+            protocol,
+            nodes[0],
+            (f"count={REQUESTS}",),
+            start,
+            lambda: [node.tell_callgrind("dump") for node in nodes],
+        )
+        calls = sum(
+            (count_calls(path.read_text(errors="replace").splitlines()) for node in nodes for path in node.profiles()),
+            Counter(),
+        )
+    return {name for name, count in calls.items() if count >= REQUESTS / 3 and re.fullmatch(r"[$_a-z][$\w]*", name)}
 
-            self.observed_load(
-                protocol,
-                nodes[0],
-                (f"count={REQUESTS}",),
-                start,
-                lambda: [node.tell_callgrind("dump") for node in nodes],
-            )
-            calls = sum(
-                (
-                    count_calls(path.read_text(errors="replace").splitlines())
-                    for node in nodes
-                    for path in node.profiles()
-                ),
-                Counter(),
-            )
-        finally:
-            self.discard(self.cluster)
-        return {name for name, count in calls.items() if count >= REQUESTS / 3 and re.fullmatch(r"[$_a-z][$\w]*", name)}
 
-    def write_link_order(self):
-        self.section = "link-order"
-        groups = [self.frequent_functions(protocol) for protocol in PROTOCOLS]
-        common = set.intersection(*groups)
-        names = dict.fromkeys(name for group in (common, *groups) for name in sorted(group))
-        LINK_ORDER.write_text("# Written by cluster/bench --link-order\n" + "".join(f"{name}\n" for name in names))
-        print(f"{LINK_ORDER} now lists {len(names)} functions. The next build that links the program uses it.")
+def write_link_order(bench: Bench):
+    bench.section = "link-order"
+    groups = [frequent_functions(bench, protocol) for protocol in PROTOCOLS]
+    common = set.intersection(*groups)
+    names = dict.fromkeys(name for group in (common, *groups) for name in sorted(group))
+    LINK_ORDER.write_text("# Written by cluster/bench --link-order\n" + "".join(f"{name}\n" for name in names))
+    print(f"{LINK_ORDER} now lists {len(names)} functions. The next build that links the program uses it.")

@@ -1,13 +1,13 @@
 """Sections mixed, background and sustained of cluster/bench: small requests beside bulk work."""
 
 import itertools
-import json
 import os
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
+from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.neighbours import leader_of, slow_disk
 from holdfast_cluster.faults.storage import why_no_strace
 from holdfast_cluster.keys import keyed_environment
@@ -83,148 +83,152 @@ def term_of(cluster):
     return int(metric(leader_of(cluster), "term"))
 
 
-class Mixed:
-    """Part of `Bench`."""
+@contextmanager
+def two_topics(bench: Bench, *bulk_settings):
+    with bench.new_cluster(serve_options=("--retention-check-ms", "500", "--rewrite-check-ms", "500")):
+        create_topic(bench.ports, SMALL, 1)
+        create_topic(bench.ports, BULK, 1)
+        if bulk_settings:
+            holdfast(bench, "topic", "configure", BULK, *bulk_settings, "--bootstrap", bench.cluster.bootstrap)
+        yield
 
-    @contextmanager
-    def two_topics(self, *bulk_settings):
-        self.cluster = self.own_cluster(serve_options=("--retention-check-ms", "500", "--rewrite-check-ms", "500"))
-        try:
-            create_topic(self.ports, SMALL, 1)
-            create_topic(self.ports, BULK, 1)
-            if bulk_settings:
-                self.holdfast("topic", "configure", BULK, *bulk_settings, "--bootstrap", self.cluster.bootstrap)
-            yield
-        finally:
-            self.discard(self.cluster)
 
-    def holdfast(self, *words):
-        subprocess.run([self.binary, *words], check=True, capture_output=True, env=keyed_environment(self.cluster))
+def holdfast(bench: Bench, *words):
+    subprocess.run([bench.binary, *words], check=True, capture_output=True, env=keyed_environment(bench.cluster))
 
-    def keep(self, series, result):
-        self.raw.setdefault(series, []).append(result)
-        self.note(f"  {series}: {json.dumps(result)}")
 
-    def bulk(self, records, **variables):
-        return self.run("producer", self.cluster.bootstrap, BULK, records, 1024, variables=variables)
+def bulk(bench: Bench, records, **variables):
+    return bench.run("producer", bench.cluster.bootstrap, BULK, records, 1024, variables=variables)
 
-    def beside(self, work, request="1 KB record", warm_up=0):
-        """Measures `request` while `work()` runs. Returns the figures of both."""
-        with ThreadPoolExecutor(1) as pool:
-            running = pool.submit(work)
-            wait_until(lambda: running.done() or proposed_bytes(self.cluster) >= warm_up, 30, "the load to begin")
-            return latencies(self.cluster, running.done, request) | (running.result() or {})
 
-    def beside_load(self, work, request="1 KB record"):
-        """Like `beside`, from the moment when the load has begun. Faster requests before it would hide slow ones."""
-        return self.beside(work, request, proposed_bytes(self.cluster) + 5e6)
+def beside(bench: Bench, work, request="1 KB record", warm_up=0):
+    """Measures `request` while `work()` runs. Returns the figures of both."""
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(work)
+        wait_until(lambda: running.done() or proposed_bytes(bench.cluster) >= warm_up, 30, "the load to begin")
+        return latencies(bench.cluster, running.done, request) | (running.result() or {})
 
-    def section_mixed(self):
-        records = self.scaled(800_000, 100_000)
-        for _ in range(self.arguments.runs):
-            with self.two_topics():
-                self.keep("mixed-bulk", self.bulk(records))
-            with self.two_topics():
-                self.keep("mixed-alone", latencies(self.cluster, after(self.scaled(2, 0.5))))
-                self.keep("mixed-1 KB record", self.beside_load(lambda: self.bulk(records)))
-            with self.two_topics():
-                for request in ("offset commit", "new topic"):
-                    self.keep(f"mixed-{request}", self.beside_load(lambda: self.bulk(records // 3), request))
-                port = leader_of(self.cluster).amqp_port
-                self.run("queues", "declare", port, "bulk", 1, 10_000)
-                self.keep(
-                    "mixed-amqp",
-                    self.beside_load(
-                        lambda: self.run("queues", "publish", port, "bulk-1", records // 4, 60_000, 1024, 50_000)
+
+def beside_load(bench: Bench, work, request="1 KB record"):
+    """Like `beside`, from the moment when the load has begun. Faster requests before it would hide slow ones."""
+    return beside(bench, work, request, proposed_bytes(bench.cluster) + 5e6)
+
+
+def measure_mixed(bench: Bench) -> None:
+    records = bench.scaled(800_000, 100_000)
+    for _ in range(bench.arguments.runs):
+        with two_topics(bench):
+            bench.keep("mixed-bulk", bulk(bench, records))
+        with two_topics(bench):
+            bench.keep("mixed-alone", latencies(bench.cluster, after(bench.scaled(2, 0.5))))
+            bench.keep("mixed-1 KB record", beside_load(bench, lambda: bulk(bench, records)))
+        with two_topics(bench):
+            for request in ("offset commit", "new topic"):
+                bench.keep(f"mixed-{request}", beside_load(bench, lambda: bulk(bench, records // 3), request))
+            port = leader_of(bench.cluster).amqp_port
+            bench.run("queues", "declare", port, "bulk", 1, 10_000)
+            bench.keep(
+                "mixed-amqp",
+                beside_load(
+                    bench, lambda: bench.run("queues", "publish", port, "bulk-1", records // 4, 60_000, 1024, 50_000)
+                ),
+            )
+
+
+def report_percentile(bench: Bench, label, series, alone):
+    ours, usual = (bench.median(name, "p99_us")["p99_us"] / 1000 for name in (series, alone))
+    limit = max(10 * usual, 10)
+    bench.row(
+        f"{label}: 99th percentile",
+        f"{ours:.1f} ms",
+        f"≤ {limit:.1f} ms",
+        ours <= limit,
+        f"{usual:.1f} ms",
+        ours / usual,
+    )
+
+
+def report_mixed(bench: Bench) -> None:
+    for request in REQUESTS:
+        report_percentile(bench, f"{request} beside a bulk producer", f"mixed-{request}", "mixed-alone")
+    report_percentile(bench, "1 KB record beside a bulk AMQP publisher", "mixed-amqp", "mixed-alone")
+    ours, alone = (bench.median(name, "mb_per_s")["mb_per_s"] for name in ("mixed-1 KB record", "mixed-bulk"))
+    bench.row(
+        "the bulk producer meanwhile",
+        f"{ours:.0f} MB/s",
+        "≥ 0.85 × alone",
+        ours >= 0.85 * alone,
+        f"{alone:.0f} MB/s",
+        ours / alone,
+    )
+
+
+def measure_background(bench: Bench) -> None:
+    for _ in range(bench.arguments.runs):
+        with two_topics(bench):
+            cluster, leader = bench.cluster, leader_of(bench.cluster)
+            bench.keep("background-alone", latencies(cluster, after(bench.scaled(2, 0.5))))
+            follower = next(node for node in cluster.nodes if node is not leader)
+            follower.stop()
+            bulk(bench, bench.scaled(500_000, 120_000), BENCH_KEYS="1")
+            bench.keep("background-catch-up", beside(bench, lambda: catch_up(bench, follower)))
+            bench.keep(
+                "background-backup",
+                beside(
+                    bench,
+                    lambda: holdfast(
+                        bench, "backup", "--to", cluster.directory / "backup", "--admin", leader_of(cluster).admin
                     ),
-                )
+                ),
+            )
+            os.sync()
+            written = proposed_bytes(cluster)
+            holdfast(
+                bench,
+                "topic",
+                "configure",
+                BULK,
+                "cleanup.policy=compact",
+                "max.compaction.lag.ms=100",
+                "--bootstrap",
+                cluster.bootstrap,
+            )
+            wait_until(lambda: proposed_bytes(cluster) > written + 1e6, 60, "compaction to begin")
+            bench.keep("background-compaction", latencies(cluster, after(bench.scaled(3, 1))))
 
-    def row_percentile(self, label, series, alone):
-        ours, usual = (self.median(name, "p99_us")["p99_us"] / 1000 for name in (series, alone))
-        limit = max(10 * usual, 10)
-        self.row(
-            f"{label}: 99th percentile",
-            f"{ours:.1f} ms",
-            f"≤ {limit:.1f} ms",
-            ours <= limit,
-            f"{usual:.1f} ms",
-            ours / usual,
-        )
 
-    def row_mixed(self):
-        for request in REQUESTS:
-            self.row_percentile(f"{request} beside a bulk producer", f"mixed-{request}", "mixed-alone")
-        self.row_percentile("1 KB record beside a bulk AMQP publisher", "mixed-amqp", "mixed-alone")
-        ours, alone = (self.median(name, "mb_per_s")["mb_per_s"] for name in ("mixed-1 KB record", "mixed-bulk"))
-        self.row(
-            "the bulk producer meanwhile",
-            f"{ours:.0f} MB/s",
-            "≥ 0.85 × alone",
-            ours >= 0.85 * alone,
-            f"{alone:.0f} MB/s",
-            ours / alone,
-        )
+def catch_up(bench: Bench, follower):
+    goal = metric(leader_of(bench.cluster), "applied_index")
+    follower.start()
+    wait_until(lambda: follower.ready() and metric(follower, "applied_index") >= goal, 120, "the follower")
 
-    def section_background(self):
-        for _ in range(self.arguments.runs):
-            with self.two_topics():
-                cluster, leader = self.cluster, leader_of(self.cluster)
-                self.keep("background-alone", latencies(cluster, after(self.scaled(2, 0.5))))
-                follower = next(node for node in cluster.nodes if node is not leader)
-                follower.stop()
-                self.bulk(self.scaled(500_000, 120_000), BENCH_KEYS="1")
-                self.keep("background-catch-up", self.beside(lambda: self.catch_up(follower)))
-                self.keep(
-                    "background-backup",
-                    self.beside(
-                        lambda: self.holdfast(
-                            "backup", "--to", cluster.directory / "backup", "--admin", leader_of(cluster).admin
-                        )
-                    ),
-                )
-                os.sync()
-                written = proposed_bytes(cluster)
-                self.holdfast(
-                    "topic",
-                    "configure",
-                    BULK,
-                    "cleanup.policy=compact",
-                    "max.compaction.lag.ms=100",
-                    "--bootstrap",
-                    cluster.bootstrap,
-                )
-                wait_until(lambda: proposed_bytes(cluster) > written + 1e6, 60, "compaction to begin")
-                self.keep("background-compaction", latencies(cluster, after(self.scaled(3, 1))))
 
-    def catch_up(self, follower):
-        goal = metric(leader_of(self.cluster), "applied_index")
-        follower.start()
-        wait_until(lambda: follower.ready() and metric(follower, "applied_index") >= goal, 120, "the follower")
+def report_background(bench: Bench) -> None:
+    for work in ("catch-up", "backup", "compaction"):
+        report_percentile(bench, f"1 KB record beside a {work}", f"background-{work}", "background-alone")
 
-    def row_background(self):
-        for work in ("catch-up", "backup", "compaction"):
-            self.row_percentile(f"1 KB record beside a {work}", f"background-{work}", "background-alone")
 
-    def section_sustained(self):
-        with self.two_topics("retention.bytes=300000000", "segment.ms=500"):
-            term = term_of(self.cluster)
-            seen = self.bulk(1 << 40, BENCH_SECONDS=str(self.arguments.seconds or self.scaled(60, 5)))
-            seen["elections"] = term_of(self.cluster) - term
-            if reason := why_no_strace():
-                self.note(f"  the slow disk is not measured: {reason}")
-            else:
-                with slow_disk(self.cluster) as figures:
-                    self.bulk(1 << 40, BENCH_SECONDS="5")
-                seen |= figures
-            self.keep("sustained", seen)
+def measure_sustained(bench: Bench) -> None:
+    with two_topics(bench, "retention.bytes=300000000", "segment.ms=500"):
+        term = term_of(bench.cluster)
+        seen = bulk(bench, 1 << 40, BENCH_SECONDS=str(bench.arguments.seconds or bench.scaled(60, 5)))
+        seen["elections"] = term_of(bench.cluster) - term
+        if reason := why_no_strace():
+            note(f"  the slow disk is not measured: {reason}")
+        else:
+            with slow_disk(bench.cluster) as figures:
+                bulk(bench, 1 << 40, BENCH_SECONDS="5")
+            seen |= figures
+        bench.keep("sustained", seen)
 
-    def row_sustained(self):
-        (seen,) = self.raw["sustained"]
-        self.row(
-            f"{seen['seconds']:.0f} s at {seen['mb_per_s']:.0f} MB/s: changes of leader",
-            str(seen["elections"]),
-            "0",
-            seen["elections"] == 0,
-        )
-        if (moved := seen.get("handed_over")) is not None:
-            self.row("    a leader with a slow disk hands over", "yes" if moved else "no", "yes", moved)
+
+def report_sustained(bench: Bench) -> None:
+    (seen,) = bench.raw["sustained"]
+    bench.row(
+        f"{seen['seconds']:.0f} s at {seen['mb_per_s']:.0f} MB/s: changes of leader",
+        str(seen["elections"]),
+        "0",
+        seen["elections"] == 0,
+    )
+    if (moved := seen.get("handed_over")) is not None:
+        bench.row("    a leader with a slow disk hands over", "yes" if moved else "no", "yes", moved)

@@ -10,6 +10,7 @@ import time
 from contextlib import contextmanager
 from pathlib import Path
 
+from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.costs import resident_megabytes
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.spaces import die_with_parent
@@ -106,68 +107,61 @@ def slow_disk(cluster):
             tracer.kill()
 
 
-class Neighbours:
-    """Part of `Bench`."""
+def measure_neighbours(bench: Bench) -> None:
+    cluster, program = bench.own_cluster(), bench.directory / "crowd"
+    disturbances = {
+        f"{CONNECTIONS:,} silent connections": crowd(program, cluster),
+        f"{CONNECTIONS:,} idle consumers": crowd(program, cluster, IDLE_TOPIC, PARTITIONS),
+    }
+    if reason := why_no_strace():
+        note(f"  the slow disk is not measured: {reason}")
+    else:
+        disturbances[f"leader's syncs {SYNC_DELAY_MILLISECONDS} ms slower"] = slow_disk(cluster)
+    try:
+        ports = [node.kafka_port for node in cluster.nodes]
+        create_topic(ports, TOPIC, 1)
+        create_topic(ports, IDLE_TOPIC, PARTITIONS)
+        # Fill the nodes' caches first, or their growth would count as the cost of a disturbance.
+        bench.run(
+            "kafka-load",
+            "127.0.0.1",
+            leader_port(ports, TOPIC),
+            TOPIC,
+            1024,
+            f"count={bench.scaled(80_000, 2000)}",
+            "window=1000",
+        )
+        bench.raw["neighbours"] = {}
+        before = produce_for(cluster, bench.scaled(8, 1))
+        for name, disturbance in disturbances.items():
+            with disturbance as figures:
+                # The node closes silent connections after 10 s. A full run includes that moment.
+                figures.update(produce_for(cluster, bench.scaled(15, 2)))
+            after = produce_for(cluster, bench.scaled(8, 1))
+            bench.raw["neighbours"][name] = {"with": figures, "without": [before, after]}
+            note(f"  {name}: {json.dumps(bench.raw['neighbours'][name])}")
+            before = after
+    finally:
+        bench.discard(cluster)
 
-    def section_neighbours(self):
-        cluster, program = self.own_cluster(), self.directory / "crowd"
-        disturbances = {
-            f"{CONNECTIONS:,} silent connections": crowd(program, cluster),
-            f"{CONNECTIONS:,} idle consumers": crowd(program, cluster, IDLE_TOPIC, PARTITIONS),
-        }
-        if reason := why_no_strace():
-            self.note(f"  the slow disk is not measured: {reason}")
-        else:
-            disturbances[f"leader's syncs {SYNC_DELAY_MILLISECONDS} ms slower"] = slow_disk(cluster)
-        try:
-            ports = [node.kafka_port for node in cluster.nodes]
-            create_topic(ports, TOPIC, 1)
-            create_topic(ports, IDLE_TOPIC, PARTITIONS)
-            # Fill the nodes' caches first, or their growth would count as the cost of a disturbance.
-            self.run(
-                "kafka-load",
-                "127.0.0.1",
-                leader_port(ports, TOPIC),
-                TOPIC,
-                1024,
-                f"count={self.scaled(80_000, 2000)}",
-                "window=1000",
-            )
-            self.raw["neighbours"] = {}
-            before = produce_for(cluster, self.scaled(8, 1))
-            for name, disturbance in disturbances.items():
-                with disturbance as figures:
-                    # The node closes silent connections after 10 s. A full run includes that moment.
-                    figures.update(produce_for(cluster, self.scaled(15, 2)))
-                after = produce_for(cluster, self.scaled(8, 1))
-                self.raw["neighbours"][name] = {"with": figures, "without": [before, after]}
-                self.note(f"  {name}: {json.dumps(self.raw['neighbours'][name])}")
-                before = after
-        finally:
-            self.discard(cluster)
 
-    def row_neighbours(self):
-        for name, seen in self.raw["neighbours"].items():
-            ours, calm = seen["with"], seen["without"]
-            usual = statistics.mean(result["p99_us"] for result in calm)
-            self.row(
-                f"{name}: 99th percentile",
-                f"{ours['p99_us']} µs",
-                "≤ 2 × without",
-                ours["p99_us"] <= 2 * usual,
-                f"{usual:.0f} µs",
-                ours["p99_us"] / usual,
+def report_neighbours(bench: Bench) -> None:
+    for name, seen in bench.raw["neighbours"].items():
+        ours, calm = seen["with"], seen["without"]
+        usual = statistics.mean(result["p99_us"] for result in calm)
+        bench.row(
+            f"{name}: 99th percentile",
+            f"{ours['p99_us']} µs",
+            "≤ 2 × without",
+            ours["p99_us"] <= 2 * usual,
+            f"{usual:.0f} µs",
+            ours["p99_us"] / usual,
+        )
+        for label, key, unit in (
+            ("slowest record", "worst_us", "µs"),
+            ("records written", "records_per_s", "/s"),
+            ("resident, largest node", "resident_mb", "MB"),
+        ):
+            bench.row(
+                f"    {label}", f"{ours[key]:,} {unit}", "", None, f"{calm[0][key]:,} {unit}", ours[key] / calm[0][key]
             )
-            for label, key, unit in (
-                ("slowest record", "worst_us", "µs"),
-                ("records written", "records_per_s", "/s"),
-                ("resident, largest node", "resident_mb", "MB"),
-            ):
-                self.row(
-                    f"    {label}",
-                    f"{ours[key]:,} {unit}",
-                    "",
-                    None,
-                    f"{calm[0][key]:,} {unit}",
-                    ours[key] / calm[0][key],
-                )

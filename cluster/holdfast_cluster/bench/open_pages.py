@@ -13,8 +13,9 @@ import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from pathlib import Path
 
+from holdfast_cluster.bench.context import Bench
+from holdfast_cluster.bench.costs import processor_nanoseconds
 from holdfast_cluster.bench.neighbours import TOPIC, leader_of, produce_for
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.keys import admin_token
@@ -60,11 +61,6 @@ class Page:
     def close(self):
         for connection in self.requests.values():
             connection.close()
-
-
-def processor_nanoseconds(node):
-    """Processor time of a node's threads. /proc/PID/stat counts in steps of 10 ms, which is too coarse for one page."""
-    return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{node.pid}/task").glob("*/schedstat"))
 
 
 def nanoseconds_used(cluster, action):
@@ -164,60 +160,57 @@ def fill(cluster, topics):
     admin.close()
 
 
-class OpenPages:
-    """Part of `Bench`."""
+def measure_pages(bench: Bench) -> None:
+    topics = bench.scaled(10_000, 500)
+    with filled(bench, topics) as cluster:
+        load = load_of_one_page(bench, cluster)
+        with filled(bench, topics, "-other") as other:
+            latency = beside_pages(cluster, other, bench.arguments.runs * bench.scaled(15, 1))
+    bench.raw["pages"] = {"topics": topics, "load": load, **latency}
 
-    def section_pages(self):
-        topics = self.scaled(10_000, 500)
-        with self.filled(topics) as cluster:
-            load = self.load_of_one_page(cluster)
-            with self.filled(topics, "-other") as other:
-                latency = beside_pages(cluster, other, self.arguments.runs * self.scaled(15, 1))
-        self.raw["pages"] = {"topics": topics, "load": load, **latency}
 
-    @contextmanager
-    def filled(self, topics, suffix=""):
-        cluster = self.own_cluster(suffix)
-        try:
-            fill(cluster, topics)
-            yield cluster
-        finally:
-            self.discard(cluster)
+@contextmanager
+def filled(bench: Bench, topics, suffix=""):
+    with bench.new_cluster(suffix) as cluster:
+        fill(cluster, topics)
+        yield cluster
 
-    def load_of_one_page(self, cluster):
-        """Load of each node, by view. The page is open on a follower, so that questions to the leader count, too."""
-        rounds, leader = self.scaled(5, 1), leader_of(cluster)
-        follower = next(node for node in cluster.nodes if node is not leader)
-        load = {}
-        for view in POLLS:
-            page = Page(follower, view)
-            load[view] = load_of(cluster, page, rounds)
-            page.close()
-        return load
 
-    def row_pages(self):
-        seen = self.raw["pages"]
-        for view in POLLS:
-            idle, added = max(seen["load"][view], key=lambda pair: pair[1])
-            self.row(
-                f"{seen['topics']:,} topics, one page on {view.partition('?')[0]}: load added",
-                f"{added:.2f} % of a core",
-                "< 1 %",
-                added < 1,
-                f"{idle:.2f} %",
-                (idle + added) / idle,
-            )
-        for label, key, most in (("median", "median_us", 1.1), ("99th percentile", "p99_us", 1.25)):
-            for case, words in (("without", "no pages"), ("elsewhere", "pages on another cluster")):
-                ours, peer = (statistics.median(result[key] for result in seen[name]) for name in ("with", case))
-                self.row(
-                    f"producer beside {PAGES} pages, against {words}: {label}",
-                    f"{ours:.0f} µs",
-                    f"≤ {most} ×",
-                    ours <= most * peer,
-                    f"{peer:.0f} µs",
-                    ours / peer,
-                )
-        self.row(
-            "polls that the pages made, of those due", f"{seen['polls_done']:.0%}", "≥ 95 %", seen["polls_done"] >= 0.95
+def load_of_one_page(bench: Bench, cluster):
+    """Load of each node, by view. The page is open on a follower, so that questions to the leader count, too."""
+    rounds, leader = bench.scaled(5, 1), leader_of(cluster)
+    follower = next(node for node in cluster.nodes if node is not leader)
+    load = {}
+    for view in POLLS:
+        page = Page(follower, view)
+        load[view] = load_of(cluster, page, rounds)
+        page.close()
+    return load
+
+
+def report_pages(bench: Bench) -> None:
+    seen = bench.raw["pages"]
+    for view in POLLS:
+        idle, added = max(seen["load"][view], key=lambda pair: pair[1])
+        bench.row(
+            f"{seen['topics']:,} topics, one page on {view.partition('?')[0]}: load added",
+            f"{added:.2f} % of a core",
+            "< 1 %",
+            added < 1,
+            f"{idle:.2f} %",
+            (idle + added) / idle,
         )
+    for label, key, most in (("median", "median_us", 1.1), ("99th percentile", "p99_us", 1.25)):
+        for case, words in (("without", "no pages"), ("elsewhere", "pages on another cluster")):
+            ours, peer = (statistics.median(result[key] for result in seen[name]) for name in ("with", case))
+            bench.row(
+                f"producer beside {PAGES} pages, against {words}: {label}",
+                f"{ours:.0f} µs",
+                f"≤ {most} ×",
+                ours <= most * peer,
+                f"{peer:.0f} µs",
+                ours / peer,
+            )
+    bench.row(
+        "polls that the pages made, of those due", f"{seen['polls_done']:.0%}", "≥ 95 %", seen["polls_done"] >= 0.95
+    )

@@ -8,6 +8,9 @@ import os
 import statistics
 import subprocess
 
+from holdfast_cluster.bench.context import Bench
+from holdfast_cluster.bench.end_to_end import RackedNode, end_to_end
+from holdfast_cluster.bench.leader_cost import load_target
 from holdfast_cluster.bench.peers.brokers import PROTOCOLS
 from holdfast_cluster.paths import REPOSITORY
 
@@ -38,46 +41,44 @@ def table_rows(median):
     )
 
 
-class Readme:
-    """Part of `Bench`."""
-
-    def measure_for_readme(self):
-        milliseconds, records = self.scaled(1500, 300), self.scaled(400_000, 20_000)
-        for kind in ("bulk", "ack"):
-            self.measure_floor(kind, milliseconds)
-        with self.new_topic():
-            for series, connections in (("one", 1), ("connections", 200)):
-                for protocol in PROTOCOLS:
-                    self.record(
-                        f"{series}-{protocol}",
-                        f"{protocol}-load",
-                        *self.target(protocol, self.cluster.wait_ready()),
-                        1024,
-                        f"ms={milliseconds}",
-                        f"connections={connections}",
-                    )
-        with self.racked_cluster():
+def measure_for_readme(bench: Bench):
+    milliseconds, records = bench.scaled(1500, 300), bench.scaled(400_000, 20_000)
+    for kind in ("bulk", "ack"):
+        bench.measure_floor(kind, milliseconds)
+    with bench.new_topic():
+        for series, connections in (("one", 1), ("connections", 200)):
             for protocol in PROTOCOLS:
-                self.keep(f"end-to-end-{protocol}", self.end_to_end(protocol, "leader", 1000, milliseconds))
-        with self.new_topic() as (_, _, topic):
-            self.keep("producer", self.fill_topic(records))
-            self.record("consumer", "consumer", self.bootstrap, topic, records)
+                bench.record(
+                    f"{series}-{protocol}",
+                    f"{protocol}-load",
+                    *load_target(bench, protocol, bench.cluster.wait_ready()),
+                    1024,
+                    f"ms={milliseconds}",
+                    f"connections={connections}",
+                )
+    with bench.new_cluster(node_type=RackedNode):
+        for protocol in PROTOCOLS:
+            bench.keep(f"end-to-end-{protocol}", end_to_end(bench, protocol, "leader", 1000, milliseconds))
+    with bench.new_topic() as (_, _, topic):
+        bench.keep("producer", bench.fill_topic(records))
+        bench.record("consumer", "consumer", bench.bootstrap, topic, records)
 
-    def print_main_figures(self):
-        commit = (
-            subprocess.run(
-                ["git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*"],
-                cwd=REPOSITORY,
-                capture_output=True,
-                text=True,
-            ).stdout.strip()
-            or "no commit"
-        )
-        self.section = "readme"
-        for _ in range(self.arguments.runs):
-            os.sync()
-            self.measure_for_readme()
-        rows = [TITLES, *table_rows(lambda series, key: statistics.median(result[key] for result in self.raw[series]))]
-        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        print("", *("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows), sep="\n")
-        print(f"\nMeasured on {datetime.date.today()} at {commit}. To compare brokers in one run, use --against.")
+
+def print_main_figures(bench: Bench):
+    commit = (
+        subprocess.run(
+            ["git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*"],
+            cwd=REPOSITORY,
+            capture_output=True,
+            text=True,
+        ).stdout.strip()
+        or "no commit"
+    )
+    bench.section = "readme"
+    for _ in range(bench.arguments.runs):
+        os.sync()
+        measure_for_readme(bench)
+    rows = [TITLES, *table_rows(lambda series, key: statistics.median(result[key] for result in bench.raw[series]))]
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    print("", *("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows), sep="\n")
+    print(f"\nMeasured on {datetime.date.today()} at {commit}. To compare brokers in one run, use --against.")

@@ -3,12 +3,12 @@
 Each price is a pair of measurements, one directly after the other. So a change of the disk's speed affects both.
 """
 
-import statistics
 import subprocess
 import time
 
 from holdfast_cluster import remoting
 from holdfast_cluster.bench.against import SIZE, UNCONFIRMED, UNLIMITED
+from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import Connection, batch, commit, create_topic, produce_to_leader
@@ -32,130 +32,128 @@ def per_second(rounds, step):
     return rounds / (time.monotonic() - began)
 
 
-class Remedies:
-    """Part of `Bench`."""
-
-    def row_of_pairs(self, words, pairs, unit):
-        """Adds a row for one (ours, floor) of each run. Its ratio is the median of the ratios within each run."""
-        ours, floor = (f"{statistics.median(values):,.0f} {unit}" for values in zip(*pairs))
-        self.row(words, ours, "", None, floor, statistics.median(one / other for one, other in pairs))
-
-    def section_ack_levels(self):
-        loads = (("latency", 1024, self.scaled(2000, 200), 1), ("pipeline", SIZE, self.scaled(100_000, 10_000), 1000))
-        with self.new_topic() as (host, port, _):
-            for number, (setting, _) in enumerate(ACK_LEVELS.values()):
-                subprocess.run(
-                    [
-                        self.binary,
-                        "topic",
-                        "create",
+def measure_ack_levels(bench: Bench) -> None:
+    loads = (("latency", 1024, bench.scaled(2000, 200), 1), ("pipeline", SIZE, bench.scaled(100_000, 10_000), 1000))
+    with bench.new_topic() as (host, port, _):
+        for number, (setting, _) in enumerate(ACK_LEVELS.values()):
+            subprocess.run(
+                [
+                    bench.binary,
+                    "topic",
+                    "create",
+                    f"level-{number}",
+                    "--config",
+                    setting,
+                    "--bootstrap",
+                    bench.cluster.bootstrap,
+                ],
+                check=True,
+                stdout=subprocess.DEVNULL,
+            )
+        for load, size, count, window in loads * bench.arguments.runs:
+            for number, (level, (_, variables)) in enumerate(ACK_LEVELS.items()):
+                bench.raw.setdefault(f"{load} on {level}", []).append(
+                    bench.run(
+                        "kafka-load",
+                        host,
+                        port,
                         f"level-{number}",
-                        "--config",
-                        setting,
-                        "--bootstrap",
-                        self.cluster.bootstrap,
-                    ],
-                    check=True,
-                    stdout=subprocess.DEVNULL,
-                )
-            for load, size, count, window in loads * self.arguments.runs:
-                for number, (level, (_, variables)) in enumerate(ACK_LEVELS.items()):
-                    self.raw.setdefault(f"{load} on {level}", []).append(
-                        self.run(
-                            "kafka-load",
-                            host,
-                            port,
-                            f"level-{number}",
-                            size,
-                            f"count={count}",
-                            f"window={window}",
-                            variables=variables,
-                        )
+                        size,
+                        f"count={count}",
+                        f"window={window}",
+                        variables=variables,
                     )
+                )
 
-    def row_ack_levels(self):
-        for load, words, key, unit in (
-            ("latency", "1 KB, one in flight: median", "median_us", "µs"),
-            ("pipeline", "100 bytes, 1,000 in flight", "records_per_s", "acks/s"),
-        ):
-            series = [[result[key] for result in self.raw[f"{load} on {level}"]] for level in ACK_LEVELS]
-            for level, values in zip(ACK_LEVELS, series):
-                self.row_of_pairs(f"{words}, on {level}", list(zip(values, series[0])), unit)
 
-    def section_remedies(self):
-        prices = self.raw["remedies"] = {}
-        with self.new_topic():
-            for run in range(self.arguments.runs):
-                for measure in (self.kafka_prices, self.amqp_prices, self.rocketmq_prices):
-                    for words, *pair in measure(self.cluster.wait_ready(), f"{measure.__name__}-{run}"):
-                        prices.setdefault(words, []).append(pair)
-                        self.note(f"  {words}: {pair[0]:,.0f} and {pair[1]:,.0f}")
+def report_ack_levels(bench: Bench) -> None:
+    for load, words, key, unit in (
+        ("latency", "1 KB, one in flight: median", "median_us", "µs"),
+        ("pipeline", "100 bytes, 1,000 in flight", "records_per_s", "acks/s"),
+    ):
+        series = [[result[key] for result in bench.raw[f"{load} on {level}"]] for level in ACK_LEVELS]
+        for level, values in zip(ACK_LEVELS, series):
+            bench.row_of_pairs(f"{words}, on {level}", list(zip(values, series[0])), unit)
 
-    def row_remedies(self):
-        for words, pairs in self.raw["remedies"].items():
-            self.row_of_pairs(words, pairs, "messages/s")
 
-    def kafka_prices(self, leader, topic):
-        create_topic(self.ports, topic, 1)
-        produce_to_leader(self.ports, topic, 0, batch([bytes(SIZE)] * BATCH))
-        with Connection(leader.kafka_port) as connection:
-            offsets = iter(range(UNLIMITED))
+def measure_remedies(bench: Bench) -> None:
+    prices = bench.raw["remedies"] = {}
+    with bench.new_topic():
+        for run in range(bench.arguments.runs):
+            for measure in (kafka_prices, amqp_prices, rocketmq_prices):
+                for words, *pair in measure(bench, bench.cluster.wait_ready(), f"{measure.__name__}-{run}"):
+                    prices.setdefault(words, []).append(pair)
+                    note(f"  {words}: {pair[0]:,.0f} and {pair[1]:,.0f}")
 
-            def fetch():
-                if error := connection.fetch(topic, 0, 0)[0]:
-                    raise ClusterError(f"a fetch from {topic} has failed with error {error}")
 
-            def fetch_and_commit():
-                fetch()
-                commit(connection, topic, topic, 1, next(offsets))
+def report_remedies(bench: Bench) -> None:
+    for words, pairs in bench.raw["remedies"].items():
+        bench.row_of_pairs(words, pairs, "messages/s")
 
-            yield (
-                f"Kafka, a commit after each fetch of {BATCH}; floor: no commits",
-                *(BATCH * per_second(self.scaled(1000, 100), step) for step in (fetch_and_commit, fetch)),
-            )
+
+def kafka_prices(bench: Bench, leader, topic):
+    create_topic(bench.ports, topic, 1)
+    produce_to_leader(bench.ports, topic, 0, batch([bytes(SIZE)] * BATCH))
+    with Connection(leader.kafka_port) as connection:
+        offsets = iter(range(UNLIMITED))
+
+        def fetch():
+            if error := connection.fetch(topic, 0, 0)[0]:
+                raise ClusterError(f"a fetch from {topic} has failed with error {error}")
+
+        def fetch_and_commit():
+            fetch()
+            commit(connection, topic, topic, 1, next(offsets))
+
         yield (
-            "Kafka, librdkafka with acks=all; floor: acks=0",
-            *(
-                self.run(
-                    "producer", self.cluster.bootstrap, topic, self.scaled(1_000_000, 50_000), SIZE, f"acks={acks}"
-                )["records_per_s"]
-                for acks in ("all", 0)
-            ),
+            f"Kafka, a commit after each fetch of {BATCH}; floor: no commits",
+            *(BATCH * per_second(bench.scaled(1000, 100), step) for step in (fetch_and_commit, fetch)),
+        )
+    yield (
+        "Kafka, librdkafka with acks=all; floor: acks=0",
+        *(
+            bench.run(
+                "producer", bench.cluster.bootstrap, topic, bench.scaled(1_000_000, 50_000), SIZE, f"acks={acks}"
+            )["records_per_s"]
+            for acks in ("all", 0)
+        ),
+    )
+
+
+def amqp_prices(bench: Bench, leader, prefix):
+    def rate(command, queue, *numbers):
+        return bench.run("queues", command, leader.amqp_port, f"{prefix}-{queue}", *numbers)["per_s"]
+
+    bench.run("queues", "declare", leader.amqp_port, prefix, 3, UNLIMITED)
+    count, rounds = bench.scaled(200_000, 10_000), bench.scaled(1000, 100)
+    yield (
+        "AMQP, confirms with 1,000 in flight; floor: no confirms",
+        rate("publish", 1, count, UNLIMITED, SIZE, UNCONFIRMED),
+        rate("send", 2, count, SIZE),
+    )
+    yield "AMQP, an ack for each message; floor: no-ack", rate("consume", 1, count, 1), rate("take", 2, count)
+    for size in (1, BATCH):
+        yield (
+            f"AMQP, transactions of {size}; floor: confirms with {size} in flight",
+            rate("transact", 3, rounds * size, SIZE, size),
+            rate("publish", 3, rounds * size, UNLIMITED, SIZE, size),
         )
 
-    def amqp_prices(self, leader, prefix):
-        def rate(command, queue, *numbers):
-            return self.run("queues", command, leader.amqp_port, f"{prefix}-{queue}", *numbers)["per_s"]
 
-        self.run("queues", "declare", leader.amqp_port, prefix, 3, UNLIMITED)
-        count, rounds = self.scaled(200_000, 10_000), self.scaled(1000, 100)
+def rocketmq_prices(bench: Bench, leader, topic):
+    create_topic(bench.ports, topic, 1)
+    rounds, body = bench.scaled(2000, 100), bytes(SIZE)
+    with remoting.Connection(leader.rocketmq_port) as link:
+
+        def transact():
+            # Clients do not wait for the end of a transaction.
+            end = link.send_half(topic, body, "bench") | {"producerGroup": "bench"}
+            link.begin(remoting.END_TRANSACTION, end | {"commitOrRollback": remoting.COMMIT}, flag=remoting.ONEWAY)
+
+        rate = per_second(rounds, transact)
+        wait_until(lambda: link.end_offset(topic) == rounds, 30, "the committed messages")
         yield (
-            "AMQP, confirms with 1,000 in flight; floor: no confirms",
-            rate("publish", 1, count, UNLIMITED, SIZE, UNCONFIRMED),
-            rate("send", 2, count, SIZE),
+            "RocketMQ, one transaction after the other; floor: plain sends",
+            rate,
+            per_second(rounds, lambda: link.send(topic, body).ok()),
         )
-        yield "AMQP, an ack for each message; floor: no-ack", rate("consume", 1, count, 1), rate("take", 2, count)
-        for size in (1, BATCH):
-            yield (
-                f"AMQP, transactions of {size}; floor: confirms with {size} in flight",
-                rate("transact", 3, rounds * size, SIZE, size),
-                rate("publish", 3, rounds * size, UNLIMITED, SIZE, size),
-            )
-
-    def rocketmq_prices(self, leader, topic):
-        create_topic(self.ports, topic, 1)
-        rounds, body = self.scaled(2000, 100), bytes(SIZE)
-        with remoting.Connection(leader.rocketmq_port) as link:
-
-            def transact():
-                # Clients do not wait for the end of a transaction.
-                end = link.send_half(topic, body, "bench") | {"producerGroup": "bench"}
-                link.begin(remoting.END_TRANSACTION, end | {"commitOrRollback": remoting.COMMIT}, flag=remoting.ONEWAY)
-
-            rate = per_second(rounds, transact)
-            wait_until(lambda: link.end_offset(topic) == rounds, 30, "the committed messages")
-            yield (
-                "RocketMQ, one transaction after the other; floor: plain sends",
-                rate,
-                per_second(rounds, lambda: link.send(topic, body).ok()),
-            )

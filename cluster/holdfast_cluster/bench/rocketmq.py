@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from threading import Event
 
 from holdfast_cluster import remoting
+from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.costs import resident_megabytes
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.waiting import wait_until
@@ -57,181 +58,175 @@ class Clients:
                     return
 
 
-class RocketMQ:
-    """Part of `Bench`."""
+def measure_rocketmq(bench: Bench) -> None:
+    loads = (
+        ("latency", 1024, bench.scaled(10000, 500), 1),
+        ("pipeline", 100, bench.scaled(400_000, 20_000), 1000),
+        ("pipeline", 1024, bench.scaled(100_000, 5000), 1000),
+    )
+    with bench.new_topic() as (host, _, topic):
+        for (load, size, count, window), _ in itertools.product(loads, range(bench.arguments.runs)):
+            follower, leader = bench.followers()[0], bench.cluster.leader()
+            for place, protocol, port in (
+                ("kafka", "kafka", leader.kafka_port + bench.kafka_offset),
+                ("leader", "rocketmq", leader.rocketmq_port),
+                ("follower", "rocketmq", follower.rocketmq_port),
+            ):
+                bench.record(
+                    f"rocketmq-{load}-{size}-{place}",
+                    f"{protocol}-load",
+                    host,
+                    port,
+                    topic,
+                    size,
+                    f"count={count}",
+                    f"window={window}",
+                )
 
-    def followers(self):
-        leader = self.cluster.wait_ready()
-        return [node for node in self.cluster.nodes if node is not leader]
 
-    def section_rocketmq(self):
-        loads = (
-            ("latency", 1024, self.scaled(10000, 500), 1),
-            ("pipeline", 100, self.scaled(400_000, 20_000), 1000),
-            ("pipeline", 1024, self.scaled(100_000, 5000), 1000),
+def report_beside_kafka(bench: Bench, words, load, place, key, unit, least=None, most=None):
+    """Adds a row whose floor is the Kafka port. Its ratio is the median of the ratios within each run."""
+    ours, kafka = ([result[key] for result in bench.raw[f"rocketmq-{load}-{one}"]] for one in (place, "kafka"))
+    ratio = statistics.median(one / other for one, other in zip(ours, kafka))
+    target, met = (
+        (f"≥ {least} × Kafka port", ratio >= least)
+        if least
+        else (f"≤ {most} × Kafka port", ratio <= most)
+        if most
+        else ("", None)
+    )
+    bench.row(
+        words, f"{statistics.median(ours):,.0f} {unit}", target, met, f"{statistics.median(kafka):,.0f} {unit}", ratio
+    )
+
+
+def report_rocketmq(bench: Bench) -> None:
+    for words, place, most in (("1 KB, one in flight: median", "leader", 1.3), ("    at a follower", "follower", 1.8)):
+        report_beside_kafka(bench, words, "latency-1024", place, "median_us", "µs", most=most)
+    for label, load in (("100 bytes", "pipeline-100"), ("1 KB", "pipeline-1024")):
+        report_beside_kafka(bench, f"{label}, 1,000 in flight", load, "leader", "records_per_s", "acks/s", least=0.6)
+        report_beside_kafka(bench, "    at a follower", load, "follower", "records_per_s", "acks/s")
+        report_beside_kafka(bench, "    load generator, of one core", load, "leader", "busy_percent", "%")
+
+
+def measure_rocketmq_kill(bench: Bench) -> None:
+    with bench.new_topic() as (_, _, topic):
+        bench.raw["rocketmq-kill"] = [kill_under_clients(bench, topic) for _ in range(3 * bench.arguments.runs)]
+
+
+def kill_under_clients(bench: Bench, topic):
+    sites = [Clients(node, topic) for node in bench.followers()]
+    leader = bench.cluster.leader()
+    for site in sites:
+        # The node that was killed last may not be in sync yet.
+        with remoting.Connection(site.node.rocketmq_port) as link:
+            wait_until(lambda: site.node.rocketmq_broker in link.brokers(topic).values(), 30, "a route to it")
+    with remoting.Connection(leader.rocketmq_port) as link:
+        start = link.end_offset(topic)
+    with ThreadPoolExecutor(2 * len(sites)) as pool:
+        work = [pool.submit(site.produce) for site in sites] + [pool.submit(site.consume, start) for site in sites]
+        try:
+            time.sleep(STEADY_SECONDS)
+            leader.kill()
+            killed_at = time.monotonic()
+            wait_until(lambda: all(site.sent_at[-2:][0] > killed_at for site in sites), 30, "SEND_OK")
+            time.sleep(STEADY_SECONDS)
+        finally:
+            for site in sites:
+                site.is_over.set()
+        for one in work:
+            one.result()
+    leader.start()
+    acknowledged = {body for site in sites for body in site.acknowledged}
+    seen = {
+        "acknowledged": len(acknowledged),
+        "errors": sum(site.errors for site in sites),
+        "lost": max(len(acknowledged - set(site.read)) for site in sites),
+        "duplicates": max(len(site.read) - len(set(site.read)) for site in sites),
+        "producer_s": round(max(longest_gap(site.sent_at) for site in sites), 3),
+        "consumer_s": round(max(longest_gap(site.read_at) for site in sites), 3),
+    }
+    note(f"  {json.dumps(seen)}")
+    return seen
+
+
+def report_rocketmq_kill(bench: Bench) -> None:
+    kills = bench.raw["rocketmq-kill"]
+    for role in ("producer", "consumer"):
+        longest = max(seen[f"{role}_s"] for seen in kills)
+        bench.row(
+            f"{role}s at the followers: longest pause in {len(kills)} kills",
+            f"{longest:.2f} s",
+            "≤ 1.5 s",
+            longest <= 1.5,
         )
-        with self.new_topic() as (host, _, topic):
-            for (load, size, count, window), _ in itertools.product(loads, range(self.arguments.runs)):
-                follower, leader = self.followers()[0], self.cluster.leader()
-                for place, protocol, port in (
-                    ("kafka", "kafka", leader.kafka_port + self.kafka_offset),
-                    ("leader", "rocketmq", leader.rocketmq_port),
-                    ("follower", "rocketmq", follower.rocketmq_port),
-                ):
-                    self.record(
-                        f"rocketmq-{load}-{size}-{place}",
-                        f"{protocol}-load",
-                        host,
-                        port,
-                        topic,
-                        size,
-                        f"count={count}",
-                        f"window={window}",
-                    )
+    counts = [sum(seen[key] for seen in kills) for key in ("errors", "duplicates", "lost")]
+    bench.row("    errors; duplicates; lost", "; ".join(map(str, counts)), "0", not any(counts))
 
-    def row_beside_kafka(self, words, load, place, key, unit, least=None, most=None):
-        """Adds a row whose floor is the Kafka port. Its ratio is the median of the ratios within each run."""
-        ours, kafka = ([result[key] for result in self.raw[f"rocketmq-{load}-{one}"]] for one in (place, "kafka"))
-        ratio = statistics.median(one / other for one, other in zip(ours, kafka))
-        target, met = (
-            (f"≥ {least} × Kafka port", ratio >= least)
-            if least
-            else (f"≤ {most} × Kafka port", ratio <= most)
-            if most
-            else ("", None)
-        )
-        self.row(
-            words,
-            f"{statistics.median(ours):,.0f} {unit}",
-            target,
-            met,
-            f"{statistics.median(kafka):,.0f} {unit}",
-            ratio,
-        )
 
-    def row_rocketmq(self):
-        for words, place, most in (
-            ("1 KB, one in flight: median", "leader", 1.3),
-            ("    at a follower", "follower", 1.8),
-        ):
-            self.row_beside_kafka(words, "latency-1024", place, "median_us", "µs", most=most)
-        for label, load in (("100 bytes", "pipeline-100"), ("1 KB", "pipeline-1024")):
-            self.row_beside_kafka(f"{label}, 1,000 in flight", load, "leader", "records_per_s", "acks/s", least=0.6)
-            self.row_beside_kafka("    at a follower", load, "follower", "records_per_s", "acks/s")
-            self.row_beside_kafka("    load generator, of one core", load, "leader", "busy_percent", "%")
+def send_many(bench: Bench, topic, count, **properties):
+    """Sends `count` messages of 100 bytes to the leader, or one more. Returns their number."""
+    text = json.dumps(remoting.encode_properties(properties))[1:-1]
+    # The program adds a tenth to warm up.
+    return bench.run(
+        "rocketmq-load",
+        "127.0.0.1",
+        bench.cluster.leader().rocketmq_port,
+        topic,
+        100,
+        f"count={count * 10 // 11}",
+        "window=1000",
+        variables={"BENCH_PROPERTIES": text},
+    )["sent"]
 
-    def section_rocketmq_kill(self):
-        with self.new_topic() as (_, _, topic):
-            self.raw["rocketmq-kill"] = [self.kill_under_clients(topic) for _ in range(3 * self.arguments.runs)]
 
-    def kill_under_clients(self, topic):
-        sites = [Clients(node, topic) for node in self.followers()]
-        leader = self.cluster.leader()
-        for site in sites:
-            # The node that was killed last may not be in sync yet.
-            with remoting.Connection(site.node.rocketmq_port) as link:
-                wait_until(lambda: site.node.rocketmq_broker in link.brokers(topic).values(), 30, "a route to it")
-        with remoting.Connection(leader.rocketmq_port) as link:
-            start = link.end_offset(topic)
-        with ThreadPoolExecutor(2 * len(sites)) as pool:
-            work = [pool.submit(site.produce) for site in sites] + [pool.submit(site.consume, start) for site in sites]
-            try:
-                time.sleep(STEADY_SECONDS)
-                leader.kill()
-                killed_at = time.monotonic()
-                wait_until(lambda: all(site.sent_at[-2:][0] > killed_at for site in sites), 30, "SEND_OK")
-                time.sleep(STEADY_SECONDS)
-            finally:
-                for site in sites:
-                    site.is_over.set()
-            for one in work:
-                one.result()
-        leader.start()
-        acknowledged = {body for site in sites for body in site.acknowledged}
-        seen = {
-            "acknowledged": len(acknowledged),
-            "errors": sum(site.errors for site in sites),
-            "lost": max(len(acknowledged - set(site.read)) for site in sites),
-            "duplicates": max(len(site.read) - len(set(site.read)) for site in sites),
-            "producer_s": round(max(longest_gap(site.sent_at) for site in sites), 3),
-            "consumer_s": round(max(longest_gap(site.read_at) for site in sites), 3),
-        }
-        self.note(f"  {json.dumps(seen)}")
-        return seen
+def measure_rocketmq_waiting(bench: Bench) -> None:
+    count, seen = bench.arguments.messages, bench.raw.setdefault("rocketmq-waiting", {})
+    with bench.new_topic() as (_, _, topic):
+        idle, began = resident_megabytes(bench.cluster), time.monotonic()
+        send_many(bench, topic, count + count // 10)
+        seen["plain_mb"], seconds = resident_megabytes(bench.cluster) - idle, time.monotonic() - began
+    with bench.new_topic() as (_, _, topic):
+        create_topic(bench.ports, PROBE_TOPIC, 1)
+        idle = resident_megabytes(bench.cluster)
+        seen["half"] = send_many(bench, topic, count // 10, TRAN_MSG="true", PGROUP="bench")
+        due = time.time() + 4 * seconds + 5
+        seen["delayed"] = send_many(bench, topic, count, TIMER_DELIVER_MS=int(due * 1000))
+        if time.time() > due - 2:
+            raise ClusterError("the first delayed messages were nearly due before the last were sent")
+        note(f"  the messages are due in {due - time.time():.0f} s")
+        sizes = [resident_megabytes(bench.cluster)]
+        while time.time() < due - 1:
+            time.sleep(0.1)
+            sizes.append(resident_megabytes(bench.cluster))
+        seen["waiting_mb"] = max(sizes) - idle
+        seen |= watch_release(bench, topic, seen["delayed"], due)
+        seen["released_mb"] = resident_megabytes(bench.cluster) - idle
+    note(f"  {json.dumps(seen)}")
 
-    def row_rocketmq_kill(self):
-        kills = self.raw["rocketmq-kill"]
-        for role in ("producer", "consumer"):
-            longest = max(seen[f"{role}_s"] for seen in kills)
-            self.row(
-                f"{role}s at the followers: longest pause in {len(kills)} kills",
-                f"{longest:.2f} s",
-                "≤ 1.5 s",
-                longest <= 1.5,
-            )
-        counts = [sum(seen[key] for seen in kills) for key in ("errors", "duplicates", "lost")]
-        self.row("    errors; duplicates; lost", "; ".join(map(str, counts)), "0", not any(counts))
 
-    def send_many(self, topic, count, **properties):
-        """Sends `count` messages of 100 bytes to the leader, or one more. Returns their number."""
-        text = json.dumps(remoting.encode_properties(properties))[1:-1]
-        # The program adds a tenth to warm up.
-        return self.run(
-            "rocketmq-load",
-            "127.0.0.1",
-            self.cluster.leader().rocketmq_port,
-            topic,
-            100,
-            f"count={count * 10 // 11}",
-            "window=1000",
-            variables={"BENCH_PROPERTIES": text},
-        )["sent"]
+def watch_release(bench: Bench, topic, count, due):
+    """Waits until `topic` has `count` messages. Meanwhile a producer with one in flight uses another topic."""
+    with remoting.Connection(bench.cluster.leader().rocketmq_port) as link:
+        times = [time.monotonic()]
+        while (arrived := link.end_offset(topic)) != count:
+            if arrived > count or arrived and time.time() < due or time.time() > due + 600:
+                raise ClusterError(f"{arrived:,} of {count:,} messages {time.time() - due:.3f} s after their time")
+            link.send(PROBE_TOPIC, b"probe").ok()
+            times.append(time.monotonic())
+            time.sleep(0.002)
+    return {"release_s": time.time() - due, "pause_ms": longest_gap([*times, time.monotonic()]) * 1000}
 
-    def section_rocketmq_waiting(self):
-        count, seen = self.arguments.messages, self.raw.setdefault("rocketmq-waiting", {})
-        with self.new_topic() as (_, _, topic):
-            idle, began = resident_megabytes(self.cluster), time.monotonic()
-            self.send_many(topic, count + count // 10)
-            seen["plain_mb"], seconds = resident_megabytes(self.cluster) - idle, time.monotonic() - began
-        with self.new_topic() as (_, _, topic):
-            create_topic(self.ports, PROBE_TOPIC, 1)
-            idle = resident_megabytes(self.cluster)
-            seen["half"] = self.send_many(topic, count // 10, TRAN_MSG="true", PGROUP="bench")
-            due = time.time() + 4 * seconds + 5
-            seen["delayed"] = self.send_many(topic, count, TIMER_DELIVER_MS=int(due * 1000))
-            if time.time() > due - 2:
-                raise ClusterError("the first delayed messages were nearly due before the last were sent")
-            self.note(f"  the messages are due in {due - time.time():.0f} s")
-            sizes = [resident_megabytes(self.cluster)]
-            while time.time() < due - 1:
-                time.sleep(0.1)
-                sizes.append(resident_megabytes(self.cluster))
-            seen["waiting_mb"] = max(sizes) - idle
-            seen |= self.watch_release(topic, seen["delayed"], due)
-            seen["released_mb"] = resident_megabytes(self.cluster) - idle
-        self.note(f"  {json.dumps(seen)}")
 
-    def watch_release(self, topic, count, due):
-        """Waits until `topic` has `count` messages. Meanwhile a producer with one in flight uses another topic."""
-        with remoting.Connection(self.cluster.leader().rocketmq_port) as link:
-            times = [time.monotonic()]
-            while (arrived := link.end_offset(topic)) != count:
-                if arrived > count or arrived and time.time() < due or time.time() > due + 600:
-                    raise ClusterError(f"{arrived:,} of {count:,} messages {time.time() - due:.3f} s after their time")
-                link.send(PROBE_TOPIC, b"probe").ok()
-                times.append(time.monotonic())
-                time.sleep(0.002)
-        return {"release_s": time.time() - due, "pause_ms": longest_gap([*times, time.monotonic()]) * 1000}
-
-    def row_rocketmq_waiting(self):
-        seen = self.raw["rocketmq-waiting"]
-        self.row(
-            f"more memory with {seen['delayed']:,} delayed and {seen['half']:,} half messages; floor: plain ones",
-            f"{seen['waiting_mb']:.0f} MB",
-            "≤ 100 MB",
-            seen["waiting_mb"] <= 100,
-            f"{seen['plain_mb']:.0f} MB",
-        )
-        self.row("    all delayed ones are due at once: the last arrives after", f"{seen['release_s']:.1f} s")
-        self.row("    longest pause of another producer meanwhile", f"{seen['pause_ms']:.0f} ms")
-        self.row("    more memory afterwards", f"{seen['released_mb']:.0f} MB")
+def report_rocketmq_waiting(bench: Bench) -> None:
+    seen = bench.raw["rocketmq-waiting"]
+    bench.row(
+        f"more memory with {seen['delayed']:,} delayed and {seen['half']:,} half messages; floor: plain ones",
+        f"{seen['waiting_mb']:.0f} MB",
+        "≤ 100 MB",
+        seen["waiting_mb"] <= 100,
+        f"{seen['plain_mb']:.0f} MB",
+    )
+    bench.row("    all delayed ones are due at once: the last arrives after", f"{seen['release_s']:.1f} s")
+    bench.row("    longest pause of another producer meanwhile", f"{seen['pause_ms']:.0f} ms")
+    bench.row("    more memory afterwards", f"{seen['released_mb']:.0f} MB")

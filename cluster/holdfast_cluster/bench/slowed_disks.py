@@ -10,6 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
+from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.paths import default_root
 from holdfast_cluster.shards import connect, ephemeral_shards, spread_topic
@@ -68,46 +69,45 @@ def stored_bytes(node):
         return sum(link.end_offset(TOPIC, number) for number in range(PARTITIONS)) * len(BODY)
 
 
-class Shards:
-    """Part of `Bench`."""
+def measure_shards(bench: Bench) -> None:
+    runs = bench.raw["shards"] = []
+    for _ in range(bench.arguments.runs):
+        one, several = fill_shards(bench, 1), fill_shards(bench, SHARDS)
+        runs.append({"one_mb_per_s": one["mb_per_s"], **several})
+        note(f"  run {len(runs)} of {bench.arguments.runs}: {json.dumps(runs[-1])}")
 
-    def section_shards(self):
-        runs = self.raw["shards"] = []
-        for _ in range(self.arguments.runs):
-            one, several = self.fill_shards(1), self.fill_shards(SHARDS)
-            runs.append({"one_mb_per_s": one["mb_per_s"], **several})
-            self.note(f"  run {len(runs)} of {self.arguments.runs}: {json.dumps(runs[-1])}")
 
-    def fill_shards(self, count):
-        with ephemeral_shards(
-            f"bench-shards-{count}",
-            [self.arguments.port_offset] * count,
-            self.binary,
-            [3] * count,
-            keep=self.arguments.keep,
-            node_type=SlowDiskNode,
-        ) as shards:
-            spread_topic(shards, TOPIC, PARTITIONS)
-            rate = produce(shards[0].nodes[0], self.scaled(30, 12))
-            sizes = [[stored_bytes(node) for node in cluster.nodes] for cluster in shards]
-        total = sum(map(max, sizes))
-        return {"mb_per_s": round(rate, 2), "percents": [round(100 * one / total, 1) for own in sizes for one in own]}
+def fill_shards(bench: Bench, count):
+    with ephemeral_shards(
+        f"bench-shards-{count}",
+        [bench.arguments.port_offset] * count,
+        bench.binary,
+        [3] * count,
+        keep=bench.arguments.keep,
+        node_type=SlowDiskNode,
+    ) as shards:
+        spread_topic(shards, TOPIC, PARTITIONS)
+        rate = produce(shards[0].nodes[0], bench.scaled(30, 12))
+        sizes = [[stored_bytes(node) for node in cluster.nodes] for cluster in shards]
+    total = sum(map(max, sizes))
+    return {"mb_per_s": round(rate, 2), "percents": [round(100 * one / total, 1) for own in sizes for one in own]}
 
-    def row_shards(self):
-        runs = self.raw["shards"]
-        ratio = statistics.median(run["mb_per_s"] / run["one_mb_per_s"] for run in runs)
-        self.row(
-            f"with slowed disks: bytes that {SHARDS} shards acknowledge; floor: one shard",
-            f"{ratio:.2f} ×",
-            "≥ 2.7 × one shard",
-            ratio >= 2.7,
-            "1 ×",
-            ratio,
-        )
-        percents = [one for run in runs for one in run["percents"]]
-        self.row(
-            "    share of these bytes on each node",
-            f"{min(percents):.0f} to {max(percents):.0f} %",
-            "≤ 37 %",
-            max(percents) <= 37,
-        )
+
+def report_shards(bench: Bench) -> None:
+    runs = bench.raw["shards"]
+    ratio = statistics.median(run["mb_per_s"] / run["one_mb_per_s"] for run in runs)
+    bench.row(
+        f"with slowed disks: bytes that {SHARDS} shards acknowledge; floor: one shard",
+        f"{ratio:.2f} ×",
+        "≥ 2.7 × one shard",
+        ratio >= 2.7,
+        "1 ×",
+        ratio,
+    )
+    percents = [one for run in runs for one in run["percents"]]
+    bench.row(
+        "    share of these bytes on each node",
+        f"{min(percents):.0f} to {max(percents):.0f} %",
+        "≤ 37 %",
+        max(percents) <= 37,
+    )

@@ -15,6 +15,7 @@ from contextlib import closing, contextmanager, suppress
 from urllib.parse import urlsplit
 
 from holdfast_cluster.bench.bucket import await_upload, download, object_names, request, running_bucket
+from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.costs import restart_seconds
 from holdfast_cluster.bench.long_log import RECORD_BYTES, holdfast
 from holdfast_cluster.errors import ClusterError
@@ -97,143 +98,141 @@ def local_start(node):
     return json.loads(answer[1])["partitions"][0]["localStart"] if answer and answer[0] == 200 else 0
 
 
-class Tiering:
-    """Part of `Bench`."""
+def measure_tiering(bench: Bench) -> None:
+    runs = bench.raw["tiering"] = []
+    if not WEED.exists():
+        note(f"  {WEED} is missing; cluster/bench installs SeaweedFS if the machine has micromamba")
+        return
+    folder = default_root() / "bench-tiering-server.run"
+    with running_bucket(folder) as (url, (endpoint, key)), closing(SlowBucket(url)) as slow:
+        options = ("--object-store=s3://bench/one", key)
+        with bench.new_cluster(nodes=1, serve_options=(*options, endpoint)) as cluster:
+            count = fill_bucket(bench, cluster)
+            # Only the first download could find the server's caches cold.
+            download(url, folder / "plain", having="/packs/")
+            for _ in range(bench.arguments.runs):
+                plain = download(url, folder / "plain", having="/packs/")
+                seen = {"plain_mb_per_s": plain["bytes"] / plain["written_s"] / 1e6}
+                cluster.serve_options = [*options, endpoint]
+                seen |= read_old_records(bench, cluster, count)
+                cluster.serve_options = [*options, f"--object-store-endpoint={slow.url}"]
+                runs.append(seen | produce_beside_reader(bench, cluster, count, slow, urlsplit(url).path))
+                note(f"  run {len(runs)} of {bench.arguments.runs}: {json.dumps(runs[-1])}")
 
-    def section_tiering(self):
-        runs = self.raw["tiering"] = []
-        if not WEED.exists():
-            self.note(f"  {WEED} is missing; cluster/bench installs SeaweedFS if the machine has micromamba")
-            return
-        folder = default_root() / "bench-tiering-server.run"
-        with running_bucket(folder) as (url, (endpoint, key)), closing(SlowBucket(url)) as slow:
-            options = ("--object-store=s3://bench/one", key)
-            cluster = self.own_cluster(nodes=1, serve_options=(*options, endpoint))
-            try:
-                count = self.fill_bucket(cluster)
-                # Only the first download could find the server's caches cold.
-                download(url, folder / "plain", having="/packs/")
-                for _ in range(self.arguments.runs):
-                    plain = download(url, folder / "plain", having="/packs/")
-                    seen = {"plain_mb_per_s": plain["bytes"] / plain["written_s"] / 1e6}
-                    cluster.serve_options = [*options, endpoint]
-                    seen |= self.read_old_records(cluster, count)
-                    cluster.serve_options = [*options, f"--object-store-endpoint={slow.url}"]
-                    runs.append(seen | self.produce_beside_reader(cluster, count, slow, urlsplit(url).path))
-                    self.note(f"  run {len(runs)} of {self.arguments.runs}: {json.dumps(runs[-1])}")
-            finally:
-                self.discard(cluster)
 
-    def fill_bucket(self, cluster):
-        """Writes the topic old, and returns the number of its records that are only in the bucket."""
-        (node,) = cluster.nodes
-        create_topic([node.kafka_port], "small", 1)
-        wait_until(lambda: node.status()["continuousBackup"]["history"], 60, "the history of the backup")
-        holdfast(
-            cluster,
-            "topic",
-            "create",
-            "old",
-            "--config=remote.storage.enable=true",
-            "--config=local.retention.ms=1",
-            "--bootstrap",
-            cluster.bootstrap,
-        )
-        count = int(max(self.arguments.gigabytes, 0.2) * 1e9 / RECORD_BYTES)
-        self.run(
-            "producer",
-            cluster.bootstrap,
-            "old",
-            count,
-            RECORD_BYTES,
-            "enable.idempotence=true",
-            "queue.buffering.max.kbytes=65536",
-        )
-        # Less than one pack of 16 MiB stays on the disk.
-        wait_until(lambda: (count - local_start(node)) * RECORD_BYTES < 18 << 20, 1800, "the packs")
-        holdfast(cluster, "topic", "configure", "old", "remote.log.copy.disable=true", "--bootstrap", cluster.bootstrap)
-        await_upload(cluster)
-        return local_start(node)
+def fill_bucket(bench: Bench, cluster):
+    """Writes the topic old, and returns the number of its records that are only in the bucket."""
+    (node,) = cluster.nodes
+    create_topic([node.kafka_port], "small", 1)
+    wait_until(lambda: node.status()["continuousBackup"]["history"], 60, "the history of the backup")
+    holdfast(
+        cluster,
+        "topic",
+        "create",
+        "old",
+        "--config=remote.storage.enable=true",
+        "--config=local.retention.ms=1",
+        "--bootstrap",
+        cluster.bootstrap,
+    )
+    count = int(max(bench.arguments.gigabytes, 0.2) * 1e9 / RECORD_BYTES)
+    bench.run(
+        "producer",
+        cluster.bootstrap,
+        "old",
+        count,
+        RECORD_BYTES,
+        "enable.idempotence=true",
+        "queue.buffering.max.kbytes=65536",
+    )
+    # Less than one pack of 16 MiB stays on the disk.
+    wait_until(lambda: (count - local_start(node)) * RECORD_BYTES < 18 << 20, 1800, "the packs")
+    holdfast(cluster, "topic", "configure", "old", "remote.log.copy.disable=true", "--bootstrap", cluster.bootstrap)
+    await_upload(cluster)
+    return local_start(node)
 
-    def read_old_records(self, cluster, count):
-        restart_seconds(cluster)
-        (node,) = cluster.nodes
-        before = node.resident_kilobytes()
-        seen = self.run("consumer", cluster.bootstrap, "old", count, "queued.max.messages.kbytes=262144")
-        return {"mb_per_s": seen["mb_per_s"], "extra_mb": (node.resident_kilobytes("VmHWM") - before) / 1024}
 
-    def produce_beside_reader(self, cluster, count, slow, bucket_path):
-        """The bucket and its relay share the processors with the node. A download without the node shows their cost."""
+def read_old_records(bench: Bench, cluster, count):
+    restart_seconds(cluster)
+    (node,) = cluster.nodes
+    before = node.resident_kilobytes()
+    seen = bench.run("consumer", cluster.bootstrap, "old", count, "queued.max.messages.kbytes=262144")
+    return {"mb_per_s": seen["mb_per_s"], "extra_mb": (node.resident_kilobytes("VmHWM") - before) / 1024}
 
-        def percentile():
-            return self.run("kafka-load", node.host, node.kafka_port, "small", 1024, f"ms={self.scaled(5000, 3000)}")[
-                "p99_us"
-            ]
 
-        restart_seconds(cluster)
-        (node,) = cluster.nodes
-        alone = percentile()
-        with downloading(slow.url + bucket_path):
-            plain = percentile()
-        known = slow.delayed
-        reader = subprocess.Popen(
-            [self.directory / "consumer", cluster.bootstrap, "old", str(count)], stdout=subprocess.DEVNULL
-        )
-        try:
-            wait_until(lambda: slow.delayed > known, 60, "the reader's first request to the bucket")
-            beside = percentile()
-            slow.is_open.clear()
-            waiting = percentile()
-            if reader.poll() is not None:
-                raise ClusterError(f"the reader of old records has ended too early (exit {reader.returncode})")
-        finally:
-            slow.is_open.set()
-            reader.kill()
-            reader.wait()
-        return {"alone_p99_us": alone, "beside_p99_us": beside, "plain_p99_us": plain, "waiting_p99_us": waiting}
+def produce_beside_reader(bench: Bench, cluster, count, slow, bucket_path):
+    """The bucket and its relay share the processors with the node. A download without the node shows their cost."""
 
-    def row_tiering(self):
-        runs = self.raw["tiering"]
-        if not runs:
-            self.row("old records in the bucket", "not measured: SeaweedFS is missing")
-            return
+    def percentile():
+        return bench.run("kafka-load", node.host, node.kafka_port, "small", 1024, f"ms={bench.scaled(5000, 3000)}")[
+            "p99_us"
+        ]
 
-        def median(key, divisor=None):
-            return statistics.median(run[key] / run.get(divisor, 1) for run in runs)
+    restart_seconds(cluster)
+    (node,) = cluster.nodes
+    alone = percentile()
+    with downloading(slow.url + bucket_path):
+        plain = percentile()
+    known = slow.delayed
+    reader = subprocess.Popen(
+        [bench.directory / "consumer", cluster.bootstrap, "old", str(count)], stdout=subprocess.DEVNULL
+    )
+    try:
+        wait_until(lambda: slow.delayed > known, 60, "the reader's first request to the bucket")
+        beside = percentile()
+        slow.is_open.clear()
+        waiting = percentile()
+        if reader.poll() is not None:
+            raise ClusterError(f"the reader of old records has ended too early (exit {reader.returncode})")
+    finally:
+        slow.is_open.set()
+        reader.kill()
+        reader.wait()
+    return {"alone_p99_us": alone, "beside_p99_us": beside, "plain_p99_us": plain, "waiting_p99_us": waiting}
 
-        ratio, memory = median("mb_per_s", "plain_mb_per_s"), median("extra_mb")
-        self.row(
-            "librdkafka consumer of old records, 10 KB",
-            f"{median('mb_per_s'):.0f} MB/s",
-            "≥ 0.5 × plain download",
-            ratio >= 0.5,
-            f"{median('plain_mb_per_s'):.0f} MB/s",
-            ratio,
-        )
-        self.row("    more memory of the node", f"{memory:.0f} MB", "≤ 256 MB", memory <= 256)
-        ratio = median("beside_p99_us", "alone_p99_us")
-        self.row(
-            "1 KB record beside a reader of a slow bucket: 99th percentile",
-            f"{median('beside_p99_us'):.0f} µs",
-            "≤ 2 × alone",
-            ratio <= 2,
-            f"{median('alone_p99_us'):.0f} µs",
-            ratio,
-        )
-        self.row(
-            "    the same; floor: beside such downloads without the node",
-            f"{median('beside_p99_us'):.0f} µs",
-            "",
-            None,
-            f"{median('plain_p99_us'):.0f} µs",
-            median("beside_p99_us", "plain_p99_us"),
-        )
-        ratio = median("waiting_p99_us", "alone_p99_us")
-        self.row(
-            "    while the bucket sends nothing",
-            f"{median('waiting_p99_us'):.0f} µs",
-            "≤ 2 × alone",
-            ratio <= 2,
-            f"{median('alone_p99_us'):.0f} µs",
-            ratio,
-        )
+
+def report_tiering(bench: Bench) -> None:
+    runs = bench.raw["tiering"]
+    if not runs:
+        bench.row("old records in the bucket", "not measured: SeaweedFS is missing")
+        return
+
+    def median(key, divisor=None):
+        return statistics.median(run[key] / run.get(divisor, 1) for run in runs)
+
+    ratio, memory = median("mb_per_s", "plain_mb_per_s"), median("extra_mb")
+    bench.row(
+        "librdkafka consumer of old records, 10 KB",
+        f"{median('mb_per_s'):.0f} MB/s",
+        "≥ 0.5 × plain download",
+        ratio >= 0.5,
+        f"{median('plain_mb_per_s'):.0f} MB/s",
+        ratio,
+    )
+    bench.row("    more memory of the node", f"{memory:.0f} MB", "≤ 256 MB", memory <= 256)
+    ratio = median("beside_p99_us", "alone_p99_us")
+    bench.row(
+        "1 KB record beside a reader of a slow bucket: 99th percentile",
+        f"{median('beside_p99_us'):.0f} µs",
+        "≤ 2 × alone",
+        ratio <= 2,
+        f"{median('alone_p99_us'):.0f} µs",
+        ratio,
+    )
+    bench.row(
+        "    the same; floor: beside such downloads without the node",
+        f"{median('beside_p99_us'):.0f} µs",
+        "",
+        None,
+        f"{median('plain_p99_us'):.0f} µs",
+        median("beside_p99_us", "plain_p99_us"),
+    )
+    ratio = median("waiting_p99_us", "alone_p99_us")
+    bench.row(
+        "    while the bucket sends nothing",
+        f"{median('waiting_p99_us'):.0f} µs",
+        "≤ 2 × alone",
+        ratio <= 2,
+        f"{median('alone_p99_us'):.0f} µs",
+        ratio,
+    )

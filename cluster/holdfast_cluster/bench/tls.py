@@ -4,6 +4,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from holdfast_cluster.bench.context import Bench
 from holdfast_cluster.bench.neighbours import leader_of
 from holdfast_cluster.certificates import SSL, encrypted_node, make_certificates, make_node_certificates, secure_options
 from holdfast_cluster.nodes import Node
@@ -35,75 +36,70 @@ def cipher_milliseconds():
     return 1e12 / float(subprocess.run(words, check=True, capture_output=True, text=True).stdout.split(":")[-1])
 
 
-class TLS:
-    """Part of `Bench`."""
+def timed(bench: Bench, program, address, *arguments):
+    """Runs a client. Returns its rate with the milliseconds per GB of the leader, and the same for a follower."""
+    leader, records = leader_of(bench.cluster), bench.scaled(400_000, 100_000)
+    nodes = [leader, next(node for node in bench.cluster.nodes if node is not leader)]
+    before = list(map(network_seconds, nodes))
+    rate = bench.run(program, address, TOPIC, records, *arguments)["mb_per_s"]
+    return [
+        {"mb_per_s": rate, "ms_per_gb": round((network_seconds(node) - start) * 1e12 / (records * 1024))}
+        for node, start in zip(nodes, before)
+    ]
 
-    def timed(self, program, address, *arguments):
-        """Runs a client. Returns its rate with the milliseconds per GB of the leader, and the same for a follower."""
-        leader, records = leader_of(self.cluster), self.scaled(400_000, 100_000)
-        nodes = [leader, next(node for node in self.cluster.nodes if node is not leader)]
-        before = list(map(network_seconds, nodes))
-        rate = self.run(program, address, TOPIC, records, *arguments)["mb_per_s"]
-        return [
-            {"mb_per_s": rate, "ms_per_gb": round((network_seconds(node) - start) * 1e12 / (records * 1024))}
-            for node, start in zip(nodes, before)
-        ]
 
-    def measure_tls(self, folder, node_type):
-        cluster = self.cluster = self.own_cluster(
-            serve_options=secure_options(folder, needs_client=False), node_type=node_type
-        )
-        try:
-            create_topic(self.ports, TOPIC, 1)
-            # Fill the nodes' caches first, or their growth would count for the first case.
-            self.run("producer", cluster.bootstrap, TOPIC, 100_000, 1024)
-            seen = dict(zip(("leader", "follower"), self.timed("producer", cluster.bootstrap, 1024)))
-            if node_type is Node:
-                address = f"127.0.0.1:{self.ports[0] + SSL}"
-                settings = (
-                    "security.protocol=ssl",
-                    f"ssl.ca.location={folder}/ca.crt",
-                    "ssl.endpoint.identification.algorithm=none",
-                )
-                seen["producer"] = self.timed("producer", address, 1024, *settings)[0]
-                seen["reading"] = self.timed("consumer", cluster.bootstrap)[0]
-                seen["consumer"] = self.timed("consumer", address, *settings)[0]
-            return seen
-        finally:
-            self.discard(cluster)
-
-    def section_tls(self):
-        with tempfile.TemporaryDirectory() as name:
-            folder = Path(name)
-            make_certificates(folder)
-            make_node_certificates(folder / "nodes", 3)
-            for _ in range(self.arguments.runs):
-                plain, cipher = self.measure_tls(folder, Node), cipher_milliseconds()
-                seen = plain | self.measure_tls(folder, encrypted_node(folder / "nodes"))
-                for case, (without, passes) in CASES.items():
-                    added = (seen[case]["ms_per_gb"] - plain[without]["ms_per_gb"]) / passes
-                    self.keep(
-                        f"tls-{case}",
-                        seen[case]
-                        | {
-                            "plain": plain[without],
-                            "added_ms": added,
-                            "cipher_ms": round(cipher),
-                            "percent_of_cipher": round(100 * added / cipher),
-                        },
-                    )
-
-    def row_tls(self):
-        for case in CASES:
-            seen = self.median(f"tls-{case}", "percent_of_cipher")
-            ratio, plain = seen["percent_of_cipher"] / 100, seen["plain"]["mb_per_s"]
-            self.row(
-                f"TLS of a {case}: added processor time per GB",
-                f"{seen['added_ms']:.0f} ms",
-                "≤ 2 × the cipher",
-                ratio <= 2,
-                f"{seen['cipher_ms']} ms",
-                ratio,
+def time_clients(bench: Bench, folder, node_type):
+    with bench.new_cluster(serve_options=secure_options(folder, needs_client=False), node_type=node_type) as cluster:
+        create_topic(bench.ports, TOPIC, 1)
+        # Fill the nodes' caches first, or their growth would count for the first case.
+        bench.run("producer", cluster.bootstrap, TOPIC, 100_000, 1024)
+        seen = dict(zip(("leader", "follower"), timed(bench, "producer", cluster.bootstrap, 1024)))
+        if node_type is Node:
+            address = f"127.0.0.1:{bench.ports[0] + SSL}"
+            settings = (
+                "security.protocol=ssl",
+                f"ssl.ca.location={folder}/ca.crt",
+                "ssl.endpoint.identification.algorithm=none",
             )
-            rate = seen["mb_per_s"]
-            self.row("    rate", f"{rate:.0f} MB/s", "", None, f"{plain:.0f} MB/s", rate / plain)
+            seen["producer"] = timed(bench, "producer", address, 1024, *settings)[0]
+            seen["reading"] = timed(bench, "consumer", cluster.bootstrap)[0]
+            seen["consumer"] = timed(bench, "consumer", address, *settings)[0]
+        return seen
+
+
+def measure_tls(bench: Bench) -> None:
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        make_certificates(folder)
+        make_node_certificates(folder / "nodes", 3)
+        for _ in range(bench.arguments.runs):
+            plain, cipher = time_clients(bench, folder, Node), cipher_milliseconds()
+            seen = plain | time_clients(bench, folder, encrypted_node(folder / "nodes"))
+            for case, (without, passes) in CASES.items():
+                added = (seen[case]["ms_per_gb"] - plain[without]["ms_per_gb"]) / passes
+                bench.keep(
+                    f"tls-{case}",
+                    seen[case]
+                    | {
+                        "plain": plain[without],
+                        "added_ms": added,
+                        "cipher_ms": round(cipher),
+                        "percent_of_cipher": round(100 * added / cipher),
+                    },
+                )
+
+
+def report_tls(bench: Bench) -> None:
+    for case in CASES:
+        seen = bench.median(f"tls-{case}", "percent_of_cipher")
+        ratio, plain = seen["percent_of_cipher"] / 100, seen["plain"]["mb_per_s"]
+        bench.row(
+            f"TLS of a {case}: added processor time per GB",
+            f"{seen['added_ms']:.0f} ms",
+            "≤ 2 × the cipher",
+            ratio <= 2,
+            f"{seen['cipher_ms']} ms",
+            ratio,
+        )
+        rate = seen["mb_per_s"]
+        bench.row("    rate", f"{rate:.0f} MB/s", "", None, f"{plain:.0f} MB/s", rate / plain)

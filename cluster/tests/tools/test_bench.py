@@ -6,25 +6,21 @@ from collections import defaultdict
 
 import pytest
 
-from holdfast_cluster.bench.against import Against
+from holdfast_cluster.bench import readme
 from holdfast_cluster.bench.comparison import compare
+from holdfast_cluster.bench.context import Bench
 from holdfast_cluster.bench.leader_cost import read_profile
-from holdfast_cluster.bench.main import Bench
 from holdfast_cluster.bench.options import parse
-from holdfast_cluster.bench.readme import Readme
-from holdfast_cluster.bench.sections import AGAINST, PLAIN, needed_gigabytes
+from holdfast_cluster.bench.sections import AGAINST, PLAIN, SECTIONS, needed_gigabytes
 from holdfast_cluster.builds import LINK_ORDER
 from holdfast_cluster.paths import REPOSITORY, require_binary
 
 
-def names_of_methods(owner, prefix):
-    return {name.removeprefix(prefix).replace("_", "-") for name in dir(owner) if name.startswith(prefix)}
-
-
 def test_every_section_has_its_code():
-    assert names_of_methods(Bench, "section_") == set(PLAIN)
-    assert names_of_methods(Bench, "row_") >= set(PLAIN)
-    assert names_of_methods(Against, "section_") == set(AGAINST)
+    for name, section in SECTIONS.items():
+        module, suffix = sys.modules[section.measure.__module__], name.replace("-", "_")
+        assert section.measure is getattr(module, f"measure_{suffix}")
+        assert section.report is (None if section.against else getattr(module, f"report_{suffix}"))
 
 
 def test_sections_are_chosen_by_name():
@@ -98,11 +94,11 @@ def test_a_profile_counts_the_costs_of_a_called_function_once():
     assert read_profile(line + "\n" for line in lines) == (37, {"send": 2})
 
 
-def test_figures_of_a_new_run_are_printed_and_stay_out_of_readme(capsys):
-    before, bench = (REPOSITORY / "README.md").read_text(), Readme()
-    bench.arguments, bench.measure_for_readme = parse(["--readme", "--runs", "1"]), lambda: None
+def test_figures_of_a_new_run_are_printed_and_stay_out_of_readme(capsys, monkeypatch):
+    before, bench = (REPOSITORY / "README.md").read_text(), Bench(parse(["--readme", "--runs", "1"]))
+    monkeypatch.setattr(readme, "measure_for_readme", lambda _: None)
     bench.raw = defaultdict(lambda: [defaultdict(lambda: 1234)])
-    bench.print_main_figures()
+    readme.print_main_figures(bench)
     assert capsys.readouterr().out.count("1,234 µs") == 7
     assert (REPOSITORY / "README.md").read_text() == before
 

@@ -8,14 +8,13 @@ import pytest
 
 from holdfast_cluster import wire
 from holdfast_cluster.bench import logins
-from holdfast_cluster.bench.end_to_end import RackedNode
-from holdfast_cluster.bench.main import Bench, compile_programs
+from holdfast_cluster.bench.context import Bench, compile_programs
+from holdfast_cluster.bench.end_to_end import PLACES, RackedNode, end_to_end
 from holdfast_cluster.bench.mixed import metric
 from holdfast_cluster.bench.options import parse
 from holdfast_cluster.bench.peers.brokers import PROTOCOLS, declare_queue, parse_brokers
 from holdfast_cluster.bench.peers.loads import RATES, curve_points, new_topic
 from holdfast_cluster.bench.peers.picture import Curve, chart, draw
-from holdfast_cluster.bench.sections import PLACES
 from holdfast_cluster.certificates import SASL
 from holdfast_cluster.errors import ClusterError
 
@@ -132,7 +131,7 @@ def test_each_message_reaches_the_consumer_at_the_leader_and_at_a_follower(bench
     for protocol in PROTOCOLS:
         for place in PLACES:
             # The load generator fails if the consumer gets more or fewer messages than were sent.
-            assert bench.end_to_end(protocol, place, 2000, 100)["records"] > 0
+            assert end_to_end(bench, protocol, place, 2000, 100)["records"] > 0
     assert metric(bench.followers()[0], "kafka_follower_fetched_bytes_total") > 0
 
 

@@ -5,6 +5,7 @@ import os
 import secrets
 import statistics
 
+from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.peers.brokers import Holdfast
 from holdfast_cluster.bench.peers.picture import SYNC_WORDS, Curve, draw
 from holdfast_cluster.paths import default_root
@@ -61,55 +62,56 @@ def new_topic(create):
     return *create(name), name
 
 
-class Loads:
-    """Part of `Against`."""
+def in_turn(bench: Bench, measure):
+    """Calls `measure(bench, broker, create)` for each broker in each run. Returns the results by the broker's name."""
+    results = {}
+    for run in range(bench.arguments.runs):
+        for broker in bench.arguments.against:
+            note(f"  run {run + 1} of {bench.arguments.runs}: {broker.name}")
+            with broker.running(bench) as create:
+                load(bench, broker, new_topic(create), 100, "connections=16")  # Warms the broker up.
+                results.setdefault(broker.name, []).append(measure(bench, broker, create))
+    return results
 
-    def in_turn(self, measure):
-        """Calls `measure(broker, create)` for each broker in each run. Returns the results by the broker's name."""
-        results = {}
-        for run in range(self.arguments.runs):
-            for broker in self.arguments.against:
-                self.note(f"  run {run + 1} of {self.arguments.runs}: {broker.name}")
-                with broker.running(self.bench) as create:
-                    self.load(broker, new_topic(create), 100, "connections=16")  # Warms the broker up.
-                    results.setdefault(broker.name, []).append(measure(broker, create))
-        return results
 
-    def load(self, broker, target, *options):
-        # Otherwise this load pays for the writes that an earlier one has left in the page cache.
-        os.sync()
-        return self.bench.run(
-            f"{broker.protocol}-load", *target, *options, f"ms={math.ceil(self.arguments.load_seconds * 1000)}"
-        )
+def load(bench: Bench, broker, target, *options):
+    # Otherwise this load pays for the writes that an earlier one has left in the page cache.
+    os.sync()
+    return bench.run(
+        f"{broker.protocol}-load", *target, *options, f"ms={math.ceil(bench.arguments.load_seconds * 1000)}"
+    )
 
-    def add_table(self, rows):
-        """Adds a table with a column for each broker. A row is a label, and values by the broker's name."""
 
-        def cell(broker, values):
-            own, ours = values.get(broker.name), values.get(broker.counterpart.name)
-            has_ratio = own and ours and not isinstance(broker, Holdfast)
-            return figure(own) + (f" ({figure(ours / own)} ×)" if has_ratio else "")
+def add_table(bench: Bench, rows):
+    """Adds a table with a column for each broker. A row is a label, and values by the broker's name."""
 
-        brokers = self.arguments.against
-        self.tables.append(
-            [
-                (
-                    f"{self.bench.section} (in brackets: Holdfast ÷ this broker; for times, below 1 is better)",
-                    *(broker.title for broker in brokers),
-                ),
-                ("before it acknowledges", *(SYNC_WORDS[broker.syncs] for broker in brokers)),
-                *((label, *(cell(broker, values) for broker in brokers)) for label, values in rows if values),
-            ]
-        )
+    def cell(broker, values):
+        own, ours = values.get(broker.name), values.get(broker.counterpart.name)
+        has_ratio = own and ours and not isinstance(broker, Holdfast)
+        return figure(own) + (f" ({figure(ours / own)} ×)" if has_ratio else "")
 
-    def section_loads(self):
-        seen = self.in_turn(
-            lambda broker, create: {
-                series: self.keep(f"{broker.name}, {series}", result)
-                for series, result in self.all_loads(broker, create)
-            }
-        )
-        self.add_table(
+    brokers = bench.arguments.against
+    bench.tables[bench.section] = [
+        (
+            f"{bench.section} (in brackets: Holdfast ÷ this broker; for times, below 1 is better)",
+            *(broker.title for broker in brokers),
+        ),
+        ("before it acknowledges", *(SYNC_WORDS[broker.syncs] for broker in brokers)),
+        *((label, *(cell(broker, values) for broker in brokers)) for label, values in rows if values),
+    ]
+
+
+def measure_loads(bench: Bench) -> None:
+    seen = in_turn(
+        bench,
+        lambda bench, broker, create: {
+            series: bench.keep(f"{broker.name}, {series}", result)
+            for series, result in all_loads(bench, broker, create)
+        },
+    )
+    add_table(
+        bench,
+        [
             (
                 label,
                 {
@@ -119,67 +121,75 @@ class Loads:
                 },
             )
             for label, series, key in ROWS
-        )
+        ],
+    )
 
-    def all_loads(self, broker, create):
-        """Yields series and result of each load that the broker's protocol allows."""
-        for series, options in LOADS.items():
+
+def all_loads(bench: Bench, broker, create):
+    """Yields series and result of each load that the broker's protocol allows."""
+    for series, options in LOADS.items():
+        host, port, name = new_topic(create)
+        result = load(bench, broker, (host, port, name), *options)
+        yield series, result
+        if series == "small" and broker.protocol == "amqp":
+            yield "queue-consumer", bench.run("queues", "consume", port, name, result["sent"], 1)
+    if broker.protocol == "kafka":
+        for size, per_second in ((100, 1_000_000), (1024, 150_000)):
             host, port, name = new_topic(create)
-            result = self.load(broker, (host, port, name), *options)
-            yield series, result
-            if series == "small" and broker.protocol == "amqp":
-                yield "queue-consumer", self.bench.run("queues", "consume", port, name, result["sent"], 1)
-        if broker.protocol == "kafka":
-            for size, per_second in ((100, 1_000_000), (1024, 150_000)):
-                host, port, name = new_topic(create)
-                arguments = f"{host}:{port}", name, math.ceil(per_second * self.arguments.load_seconds)
-                os.sync()
-                yield f"producer-{size}", self.bench.run("producer", *arguments, size)
-            yield "consumer", self.bench.run("consumer", *arguments)
+            arguments = f"{host}:{port}", name, math.ceil(per_second * bench.arguments.load_seconds)
+            os.sync()
+            yield f"producer-{size}", bench.run("producer", *arguments, size)
+        yield "consumer", bench.run("consumer", *arguments)
 
-    def section_curve(self):
-        points = {name: curve_points(runs) for name, runs in self.in_turn(self.all_rates).items()}
-        self.add_table(
+
+def measure_curve(bench: Bench) -> None:
+    points = {name: curve_points(runs) for name, runs in in_turn(bench, all_rates).items()}
+    add_table(
+        bench,
+        [
             (label, {name: curve[rate][place] for name, curve in points.items() if rate in curve})
             for rate in RATES
             for place, label in enumerate((f"{rate:,} messages/s: median, ms", "    99th percentile, ms"))
-        )
-        options = self.arguments
-        curves = [
-            Curve(broker.title, broker.syncs, points[broker.name], isinstance(broker, Holdfast))
-            for broker in options.against
-        ]
-        who = "Holdfast's three nodes" if any(broker.address for broker in options.against) else "Three nodes"
-        runs = f"Median of {options.runs} runs" if options.runs > 1 else "One run"
-        path = options.picture or default_root() / "bench-curve.svg"
-        path.write_text(
-            draw(
-                curves,
-                RATES,
-                (
-                    f"Messages of 1 KB, one per request; producers: {options.producers}. {who} and the client share "
-                    f"{os.cpu_count()} cores and one disk. {runs} of {options.load_seconds:g} s."
-                ),
+        ],
+    )
+    options = bench.arguments
+    curves = [
+        Curve(broker.title, broker.syncs, points[broker.name], isinstance(broker, Holdfast))
+        for broker in options.against
+    ]
+    who = "Holdfast's three nodes" if any(broker.address for broker in options.against) else "Three nodes"
+    runs = f"Median of {options.runs} runs" if options.runs > 1 else "One run"
+    path = options.picture or default_root() / "bench-curve.svg"
+    path.write_text(
+        draw(
+            curves,
+            RATES,
+            (
+                f"Messages of 1 KB, one per request; producers: {options.producers}. {who} and the client share "
+                f"{os.cpu_count()} cores and one disk. {runs} of {options.load_seconds:g} s."
             ),
-            encoding="utf-8",
-        )
-        self.note(f"  the picture: {path}")
+        ),
+        encoding="utf-8",
+    )
+    note(f"  the picture: {path}")
 
-    def all_rates(self, broker, create):
-        results, target, producers = {}, new_topic(create), self.arguments.producers
-        for rate in RATES:
-            result = self.keep(
-                f"{broker.name}, {rate}/s",
-                self.load(
-                    broker,
-                    target,
-                    1024,
-                    f"rate={rate}",
-                    f"connections={producers}",
-                    f"window={math.ceil(1000 / producers)}",
-                ),
-            )
-            if result["missed"] or result["median_us"] > OVERLOAD_MICROSECONDS:
-                break
-            results[rate] = result
-        return results
+
+def all_rates(bench: Bench, broker, create):
+    results, target, producers = {}, new_topic(create), bench.arguments.producers
+    for rate in RATES:
+        result = bench.keep(
+            f"{broker.name}, {rate}/s",
+            load(
+                bench,
+                broker,
+                target,
+                1024,
+                f"rate={rate}",
+                f"connections={producers}",
+                f"window={math.ceil(1000 / producers)}",
+            ),
+        )
+        if result["missed"] or result["median_us"] > OVERLOAD_MICROSECONDS:
+            break
+        results[rate] = result
+    return results

@@ -1,0 +1,194 @@
+"""The context that each section of cluster/bench gets: options, load programs, clusters and results."""
+
+import json
+import os
+import statistics
+import subprocess
+import sys
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from holdfast_cluster.bench import logins
+from holdfast_cluster.certificates import SASL
+from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.nodes import Cluster, ephemeral_cluster
+from holdfast_cluster.paths import default_root, require_binary
+from holdfast_cluster.wire import create_topic, leader_port
+
+# Options of each program. PROTOCOL-load is compiled from load.c.
+PROGRAMS = {
+    "floor.c": [],
+    "transaction.c": [],
+    "crowd.c": [],
+    "share.c": [],
+    "slow_clock.c": ["-shared", "-fPIC"],
+    "slow_disk.c": ["-shared", "-fPIC"],
+    "queues.c": [],
+    "priorities.c": [],
+    "producer.c": ["-lrdkafka"],
+    "consumer.c": ["-lrdkafka"],
+    **{f"{name}-load.c": [f"-D{name.upper()}"] for name in ("kafka", "amqp", "nats")},
+    "rocketmq-load.c": ["-DROCKETMQ", "-lcrypto"],
+}
+TOPIC = "bench"
+
+
+@dataclass
+class Row:
+    """One line of the table. `met` is None without a target; `ratio` is ours divided by the floor."""
+
+    section: str
+    figure: str
+    ours: str
+    target: str = ""
+    met: bool | None = None
+    floor: str = ""
+    ratio: float | None = None
+
+
+def note(words):
+    print(words, file=sys.stderr, flush=True)
+
+
+def compile_programs(directory):
+    directory.mkdir(parents=True, exist_ok=True)
+    sources = Path(__file__).parent
+    for name, options in PROGRAMS.items():
+        command = [
+            "gcc",
+            "-std=gnu11",
+            "-O2",
+            "-Wall",
+            "-Wextra",
+            "-o",
+            str(directory / Path(name).stem),
+            str(sources / ("load/load.c" if name.endswith("-load.c") else name)),
+            *options,
+        ]
+        done = subprocess.run(command, capture_output=True, text=True)
+        if done.returncode != 0:
+            raise ClusterError(f"{' '.join(command)} failed:\n{done.stderr}")
+
+
+class Bench:
+    """One run of the benchmark. `raw` has the results by series; `rows` and `tables` are printed at the end."""
+
+    # The cluster that the current section measures, once it has started one.
+    cluster: Cluster
+
+    def __init__(self, arguments, binary=None):
+        self.arguments = arguments
+        self.directory = default_root() / "bench-programs"
+        self.rows: list[Row] = []
+        self.raw: dict[str, Any] = {}
+        # Tables of --against, by name. Each begins with its heading.
+        self.tables: dict[str, list[tuple[str, ...]]] = {}
+        self.section = ""
+        self.binary = binary or require_binary()
+        # The load clients use the Kafka port that is `kafka_offset` above a node's plain one.
+        self.kafka_offset = SASL if arguments.logins else 0
+        self.login_variables = logins.VARIABLES if arguments.logins else {}
+        self.login_settings = logins.LIBRDKAFKA_SETTINGS if arguments.logins else ()
+
+    def row(self, *values):
+        self.rows.append(Row(self.section, *values))
+
+    @property
+    def ports(self):
+        return [node.kafka_port for node in self.cluster.nodes]
+
+    @property
+    def bootstrap(self):
+        """Kafka addresses for the load clients."""
+        return ",".join(f"{node.host}:{node.kafka_port + self.kafka_offset}" for node in self.cluster.nodes)
+
+    @property
+    def quick(self):
+        return self.arguments.quick
+
+    def scaled(self, full, quick):
+        return quick if self.quick else full
+
+    def run(self, program, *arguments, variables=None):
+        """Runs one of the C programs and returns the JSON that it prints."""
+        command = [str(self.directory / program), *map(str, arguments)]
+        done = subprocess.run(
+            command, stdout=subprocess.PIPE, text=True, env=os.environ | self.login_variables | (variables or {})
+        )
+        if done.returncode != 0:
+            raise ClusterError(f"{' '.join(command)} failed (exit {done.returncode})")
+        return json.loads(done.stdout)
+
+    def record(self, series, program, *arguments):
+        """Runs a program against `cluster`, and adds its result to `raw[series]`."""
+        before = self.written_bytes()
+        result = self.run(program, *arguments)
+        if "sent_bytes" in result:
+            written = (self.written_bytes() - before) / len(self.cluster.nodes)
+            result["written_per_byte"] = round(written / result["sent_bytes"], 3)
+        self.raw.setdefault(series, []).append(result)
+        note(f"  run {len(self.raw[series])} of {self.arguments.runs}: {json.dumps(result)}")
+
+    def record_runs(self, series, program, *arguments):
+        for _ in range(self.arguments.runs):
+            self.record(series, program, *arguments)
+
+    def median(self, series, key):
+        """Result of the run whose `key` is the median."""
+        return sorted(self.raw[series], key=lambda result: result[key])[len(self.raw[series]) // 2]
+
+    def written_bytes(self):
+        return sum(node.written_bytes() for node in self.cluster.running())
+
+    def own_cluster(self, suffix="", **options):
+        """Starts a cluster in the folder of the current section. It replaces an earlier one with the same `suffix`."""
+        return ephemeral_cluster(f"bench-{self.section}{suffix}", self.arguments.port_offset, self.binary, **options)
+
+    def discard(self, cluster):
+        if self.arguments.keep:
+            cluster.kill_all()
+        else:
+            cluster.delete()
+
+    @contextmanager
+    def new_cluster(self, suffix="", **options):
+        """Sets `cluster` to a new cluster, and yields it. It is discarded after the block."""
+        cluster = self.cluster = self.own_cluster(suffix, **options)
+        try:
+            yield cluster
+        finally:
+            self.discard(cluster)
+
+    @contextmanager
+    def new_topic(self, partitions=1):
+        """Sets `cluster` to a new cluster that has `TOPIC`. Yields the host and port of its leader, and `TOPIC`."""
+        with self.new_cluster(serve_options=logins.SERVE_OPTIONS if self.arguments.logins else ()):
+            if self.arguments.logins:
+                logins.add_user(self.cluster)
+            create_topic(self.ports, TOPIC, partitions)
+            yield "127.0.0.1", leader_port(self.ports, TOPIC) + self.kafka_offset, TOPIC
+
+    def fill_topic(self, count):
+        note(f"  writing {count:,} records of 1 KB")
+        return self.run("producer", self.bootstrap, TOPIC, count, 1024, *self.login_settings)
+
+    def measure_floor(self, kind, milliseconds):
+        """Runs floor.c, which has the kinds `ack` and `bulk`. Returns its result."""
+        self.keep(f"floor-{kind}", self.run("floor", default_root(), kind, milliseconds))
+        return self.raw[f"floor-{kind}"][-1]
+
+    def keep(self, series, result):
+        self.raw.setdefault(series, []).append(result)
+        note(f"  {series}: {json.dumps(result)}")
+        return result
+
+    def followers(self):
+        leader = self.cluster.wait_ready()
+        return [node for node in self.cluster.nodes if node is not leader]
+
+    def row_of_pairs(self, words, pairs, unit):
+        """Adds a row for one (ours, floor) of each run. Its ratio is the median of the ratios within each run."""
+        ours, floor = (f"{statistics.median(values):,.0f} {unit}" for values in zip(*pairs))
+        self.row(words, ours, "", None, floor, statistics.median(one / other for one, other in pairs))
