@@ -3,19 +3,19 @@
 import argparse
 
 
-def whole(text):
+def whole(text: str) -> int:
     if not text.isdecimal():
         raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of at least 0")
     return int(text)
 
 
-def positive(text):
+def positive(text: str) -> int:
     if whole(text) == 0:
         raise argparse.ArgumentTypeError("must be at least 1")
     return int(text)
 
 
-def positive_number(text):
+def positive_number(text: str) -> float:
     try:
         value = float(text)
     except ValueError:

@@ -4,6 +4,8 @@ As a program, this takes a name from `BUILDS` and a program, builds that and pri
 Uses only the standard library.
 """
 
+from __future__ import annotations
+
 import hashlib
 import json
 import os
@@ -12,10 +14,12 @@ import select
 import subprocess
 import sys
 import time
+from collections.abc import Collection, Generator, Iterable, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
+from typing import BinaryIO
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.paths import REPOSITORY
@@ -35,11 +39,11 @@ class Target:
     """A target of Package.swift. `folder` is relative to the package, and `dependencies` includes the indirect ones."""
 
     folder: Path
-    dependencies: frozenset
+    dependencies: frozenset[str]
 
 
 @cache
-def package_targets():
+def package_targets() -> dict[str, Target]:
     """All targets, by the names of their folders, as SwiftPM gets them from Package.swift."""
     done = subprocess.run(
         [
@@ -66,27 +70,27 @@ def package_targets():
     }
 
 
-def with_dependencies(names):
+def with_dependencies(names: Collection[str]) -> set[str]:
     """Set of the targets `names` and all that they depend on."""
     return set(names).union(*(package_targets()[name].dependencies for name in names))
 
 
-def module_folders():
+def module_folders() -> dict[str, Path]:
     """Folder of each module in Sources, relative to the package."""
     return {name: target.folder for name, target in package_targets().items() if target.folder.parts[0] == "Sources"}
 
 
-def tests_folder(module):
+def tests_folder(module: str) -> Path:
     """Folder that the module's own tests have or would have, relative to the package."""
     return Path("Tests", *module_folders()[module].parts[1:-1], f"{module}Tests")
 
 
-def module_name(folder):
+def module_name(folder: str) -> str:
     """Name of the module in `folder`. Package.swift gives it a prefix; the scripts use the folders' names."""
     return folder if folder.lower().startswith("holdfast") else f"Holdfast{folder}"
 
 
-def folder_name(module):
+def folder_name(module: str) -> str:
     """Name of the folder that holds `module`."""
     module = module.replace("_", "-")
     return module if module in ("HoldfastClient", "HoldfastClientTests") else module.removeprefix("Holdfast")
@@ -102,25 +106,25 @@ class Build:
     name: str
     folder: Path
     configuration: str
-    options: tuple
+    options: tuple[str, ...]
     package: Path = REPOSITORY
 
     @property
-    def products(self):
+    def products(self) -> Path:
         """Folder with the programs, modules and object files."""
         return self.folder / self.configuration
 
     @property
-    def log(self):
+    def log(self) -> Path:
         """File with the output of the last build."""
         return self.folder / "build.log"
 
-    def of_copy(self, package):
+    def of_copy(self, package: Path) -> Build:
         """The same build for a copy of the package."""
         return replace(self, package=package, folder=package / ".build")
 
     @property
-    def command(self):
+    def command(self) -> list[str]:
         return [
             "swift",
             "build",
@@ -135,7 +139,7 @@ class Build:
             f"-DUNTRACKED_{self.untracked_inputs()}",
         ]
 
-    def untracked_inputs(self):
+    def untracked_inputs(self) -> str:
         """Hash of the inputs that SwiftPM does not watch. It is part of the options, so a change rebuilds all."""
         maps = self.package.glob("Sources/**/module.modulemap")
         headers = [path for found in maps for path in found.parent.iterdir()]
@@ -143,7 +147,7 @@ class Build:
         headers += self.package.glob("Sources/**/include/**/*.h")
         return hashlib.sha256(b"".join(path.read_bytes() for path in sorted(headers))).hexdigest()[:16]
 
-    def run(self, *targets, progress=None, niceness=0):
+    def run(self, *targets: str, progress: Progress | None = None, niceness: int = 0) -> list[str]:
         """Builds `targets` and their dependencies, or without any the whole package with its tests.
 
         Raises ClusterError with the compiler's messages if the build fails. Returns the names of the Swift modules that
@@ -158,11 +162,14 @@ class Build:
             self._run(command, targets, log, progress, niceness)
         return progress.compiled
 
-    def _run(self, command, targets, log, progress, niceness):
+    def _run(
+        self, command: list[str], targets: Sequence[str], log: BinaryIO, progress: Progress, niceness: int
+    ) -> None:
         environment = {**os.environ, **fast_allocator(), "CLUSTER_TARGETS": " ".join(targets)}
         with session(
             command, niceness, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0
         ) as process:
+            assert process.stdout
             while True:
                 if select.select([process.stdout], [], [], 1)[0]:
                     if not (line := process.stdout.readline()):
@@ -174,12 +181,12 @@ class Build:
         if code != 0:
             raise ClusterError(f"the build failed (exit {code}):\n{self.messages()}\nfull output: {self.log}")
 
-    def messages(self):
+    def messages(self) -> str:
         """Errors and warnings of the last build."""
         routine = re.compile(r"\[\d+/\d+\] |Building for |Build .*complete|remark: Incremental compilation|$")
         return "\n".join(line for line in self.log.read_text(errors="replace").splitlines() if not routine.match(line))
 
-    def objects(self, modules):
+    def objects(self, modules: Iterable[str]) -> list[Path]:
         """Object files of `modules`. Those of source files that were deleted are left out."""
         found = []
         for module in modules:
@@ -192,7 +199,7 @@ class Build:
         return found
 
 
-def passed_to(tool, *flags):
+def passed_to(tool: str, *flags: str) -> tuple[str, ...]:
     """Options of SwiftPM that pass `flags` to `tool`: swiftc, cc or linker."""
     return tuple(word for flag in flags for word in (f"-X{tool}", flag))
 
@@ -233,15 +240,15 @@ class Progress:
     `done` names targets that are known to be up to date.
     """
 
-    def __init__(self, title=None, done=()):
+    def __init__(self, title: str | None = None, done: Iterable[str] = ()) -> None:
         self.title, self.compiled, self.wanted, self.done = title, [], set(), set(done)
         self.began, self.next_line = time.monotonic(), 0
 
-    def __str__(self):
+    def __str__(self) -> str:
         return f"{len(self.done)} of {len(self.wanted)} modules" if self.wanted else ""
 
     @contextmanager
-    def counting(self, targets):
+    def counting(self, targets: Collection[str]) -> Generator[None]:
         known = package_targets()
         self.wanted = {
             name
@@ -255,14 +262,14 @@ class Progress:
         finally:
             self.show(is_last=True)
 
-    def add(self, line):
+    def add(self, line: str) -> None:
         if compiled := re.match(r"\[\d+/\d+\] Compiling (\S+) .*\.swift$", line):
             name = folder_name(compiled[1])
             self.compiled.append(name)
             # SwiftPM does not name the modules that are up to date, but those below a compiled one must be.
             self.done |= with_dependencies({name} & self.wanted) & self.wanted
 
-    def show(self, is_last=False):
+    def show(self, is_last: bool = False) -> None:
         if not self.title:
             return
         seconds = time.monotonic() - self.began
@@ -276,13 +283,13 @@ class Progress:
             print(text, file=sys.stderr, flush=True)
 
 
-def minutes(seconds):
+def minutes(seconds: float) -> str:
     """Duration as minutes and seconds, such as 3:07."""
     return f"{int(seconds) // 60}:{int(seconds) % 60:02}"
 
 
 @cache
-def fast_allocator():
+def fast_allocator() -> dict[str, str]:
     """Environment variables for jemalloc with huge pages, if it is installed.
 
     The compiler is an eighth faster with it, and the simulator a twelfth.
@@ -292,7 +299,7 @@ def fast_allocator():
     return {} if refusal else variables
 
 
-def copy_package(folder, changed=None):
+def copy_package(folder: Path, changed: Mapping[str, str] | None = None) -> None:
     """Makes `folder` a copy of the package. `changed` has other or further files, as {relative path: text}.
 
     Files that have their content already are not written, so that the next build of the copy is incremental.

@@ -1,15 +1,18 @@
 """Certificates for tests, made with openssl."""
 
+from __future__ import annotations
+
 import subprocess
+from pathlib import Path
 
 from holdfast_cluster.nodes import Node
 
 
-def openssl(folder, *words):
+def openssl(folder: Path, *words: str) -> None:
     subprocess.run(["openssl", *words], cwd=folder, check=True, capture_output=True)
 
 
-def make_certificates(folder, password=None):
+def make_certificates(folder: Path, password: str | None = None) -> None:
     """Makes ca.crt, server.crt and server.key for 127.0.0.1, and client.crt and client.key for CN=client.
 
     `folder` must be empty. The client's key is encrypted if there is a `password`.
@@ -72,7 +75,7 @@ def make_certificates(folder, password=None):
         (folder / "locked.key").replace(folder / "client.key")
 
 
-def make_node_certificates(folder, nodes):
+def make_node_certificates(folder: Path, nodes: int) -> None:
     """Makes ca.crt, and node-N.crt and node-N.key for the links between `nodes` nodes."""
     folder.mkdir(exist_ok=True)
     signed = ("-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE")
@@ -96,11 +99,11 @@ def make_node_certificates(folder, nodes):
         )
 
 
-def encrypted_node(folder):
+def encrypted_node(folder: Path) -> type[Node]:
     """Type of a node whose links to other nodes use the files of `make_node_certificates`."""
 
     class EncryptedNode(Node):
-        def serve_command(self):
+        def serve_command(self) -> list[str]:
             return [
                 *super().serve_command(),
                 "--peer-tls-ca",
@@ -114,7 +117,7 @@ def encrypted_node(folder):
     return EncryptedNode
 
 
-def secure_options(folder, *, needs_client=True, has_plain_port=True):
+def secure_options(folder: Path, *, needs_client: bool = True, has_plain_port: bool = True) -> tuple[str, ...]:
     """Options of `holdfast serve` for listeners with TLS, with logins and with both.
 
     Their ports are SSL, SASL and SASL_SSL above the Kafka port of each node.
@@ -144,16 +147,16 @@ class TLSNode(Node):
     """A node with second ports for AMQP and for RocketMQ, with TLS."""
 
     @property
-    def tls_port(self):
+    def tls_port(self) -> int:
         return self.amqp_port + 10
 
     @property
-    def rocketmq_tls_port(self):
+    def rocketmq_tls_port(self) -> int:
         return self.rocketmq_port + 10
 
-    def rocketmq_options(self):
+    def rocketmq_options(self) -> list[str]:
         plain = super().rocketmq_options()
         return plain and [*plain, "--rocketmq-tls-listen", f"{self.host}:{self.rocketmq_tls_port}"]
 
-    def amqp_options(self):
+    def amqp_options(self) -> list[str]:
         return [*super().amqp_options(), "--amqp-tls-listen", f"{self.host}:{self.tls_port}"]

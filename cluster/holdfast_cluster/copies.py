@@ -5,13 +5,14 @@ import shutil
 import signal
 from pathlib import Path
 
+from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 
 
-def restart_and_meet(node, other):
+def restart_and_meet(node: Node, other: Node) -> None:
     """Kills and starts the node. Waits until it is ready and connected to `other`."""
 
-    def meetings():
+    def meetings() -> int:
         return len(re.findall(rf"peer connected.* peer={node.number}\b", other.log.read_text()))
 
     node.kill()
@@ -20,10 +21,10 @@ def restart_and_meet(node, other):
     wait_until(lambda: meetings() > before and node.ready(), 30, f"node {node.number} to meet node {other.number}")
 
 
-def copy_data(node):
+def copy_data(node: Node) -> Path:
     """Copies the data directory while the process is paused. Returns the path of the copy."""
 
-    def is_paused():
+    def is_paused() -> bool:
         tasks = Path(f"/proc/{node.pid}/task").glob("*/stat")
         return all(task.read_text().rpartition(")")[2].split()[0] == "T" for task in tasks)
 
@@ -35,7 +36,7 @@ def copy_data(node):
         node.signal(signal.SIGCONT)
 
 
-def restore_data(node, copy, as_image):
+def restore_data(node: Node, copy: Path, as_image: bool) -> None:
     """Replaces the data of the stopped node by `copy`. With `as_image`, the state file keeps its creation time, as
     on a restored image of the disk."""
     if as_image:

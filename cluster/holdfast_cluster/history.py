@@ -3,26 +3,33 @@
 Needs confluent-kafka, so it runs in the virtual environment.
 """
 
+from __future__ import annotations
+
 import threading
 import time
 from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 from holdfast_cluster.errors import ClusterError
+
+# Offset, key and value of a stored record.
+Record = tuple[int, bytes | None, bytes | None]
 
 # librdkafka logs every broken connection. Tests break connections on purpose, so these lines are hidden.
 QUIET = {"log_level": 2}
 
 
-def payload(number, size):
+def payload(number: int, size: int) -> tuple[bytes, bytes]:
     """Key and value of record `number`; every byte of the value follows from the number."""
     key = b"%d" % number
     return key, (b"record " + key + b" ").ljust(size, b"0123456789"[number % 10 : number % 10 + 1])
 
 
-def record(writer, number, size):
+def record(writer: int, number: int, size: int) -> tuple[bytes, bytes]:
     """Key and value of record `number` of one of several writers."""
     key = b"%d:%d" % (writer, number)
     return key, (b"record " + key + b" ").ljust(size, b"0123456789"[number % 10 : number % 10 + 1])
@@ -38,17 +45,17 @@ class Verdict:
     duplicates: int = 0
     order_violations: int = 0
     foreign: int = 0
-    examples: list = field(default_factory=list)
+    examples: list[str] = field(default_factory=list)
 
     @property
-    def good(self):
+    def good(self) -> bool:
         return not (self.missing or self.duplicates or self.order_violations or self.foreign)
 
-    def note(self, words):
+    def note(self, words: str) -> None:
         if len(self.examples) < 10:
             self.examples.append(words)
 
-    def __str__(self):
+    def __str__(self) -> str:
         return (
             f"{self.acknowledged} acknowledged, {self.stored} stored, {self.missing} missing, "
             f"{self.duplicates} duplicates, {self.order_violations} order violations, {self.foreign} foreign"
@@ -62,7 +69,15 @@ class Writer(threading.Thread):
     `allowed` is the number of records it may send; raise it to let the writer go on. librdkafka does all retries.
     """
 
-    def __init__(self, bootstrap, topic, partitions, rate=None, size=100, settings=None):
+    def __init__(
+        self,
+        bootstrap: str,
+        topic: str,
+        partitions: int,
+        rate: float | None = None,
+        size: int = 100,
+        settings: Mapping[str, Any] | None = None,
+    ) -> None:
         super().__init__(daemon=True)
         self.topic, self.partitions, self.rate, self.size = topic, partitions, rate, size
         self.producer = Producer(
@@ -88,12 +103,12 @@ class Writer(threading.Thread):
         self._watch_open = set()
         self._writable_at = None
 
-    def _on_error(self, error):
+    def _on_error(self, error: KafkaError) -> None:
         # librdkafka also reports broken connections here. It reconnects by itself, so only fatal errors count.
         if error.fatal() and self.fatal is None:
             self.fatal = str(error)
 
-    def _on_delivery(self, number, error, message):
+    def _on_delivery(self, number: int, error: KafkaError | None, message: Message) -> None:
         if error is not None:
             self.refused[number] = str(error)
             return
@@ -104,7 +119,7 @@ class Writer(threading.Thread):
             if not self._watch_open and self._writable_at is None:
                 self._writable_at = now
 
-    def run(self):
+    def run(self) -> None:
         began, number = time.monotonic(), 0
         while not (self.finishing and number >= self.allowed):
             due = self.allowed if self.rate is None else min(self.allowed, int((time.monotonic() - began) * self.rate))
@@ -128,10 +143,10 @@ class Writer(threading.Thread):
             if number % 64 == 0:
                 self.producer.poll(0)
 
-    def _callback(self, number):
+    def _callback(self, number: int) -> Callable[[KafkaError | None, Message], None]:
         return lambda error, message: self._on_delivery(number, error, message)
 
-    def watch(self):
+    def watch(self) -> float:
         """Sets `writable_at` once every partition has acknowledged a record that was sent after this call."""
         self._writable_at = None
         self._watch_open = set(range(self.partitions))
@@ -139,10 +154,10 @@ class Writer(threading.Thread):
         return self._watch_since
 
     @property
-    def writable_at(self):
+    def writable_at(self) -> float | None:
         return self._writable_at
 
-    def finish(self, seconds):
+    def finish(self, seconds: float) -> None:
         """Sends all allowed records and waits until each is acknowledged or has failed."""
         deadline = time.monotonic() + seconds
         self.finishing = True
@@ -155,7 +170,9 @@ class Writer(threading.Thread):
             )
 
 
-def read_all(bootstrap, topic, partitions, seconds=60, starts=None):
+def read_all(
+    bootstrap: str, topic: str, partitions: int, seconds: float = 60, starts: Sequence[int] | None = None
+) -> dict[int, list[Record]]:
     """Reads a topic up to its present end. Returns {partition: [(offset, key, value)]}.
 
     starts: first offset to read in each partition; by default a partition is read from its beginning.
@@ -167,7 +184,9 @@ def read_all(bootstrap, topic, partitions, seconds=60, starts=None):
     return found
 
 
-def read_each(bootstrap, topic, partitions, seconds=60, starts=None):
+def read_each(
+    bootstrap: str, topic: str, partitions: int, seconds: float = 60, starts: Sequence[int] | None = None
+) -> Iterator[tuple[int, int, bytes | None, bytes | None]]:
     """Yields (partition, offset, key, value) of each record that `read_all` returns, without keeping them all."""
     consumer = Consumer(
         {
@@ -196,16 +215,17 @@ def read_each(bootstrap, topic, partitions, seconds=60, starts=None):
             for message in messages:
                 if message.error():
                     raise ClusterError(f"reading {topic}: {message.error()}")
-                partition = message.partition()
-                next_offsets[partition] = message.offset() + 1
+                partition, offset = message.partition(), message.offset()
+                assert partition is not None and offset is not None
+                next_offsets[partition] = offset + 1
                 if next_offsets[partition] >= ends[partition]:
                     open_partitions.discard(partition)
-                yield partition, message.offset(), message.key(), message.value()
+                yield partition, offset, message.key(), message.value()
     finally:
         consumer.close()
 
 
-def _end(consumer, topic, partition, deadline):
+def _end(consumer: Consumer, topic: str, partition: int, deadline: float) -> int:
     while True:
         try:
             return consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=5)[1]
@@ -222,7 +242,9 @@ def _end(consumer, topic, partition, deadline):
                 raise ClusterError(f"the end of {topic}/{partition} cannot be found: {error}") from error
 
 
-def judge(acknowledged, sent, size, found):
+def judge(
+    acknowledged: Mapping[int, tuple[int, int]], sent: int, size: int, found: Mapping[int, Sequence[Record]]
+) -> Verdict:
     """Compares the records that `read_all` found with those that a `Writer` had acknowledged.
 
     acknowledged: {number: (partition, offset)}; sent: how many records the producer was given; size: of each value.
@@ -235,7 +257,9 @@ def judge(acknowledged, sent, size, found):
             number = int(key) if key is not None and key.isdigit() else -1
             if not 0 <= number < sent or payload(number, size) != (key, value):
                 verdict.foreign += 1
-                verdict.note(f"{partition}/{offset} holds a record that was never sent: {key!r} {value[:40]!r}")
+                verdict.note(
+                    f"{partition}/{offset} holds a record that was never sent: {key!r} {value and value[:40]!r}"
+                )
                 continue
             if number in seen:
                 verdict.duplicates += 1
@@ -274,11 +298,11 @@ class SiteHistory:
     idempotent: bool
     first: int
     until: int
-    places: list
-    refused: dict
-    bases: list
-    seen: list
-    anomalies: list
+    places: Sequence[int]
+    refused: dict[int, str]
+    bases: Sequence[int]
+    seen: Sequence[Sequence[int]]
+    anomalies: list[str]
     fatal: str | None = None
     sent: list = field(default_factory=list)
     answered: list = field(default_factory=list)
@@ -335,9 +359,9 @@ class RoundVerdict:
     skipped: int = 0
     rewound: int = 0
     totals: Counter = field(default_factory=Counter)
-    lost_records: set = field(default_factory=set, repr=False)
-    examples: list = field(default_factory=list)
-    log: dict = field(default_factory=dict, repr=False)
+    lost_records: set[tuple[int, int]] = field(default_factory=set, repr=False)
+    examples: list[str] = field(default_factory=list)
+    log: dict[int, list[int]] = field(default_factory=dict, repr=False)
 
     KINDS = (
         "lost",
@@ -365,20 +389,22 @@ class RoundVerdict:
     )
 
     @property
-    def good(self):
+    def good(self) -> bool:
         return not any(getattr(self, kind) for kind in self.KINDS)
 
-    def note(self, kind, words):
+    def note(self, kind: str, words: str) -> None:
         setattr(self, kind, getattr(self, kind) + 1)
         if getattr(self, kind) <= 5:
             self.examples.append(f"{kind}: {words}")
 
-    def __str__(self):
+    def __str__(self) -> str:
         counts = ", ".join(f"{getattr(self, kind)} {kind}" for kind in self.KINDS if getattr(self, kind))
         return f"{self.acknowledged} acknowledged, {self.stored} stored, " + (counts or "nothing wrong")
 
 
-def judge_round(sites, starts, found, size):
+def judge_round(
+    sites: Sequence[SiteHistory], starts: Sequence[int], found: Mapping[int, Sequence[Record]], size: int
+) -> RoundVerdict:
     """Judges one round. Before it, the cluster has healed, the writers have paused and the readers have caught up.
 
     sites: the `SiteHistory` of each client site; starts: per partition, the offset at which the round began; found:
@@ -400,7 +426,9 @@ def judge_round(sites, starts, found, size):
     return verdict
 
 
-def judge_again(archive, records, size):
+def judge_again(
+    archive: Sequence[Sequence[int]], records: Iterable[tuple[int, int, bytes | None, bytes | None]], size: int
+) -> RoundVerdict:
     """Judges a topic that is read again from its beginning, long after its rounds.
 
     archive: per partition, the `log` of all rounds together; records: the result of `read_each`.
@@ -422,7 +450,15 @@ def judge_again(archive, records, size):
     return verdict
 
 
-def _judge_stored(verdict, by_writer, partition, start, records, size, seen):
+def _judge_stored(
+    verdict: RoundVerdict,
+    by_writer: Mapping[int, SiteHistory],
+    partition: int,
+    start: int,
+    records: Sequence[Record],
+    size: int,
+    seen: set[int],
+) -> list[int]:
     """Judges the records stored in one partition. Returns them as writer << 40 | number, in their order.
 
     seen: records of idempotent writers that were found before, in any partition. Those found here are added.
@@ -437,7 +473,7 @@ def _judge_stored(verdict, by_writer, partition, start, records, size, seen):
         number = int(text) if site else -1
         log.append(site.writer << 40 | number if site else -1)
         if site is None or number >= site.until or record(site.writer, number, size) != (key, value):
-            verdict.note("phantom", f"{place} holds a record that was never sent: {key!r} {value[:40]!r}")
+            verdict.note("phantom", f"{place} holds a record that was never sent: {key!r} {value and value[:40]!r}")
             continue
         if not site.idempotent:
             continue
@@ -450,12 +486,14 @@ def _judge_stored(verdict, by_writer, partition, start, records, size, seen):
     return log
 
 
-def name(packed):
+def name(packed: int) -> str:
     """Readable name of a record that is packed as writer << 40 | number."""
     return "an unknown record" if packed < 0 else f"{packed >> 40}:{packed & (1 << 40) - 1}"
 
 
-def _judge_acknowledged(verdict, site, starts, log):
+def _judge_acknowledged(
+    verdict: RoundVerdict, site: SiteHistory, starts: Sequence[int], log: Mapping[int, list[int]]
+) -> None:
     for number, packed in enumerate(site.places, site.first):
         if packed == NOT_YET:
             continue
@@ -476,7 +514,9 @@ def _judge_acknowledged(verdict, site, starts, log):
             verdict.lost_records.add((site.writer, number))
 
 
-def _judge_reading(verdict, site, starts, log):
+def _judge_reading(
+    verdict: RoundVerdict, site: SiteHistory, starts: Sequence[int], log: Mapping[int, list[int]]
+) -> None:
     for words in site.anomalies:
         verdict.note("anomalies", f"{site.site}: {words}")
     for partition, seen in enumerate(site.seen):

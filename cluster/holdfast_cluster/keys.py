@@ -1,12 +1,19 @@
 """The key of a local cluster: .cluster/NAME/cluster.key. `holdfast format` copies it into each data directory."""
 
+from __future__ import annotations
+
 import hashlib
 import hmac
 import os
 from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from holdfast_cluster.nodes import Cluster, Node
 
 
-def key_file(cluster):
+def key_file(cluster: Cluster) -> Path:
     """Path of the cluster's key. If the file is missing, it gets the key of a formatted node, or else a new one."""
     path = cluster.directory.absolute() / "cluster.key"
     if not path.exists():
@@ -16,7 +23,7 @@ def key_file(cluster):
     return path
 
 
-def admin_token(cluster):
+def admin_token(cluster: Cluster) -> str:
     """Token for the header "Authorization: Bearer", as `holdfast token` prints it."""
     key = key_file(cluster).read_bytes()
     if len(key) != 32:  # The file holds the key as text.
@@ -24,7 +31,7 @@ def admin_token(cluster):
     return "admin-" + hmac.digest(key, b"holdfast admin token\0admin", "sha256").hex()
 
 
-def keyed_environment(cluster):
+def keyed_environment(cluster: Cluster) -> dict[str, str]:
     """Environment for commands that need the key. Builds without keys ignore the variable, but would refuse a flag."""
     return {
         **(cluster.environment() or os.environ),
@@ -33,7 +40,7 @@ def keyed_environment(cluster):
     }
 
 
-def link_key(node):
+def link_key(node: Node) -> None:
     """Links .cluster/.keys/HOST:PORT to the key. There `holdfast` finds the key for a local admin address."""
     folder = node.cluster.directory.parent / ".keys"
     folder.mkdir(exist_ok=True)

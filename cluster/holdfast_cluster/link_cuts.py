@@ -4,23 +4,32 @@ The cluster's file `cuts` has one line "SENDER RECEIVER" for each direction that
 `allow_cuts` reads it at its start and at SIGHUP, and then drops all frames of those senders.
 """
 
+from __future__ import annotations
+
 import signal
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.paths import name_flag
 from holdfast_cluster.waiting import wait_until
 
+# Directions that are cut, each as (sender, receiver).
+Cuts = set[tuple[int, int]]
 
-def cut_file(cluster):
+
+def cut_file(cluster: Cluster) -> Path:
     return cluster.directory / "cuts"
 
 
-def allow_cuts(cluster):
+def allow_cuts(cluster: Cluster) -> None:
     """Gives the nodes that `cluster` starts from now on the setting that lets their links be cut."""
     cluster.serve_options += ["--unsafe-cut-file", str(cut_file(cluster))]
 
 
-def present_cuts(cluster):
+def present_cuts(cluster: Cluster) -> Cuts:
     """The directions that are cut, as a set of (sender, receiver)."""
     try:
         lines = cut_file(cluster).read_text().splitlines()
@@ -33,13 +42,13 @@ def present_cuts(cluster):
         ) from error
 
 
-def directions(node, others, is_one_way=False):
+def directions(node: Node, others: Iterable[Node], is_one_way: bool = False) -> Cuts:
     """The directions from `node` to each of `others`, and unless `is_one_way` also back."""
     outward = {(node.number, other.number) for other in others if other is not node}
     return outward if is_one_way else outward | {(receiver, sender) for sender, receiver in outward}
 
 
-def set_cuts(cluster, cuts):
+def set_cuts(cluster: Cluster, cuts: Cuts) -> None:
     """Cuts exactly these directions. Waits until every node that answers has done so."""
     # A node that is still starting may not handle SIGHUP yet. Its answer shows that it does.
     statuses = {node: wait_for_status(node) for node in cluster.running()}
@@ -49,7 +58,7 @@ def set_cuts(cluster, cuts):
     for node in statuses:
         node.signal(signal.SIGHUP)
 
-    def has_followed(node):
+    def has_followed(node: Node) -> bool:
         status = node.status() or {}
         return "links" in status and all(
             link["cut"] == ((link["node"], node.number) in cuts) for link in status["links"]
@@ -66,7 +75,7 @@ def set_cuts(cluster, cuts):
             ) from None
 
 
-def wait_for_status(node):
+def wait_for_status(node: Node) -> dict[str, Any] | None:
     """The node's status, or None if it gives none within two seconds. A stopped process follows when it continues."""
     try:
         return wait_until(node.status, 2, "its status")
@@ -74,7 +83,7 @@ def wait_for_status(node):
         return None
 
 
-def describe(cuts):
+def describe(cuts: Cuts) -> list[str]:
     """One sentence for each link that is cut."""
     return [
         f"nothing passes between nodes {sender} and {receiver}"

@@ -11,6 +11,8 @@ Uses only the standard library, so that it runs before .venv/ exists. A cluster 
                           with the same PID must not get the node's signals.
 """
 
+from __future__ import annotations
+
 import http.client
 import json
 import os
@@ -18,14 +20,16 @@ import shutil
 import signal
 import subprocess
 import uuid
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.keys import admin_token, keyed_environment, link_key
 from holdfast_cluster.paths import default_root, name_flag
-from holdfast_cluster.ports import KINDS, free_ports, port_is_free
+from holdfast_cluster.ports import KINDS, Ports, free_ports, port_is_free
 from holdfast_cluster.processes import start_time
 from holdfast_cluster.shape import Shape
 from holdfast_cluster.waiting import wait_until
@@ -34,7 +38,7 @@ from holdfast_cluster.waiting import wait_until
 class Node:
     """One node of a cluster. Its process may have been started by this program or by an earlier one."""
 
-    def __init__(self, cluster, number):
+    def __init__(self, cluster: Cluster, number: int) -> None:
         self.cluster = cluster
         self.number = number
         self.directory = cluster.directory / f"node-{number}"
@@ -51,37 +55,37 @@ class Node:
         self.admin_port = ports.of("admin", number)
         self.child = None
 
-    def __repr__(self):
+    def __repr__(self) -> str:
         return f"node {self.number}"
 
     @property
-    def host(self):
+    def host(self) -> str:
         """Address that the node listens on."""
         return "127.0.0.1"
 
     @property
-    def bootstrap(self):
+    def bootstrap(self) -> str:
         return f"{self.host}:{self.kafka_port}"
 
     @property
-    def amqp(self):
+    def amqp(self) -> str:
         return f"{self.host}:{self.amqp_port}"
 
     @property
-    def rocketmq(self):
+    def rocketmq(self) -> str:
         return f"{self.host}:{self.rocketmq_port}"
 
     @property
-    def rocketmq_broker(self):
+    def rocketmq_broker(self) -> str:
         """Address that RocketMQ's routes name. Without shards, `rocketmq` serves the same requests."""
         return f"{self.host}:{self.broker_port}"
 
     @property
-    def admin(self):
+    def admin(self) -> str:
         return f"{self.host}:{self.admin_port}"
 
     @property
-    def pid(self):
+    def pid(self) -> int | None:
         """Process id, or None if the node does not run."""
         if self.child is not None:
             if self.child.poll() is not None:
@@ -93,7 +97,7 @@ class Node:
             return None
         return int(pid) if start_time(pid) == started else None
 
-    def serve_command(self):
+    def serve_command(self) -> list[str]:
         shape = self.cluster.shape
         return [
             str(self.cluster.binary),
@@ -117,21 +121,21 @@ class Node:
             *self.cluster.serve_options,
         ]
 
-    def storage_options(self):
+    def storage_options(self) -> list[str]:
         """The tests set CLUSTER_VOLATILE_DATA, because their folder may be on any file system."""
         return ["--allow-volatile-data=true"] if os.environ.get("CLUSTER_VOLATILE_DATA") else []
 
-    def amqp_options(self):
+    def amqp_options(self) -> list[str]:
         return ["--amqp-listen", self.amqp]
 
-    def management_options(self):
+    def management_options(self) -> list[str]:
         """Without logins, the management API listens only on loopback."""
         return ["--management-listen", f"127.0.0.1:{self.management_port}"]
 
-    def rocketmq_options(self):
+    def rocketmq_options(self) -> list[str]:
         return ["--rocketmq-listen", self.rocketmq]
 
-    def format(self):
+    def format(self) -> None:
         """Formats the node if that was never done. A node whose data has gone since is not formatted again, because it
         would come back without the records that it has acknowledged."""
         shape = self.cluster.shape
@@ -169,7 +173,7 @@ class Node:
         shape.formatted.append(self.number)
         self.cluster.save()
 
-    def start(self):
+    def start(self) -> None:
         """Starts the process unless it runs already. Does not wait until the node is ready."""
         if self.pid is not None:
             return
@@ -191,10 +195,10 @@ class Node:
             )
         self.pid_file.write_text(f"{self.child.pid} {start_time(self.child.pid)}\n")
 
-    def named_ports(self):
+    def named_ports(self) -> list[tuple[str, int]]:
         return [(name, self.cluster.shape.ports.of(kind, self.number)) for kind, name in KINDS.items()]
 
-    def check_ports(self):
+    def check_ports(self) -> None:
         """Raises ClusterError if one of the node's ports is in use."""
         for kind, port in self.named_ports():
             if not port_is_free(port):
@@ -203,13 +207,13 @@ class Node:
                     f"--port-offset, or see which process uses it: ss -ltnp 'sport = :{port}'"
                 )
 
-    def signal(self, number):
+    def signal(self, number: int) -> None:
         pid = self.pid
         if pid is not None:
             with suppress(ProcessLookupError):  # The process has just ended.
                 os.kill(pid, number)
 
-    def kill(self):
+    def kill(self) -> bool:
         """Sends SIGKILL and waits until the process is gone. Returns False if the node did not run."""
         if self.pid is None:
             return False
@@ -217,16 +221,16 @@ class Node:
         self.wait_gone(10)
         return True
 
-    def wait_gone(self, seconds):
+    def wait_gone(self, seconds: float) -> None:
         wait_until(lambda: self.pid is None, seconds, f"node {self.number} to end")
 
-    def stop(self, seconds=20):
+    def stop(self, seconds: float = 20) -> int | None:
         """Ends the node with SIGTERM and returns its exit code, if known. Raises ClusterError if it must be killed.
 
         The node does not wait for its RocketMQ clients to move, because it gets a second signal.
         """
 
-        def has_ended():
+        def has_ended() -> bool:
             # The kernel merges two signals that the node has not read yet, so sending exactly two is not enough.
             self.signal(signal.SIGTERM)
             return self.pid is None
@@ -242,7 +246,7 @@ class Node:
                 ) from None
         return None if self.child is None else self.child.returncode
 
-    def get(self, path, seconds=2.0, **headers):
+    def get(self, path: str, seconds: float = 2.0, **headers: str) -> tuple[int, bytes] | None:
         """Requests `path` from the admin port, with the admin token unless `headers` has another Authorization.
 
         Returns (HTTP status, body), or None if there is no answer.
@@ -257,19 +261,19 @@ class Node:
         finally:
             connection.close()
 
-    def ready(self):
+    def ready(self) -> bool:
         answer = self.get("/health/ready")
         return answer is not None and answer[0] == 200
 
-    def status(self):
+    def status(self) -> dict[str, Any] | None:
         """The JSON document at /status, or None if the node does not serve it."""
         return self._document("/status")
 
-    def digest(self):
+    def digest(self) -> dict[str, Any]:
         """Hashes of the applied log and of the state (/api/v1/digest). Raises ClusterError if the node gives none."""
         return wait_until(lambda: self._document("/api/v1/digest"), 30, f"the digest of node {self.number}")
 
-    def _document(self, path):
+    def _document(self, path: str) -> dict[str, Any] | None:
         answer = self.get(path)
         if answer is None or answer[0] != 200:
             return None
@@ -278,7 +282,7 @@ class Node:
         except ValueError as error:
             raise ClusterError(f"{path} of node {self.number} is not JSON ({error}): {answer[1][:200]!r}") from error
 
-    def resident_kilobytes(self, key="VmRSS"):
+    def resident_kilobytes(self, key: str = "VmRSS") -> int | None:
         """Memory of the process in KiB: the field `key` of /proc/PID/status. None if the node does not run."""
         pid = self.pid
         if pid is None:
@@ -288,7 +292,7 @@ class Node:
                 return int(line.split()[1])
         return None
 
-    def written_bytes(self):
+    def written_bytes(self) -> int | None:
         """Bytes that the process has written to disk (write_bytes in proc(5)). None if the node does not run."""
         pid = self.pid
         if pid is None:
@@ -296,7 +300,7 @@ class Node:
         counts = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
         return int(counts["write_bytes"])
 
-    def log_tail(self, lines=15):
+    def log_tail(self, lines: int = 15) -> str:
         try:
             text = self.log.read_text(errors="replace")
         except FileNotFoundError:
@@ -312,7 +316,16 @@ class Cluster:
     HOLDFAST_… of the environment do not reach them.
     """
 
-    def __init__(self, directory, shape, binary, ephemeral=False, serve_options=(), format_options=(), node_type=Node):
+    def __init__(
+        self,
+        directory: Path,
+        shape: Shape,
+        binary: Path | str | None,
+        ephemeral: bool = False,
+        serve_options: Sequence[str] = (),
+        format_options: Sequence[str] = (),
+        node_type: type[Node] = Node,
+    ) -> None:
         self.directory = Path(directory)
         self.shape = shape
         self.binary = binary
@@ -323,30 +336,30 @@ class Cluster:
         self.nodes = [node_type(self, n) for n in shape.members()]
 
     @staticmethod
-    def find(directory, binary=None):
+    def find(directory: Path, binary: Path | str | None = None) -> Cluster | None:
         """The cluster in `directory`, or None if there is none."""
         shape = Shape.read(Path(directory) / "cluster.json")
         return None if shape is None else Cluster(directory, shape, binary)
 
     @staticmethod
-    def create(directory, nodes, ports, binary, **options):
+    def create(directory: Path, nodes: int, ports: Ports, binary: Path | str, **options: Any) -> Cluster:
         ports.check(nodes)
         cluster = Cluster(directory, Shape(nodes, str(uuid.uuid4()), ports), binary, **options)
         cluster.save()
         return cluster
 
-    def save(self):
+    def save(self) -> None:
         self.directory.mkdir(parents=True, exist_ok=True)
         fresh = self.directory / "cluster.json.new"
         fresh.write_text(json.dumps(asdict(self.shape), indent=2) + "\n")
         fresh.rename(self.directory / "cluster.json")
 
-    def environment(self):
+    def environment(self) -> dict[str, str] | None:
         if not self.ephemeral:
             return None
         return {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
 
-    def node(self, number):
+    def node(self, number: int) -> Node:
         for node in self.nodes:
             if node.number == number:
                 return node
@@ -354,23 +367,23 @@ class Cluster:
         raise ClusterError(f"there is no node {number}: the nodes of this cluster are {names}")
 
     @property
-    def bootstrap(self):
+    def bootstrap(self) -> str:
         return ",".join(node.bootstrap for node in self.nodes)
 
     @property
-    def admin(self):
+    def admin(self) -> str:
         return ",".join(node.admin for node in self.nodes)
 
-    def running(self):
+    def running(self) -> list[Node]:
         return [node for node in self.nodes if node.pid is not None]
 
-    def format_and_start(self):
+    def format_and_start(self) -> None:
         for node in self.nodes:
             node.format()
         for node in self.nodes:
             node.start()
 
-    def leader(self):
+    def leader(self) -> Node | None:
         """The running node that leads in the highest term, or None."""
         claims = []
         for node in self.running():
@@ -379,7 +392,7 @@ class Cluster:
                 claims.append((status.get("term", 0), node.number))
         return self.node(max(claims)[1]) if claims else None
 
-    def fail_if_ended(self, nodes):
+    def fail_if_ended(self, nodes: Iterable[Node]) -> None:
         for node in nodes:
             if node.pid is None:
                 advice = ""
@@ -390,13 +403,13 @@ class Cluster:
                     )
                 raise ClusterError(f"node {node.number} ended; its log ({node.log}) ends:\n{node.log_tail()}{advice}")
 
-    def wait_ready(self, seconds=30, nodes=None):
+    def wait_ready(self, seconds: float = 30, nodes: Sequence[Node] | None = None) -> Node:
         """Waits until `nodes` (by default all) are ready and the cluster has a leader. Returns the leader."""
         nodes = self.nodes if nodes is None else nodes
 
-        def leader_when_ready():
+        def leader_when_ready() -> Node | None:
             self.fail_if_ended(nodes)
-            return all(node.ready() for node in nodes) and self.leader()
+            return self.leader() if all(node.ready() for node in nodes) else None
 
         names = ", ".join(str(node.number) for node in nodes)
         try:
@@ -407,7 +420,7 @@ class Cluster:
 
     # Changes of membership
 
-    def change(self, *words, seconds=120, via=None):
+    def change(self, *words: object, seconds: float = 120, via: Sequence[Node] | None = None) -> str:
         """Runs `holdfast cluster WORDS` against `via`, by default all running nodes. Returns its standard error."""
         asked = self.running() if via is None else via
         if not asked:
@@ -425,7 +438,7 @@ class Cluster:
             raise ClusterError(f"cluster {' '.join(map(str, words))}: {done.stderr.strip()}")
         return done.stderr
 
-    def grow(self, seconds=120):
+    def grow(self, seconds: float = 120) -> Node:
         """Starts an additional node and waits until it has caught up and votes. Returns it."""
         number = max(self.shape.ever()) + 1
         node = self.node_type(self, number)
@@ -442,7 +455,7 @@ class Cluster:
             ) from None
         return node
 
-    def add(self, node, seconds=120, as_learner=False):
+    def add(self, node: Node, seconds: float = 120, as_learner: bool = False) -> None:
         """Starts a node that was formatted with --join, and waits until it votes, unless it stays a learner."""
         node.start()
         others = [other for other in self.running() if other is not node]
@@ -459,7 +472,7 @@ class Cluster:
             via=others,
         )
 
-    def shrink(self, node):
+    def shrink(self, node: Node) -> None:
         """Removes a node and waits until its process has ended. Its data stays, but no node can use it again."""
         self.change("remove", "--node", node.number, via=[other for other in self.running() if other is not node])
         node.wait_gone(20)
@@ -467,7 +480,7 @@ class Cluster:
         self.shape.removed.append(node.number)
         self.save()
 
-    def reseed(self, node, seconds=120, as_learner=False):
+    def reseed(self, node: Node, seconds: float = 120, as_learner: bool = False) -> None:
         """DELETES the data of a node and copies it again from the other nodes. The node keeps its number.
 
         The node runs until the others have removed it. They refuse that if they are no majority without it, and then
@@ -488,7 +501,7 @@ class Cluster:
         node.format()
         self.add(node, seconds, as_learner)
 
-    def kill_all(self):
+    def kill_all(self) -> None:
         """Sends SIGKILL to all nodes at once, then waits until they have ended."""
         running = self.running()
         for node in running:
@@ -496,7 +509,7 @@ class Cluster:
         for node in running:
             node.wait_gone(10)
 
-    def stop_all(self, seconds=20):
+    def stop_all(self, seconds: float = 20) -> dict[int, int | None]:
         """Sends SIGTERM to all nodes and waits. Returns the exit codes by node number, as `Node.stop` does."""
         running = self.running()
         for node in running:
@@ -511,13 +524,21 @@ class Cluster:
             raise ClusterError("\n".join(problems))
         return codes
 
-    def delete(self):
+    def delete(self) -> None:
         """Ends the nodes and deletes everything the cluster has stored."""
         self.kill_all()
         shutil.rmtree(self.directory, ignore_errors=False)
 
 
-def ephemeral_cluster(name, offset, binary, nodes=3, prepare=None, ports=None, **options):
+def ephemeral_cluster(
+    name: str,
+    offset: int,
+    binary: Path | str,
+    nodes: int = 3,
+    prepare: Callable[[Cluster], object] | None = None,
+    ports: Ports | None = None,
+    **options: Any,
+) -> Cluster:
     """Starts a new cluster for one run in .cluster/NAME.run, on `ports` or free ones, and waits until it is ready.
 
     `prepare` is called with the cluster before its nodes are formatted. `options` are those of `Cluster`.

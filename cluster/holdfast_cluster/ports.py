@@ -31,7 +31,7 @@ FIRST_PORT, BLOCK = 10000, 145
 FIRST_SHARD_PORT = 61000
 
 
-def port_is_free(port):
+def port_is_free(port: int) -> bool:
     with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
@@ -57,29 +57,30 @@ class Ports:
     # This follows from the other ports and the shard's number, so it never makes two clusters differ.
     broker_offset: int = field(default=BROKER_OFFSET, compare=False, repr=False)
 
-    def __post_init__(self):
+    def __post_init__(self) -> None:
         for kind, usual in (("amqp", 5672), ("rocketmq", 9876), ("management", 15672)):
             if getattr(self, kind) is None:
                 object.__setattr__(self, kind, self.kafka - Ports.kafka + usual)
 
     @property
-    def broker(self):
+    def broker(self) -> int:
+        assert self.rocketmq is not None
         return self.rocketmq + self.broker_offset
 
-    def in_shard(self, number, lowest=0):
+    def in_shard(self, number: int, lowest: int = 0) -> Ports:
         """These ports, with the brokers moved up to the next range of shard `number`, and at least to `lowest`."""
         name_server = self.of("rocketmq", 1)
         lowest = max(lowest, name_server + BROKER_OFFSET)
         broker = lowest + (Ports().broker + number * SHARD_PORTS - lowest) % SHARD_PERIOD
         return replace(self, broker_offset=broker - name_server)
 
-    def of(self, kind, node):
+    def of(self, kind: str, node: int) -> int:
         return getattr(self, kind) + self.offset + node - 1
 
-    def all(self, nodes):
+    def all(self, nodes: int) -> list[tuple[str, int, int]]:
         return [(kind, n, self.of(kind, n)) for n in range(1, nodes + 1) for kind in KINDS]
 
-    def check(self, nodes):
+    def check(self, nodes: int) -> None:
         seen = {}
         for kind, node, port in self.all(nodes):
             if not 1 <= port <= 65535:
@@ -89,18 +90,18 @@ class Ports:
             seen[port] = f"the {kind} port of node {node}"
 
 
-def block(offset):
+def block(offset: int) -> list[int]:
     """All ports that a temporary cluster with this offset may use."""
     parts = (range(100), range(120, 140), range(80 + BROKER_OFFSET, 100 + BROKER_OFFSET))
     return [FIRST_PORT + offset + port for part in parts for port in part]
 
 
-def has_default_port(offset):
+def has_default_port(offset: int) -> bool:
     """Whether the block has a port that any node with default settings takes."""
     return not {Ports().management, Ports().broker}.isdisjoint(block(offset))
 
 
-def free_ports(offset):
+def free_ports(offset: int) -> Ports:
     """Ports of a temporary cluster with up to 10 nodes: the first free block from FIRST_PORT + `offset` on."""
     for candidate in range(offset, min(offset + 100 * BLOCK, 65536 - max(block(0))), BLOCK):
         if not has_default_port(candidate) and all(map(port_is_free, block(candidate))):
@@ -116,7 +117,7 @@ def free_ports(offset):
     raise ClusterError(f"no free ports found from offset {offset} on; choose another --port-offset")
 
 
-def with_free_brokers(ports, number, lowest):
+def with_free_brokers(ports: Ports, number: int, lowest: int) -> Ports:
     """`ports` with the first free broker ports of shard `number` from `lowest` on."""
     for start in range(lowest, 65536 - SHARD_PERIOD - SHARD_PORTS, SHARD_PERIOD):
         moved = ports.in_shard(number, start)

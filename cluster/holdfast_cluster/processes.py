@@ -1,13 +1,17 @@
 """Lifetimes of processes: sessions that end with all their children, and a command's signals and lock."""
 
+from __future__ import annotations
+
 import fcntl
 import os
 import signal
 import subprocess
 import sys
 import time
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
 
@@ -18,7 +22,7 @@ _is_ending = False
 
 
 @contextmanager
-def session(command, niceness=0, **options):
+def session(command: Sequence[str | Path], niceness: int = 0, **options: Any) -> Generator[subprocess.Popen[Any]]:
     """Starts `command` with the options of `Popen`, and ends its session with the block. `niceness` is as for nice."""
     if niceness:
         command = ["nice", "-n", str(niceness), *command]
@@ -37,14 +41,14 @@ def session(command, niceness=0, **options):
             _running.discard(process)
 
 
-def _lower_autogroup(process, niceness):
+def _lower_autogroup(process: subprocess.Popen[Any], niceness: int) -> None:
     """Linux can share the processors by session (sched(7), "autogroup"). Then nice counts only within the session."""
     # Other systems have no such file, and a container may forbid the change.
     with suppress(OSError), open(f"/proc/{process.pid}/autogroup", "w") as file:
         file.write(str(niceness))
 
 
-def end_all_sessions():
+def end_all_sessions() -> None:
     """Ends the sessions of all threads, and those that they start later. Only the main thread gets Ctrl-C."""
     global _is_ending
     _is_ending = True
@@ -59,7 +63,7 @@ def end_all_sessions():
             signal.signal(number, handler)
 
 
-def _end(processes):
+def _end(processes: Sequence[subprocess.Popen[Any]]) -> None:
     for process in processes:
         if process.poll() is None:
             with suppress(ProcessLookupError):
@@ -76,7 +80,7 @@ def _end(processes):
                 os.kill(int(entry), signal.SIGKILL)
 
 
-def start_time(pid):
+def start_time(pid: int | str) -> str | None:
     """Start time of a process as /proc/PID/stat has it (field 22); None once its last thread has exited."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
@@ -87,7 +91,7 @@ def start_time(pid):
 
 
 @contextmanager
-def running_as(name, *errors):
+def running_as(name: str, *errors: type[Exception]) -> Generator[None]:
     """Runs the body of the command `name`. ClusterError and `errors` end it with one line instead of a traceback.
 
     SIGTERM and SIGHUP interrupt it as Ctrl-C does, so that it stops the nodes it has started.
@@ -104,7 +108,7 @@ def running_as(name, *errors):
 
 
 @contextmanager
-def lock(directory):
+def lock(directory: Path) -> Generator[None]:
     """Lets one command at a time work on the cluster in `directory`."""
     directory.parent.mkdir(parents=True, exist_ok=True)
     with open(directory.parent / f".{directory.name}.lock", "w") as handle:

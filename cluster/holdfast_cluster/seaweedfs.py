@@ -1,8 +1,11 @@
 """SeaweedFS as an S3 server on this machine, for tests and benchmarks."""
 
+from __future__ import annotations
+
 import json
 import socket
 from contextlib import ExitStack
+from pathlib import Path
 
 from holdfast_cluster.paths import REPOSITORY
 
@@ -10,12 +13,12 @@ KEY_ID, SECRET = "AKIAHOLDFASTTESTS", "secret/of+the/tests"
 WEED = REPOSITORY / ".build" / "seaweedfs" / "bin" / "weed"
 
 
-def unused_ports(count):
+def unused_ports(count: int) -> list[int]:
     with ExitStack() as stack:
         return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
 
 
-def server_command(folder, anonymous=False):
+def server_command(folder: Path, anonymous: bool = False) -> tuple[list[str | Path], int]:
     """Returns the command, which must run in `folder`, and its S3 port. `anonymous` allows unsigned requests, too."""
     users = [{"name": "tests", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}], "actions": ["Admin"]}]
     if anonymous:

@@ -1,7 +1,11 @@
 """The file cluster.json of a local cluster."""
 
+from __future__ import annotations
+
 import json
+from collections.abc import Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.paths import name_flag
@@ -16,25 +20,25 @@ class Shape:
     nodes: int
     cluster_id: str
     ports: Ports
-    formatted: list = field(default_factory=list)
+    formatted: list[int] = field(default_factory=list)
     # Nodes that joined the running cluster. A founder that was removed and has joined again is among them.
-    added: list = field(default_factory=list)
-    removed: list = field(default_factory=list)
+    added: list[int] = field(default_factory=list)
+    removed: list[int] = field(default_factory=list)
 
-    def founders(self):
+    def founders(self) -> list[int]:
         return list(range(1, self.nodes + 1))
 
-    def ever(self):
+    def ever(self) -> list[int]:
         return sorted({*self.founders(), *self.added})
 
-    def members(self):
+    def members(self) -> list[int]:
         return [n for n in self.ever() if n not in self.removed]
 
-    def address_list(self, kind, numbers=None):
+    def address_list(self, kind: str, numbers: Sequence[int] | None = None) -> str:
         return ",".join(f"{n}=127.0.0.1:{self.ports.of(kind, n)}" for n in numbers or self.ever())
 
     @staticmethod
-    def read(path):
+    def read(path: Path) -> Shape | None:
         try:
             raw = json.loads(path.read_text())
             return Shape(

@@ -6,8 +6,13 @@ array's elements, or a tuple with the layouts of a structure's fields.
 
 import struct
 from collections import namedtuple
+from typing import Any
 
-from holdfast_cluster.wire import METADATA, Connection, WireError
+from holdfast_cluster.wire import METADATA, Connection, Reader, WireError
+
+Layout = str | list | tuple
+Api = tuple[int, int, Layout, Layout]
+Acknowledgement = tuple[int, int, list[int]]
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 ACKNOWLEDGEMENTS = [("u", [("i", [("q", "q", ["b"])])])]
@@ -38,16 +43,16 @@ class Refused(WireError):
     """A whole request was refused. The arguments are error code and message."""
 
 
-def unsigned(number):
+def unsigned(number: int) -> bytes:
     return bytes([number]) if number < 0x80 else bytes([number & 0x7F | 0x80]) + unsigned(number >> 7)
 
 
-def read_unsigned(reader):
+def read_unsigned(reader: Reader) -> int:
     byte = reader.take("B")
     return byte if byte < 0x80 else byte & 0x7F | read_unsigned(reader) << 7
 
 
-def encode(layout, value):
+def encode(layout: Layout, value: Any) -> bytes:
     if value is None:
         return b"\0"
     if isinstance(layout, tuple):
@@ -59,7 +64,7 @@ def encode(layout, value):
     return value if layout == "u" else struct.pack(">" + layout, value)
 
 
-def decode(layout, reader):
+def decode(layout: Layout, reader: Reader) -> Any:
     if isinstance(layout, tuple):
         return tuple(decode(field, reader) for field in (*layout, "B"))[:-1]
     if isinstance(layout, list):
@@ -73,57 +78,59 @@ def decode(layout, reader):
 class ShareMember(Connection):
     """A member of `group` that reads partition 0 of `topic`. An acknowledgement is (first, last, [type, …])."""
 
-    def __init__(self, port, group, topic, name="member", **options):
+    def __init__(self, port: int, group: str, topic: str, name: str = "member", **options: Any) -> None:
         super().__init__(port, **options)
         self.group, self.topic, self.name, self.epoch = group, topic, name, 0
         self.topic_id = self.call(TOPIC_ID, [(bytes(16), topic)], False, False)[-1][0][2]
 
-    def call(self, api, *fields):
+    def call(self, api: Api, *fields: Any) -> list[Any]:
         """Sends a request. Returns the fields of the response, without the throttle time."""
         key, version, request, response = api
         reader = self.ask(key, version, b"\0" + encode(request, fields))
         reader.take("B")
-        self.throttle_ms, *fields = decode(response, reader)
-        return fields
+        self.throttle_ms, *answer = decode(response, reader)
+        return answer
 
-    def checked(self, api, *fields):
-        error, message, *fields = self.call(api, *fields)
+    def checked(self, api: Api, *fields: Any) -> list[Any]:
+        error, message, *answer = self.call(api, *fields)
         if error:
             raise Refused(error, message)
-        return fields
+        return answer
 
-    def configure(self, **settings):
+    def configure(self, **settings: Any) -> None:
         """Changes settings of the group. `isolation_level` stands for `share.isolation.level`."""
         changes = [("share." + name.replace("_", "."), 0, str(value)) for name, value in settings.items()]
         ([(error, message, _, _)],) = self.call(ALTER_CONFIGS, [(32, self.group, changes)], False)
         if error:
             raise Refused(error, message)
 
-    def heartbeat(self, epoch=0):
+    def heartbeat(self, epoch: int = 0) -> int:
         """Returns the member's epoch."""
         return self.checked(HEARTBEAT, self.group, self.name, epoch, None, None if epoch else [self.topic])[1]
 
-    def _in_session(self, api, *fields):
+    def _in_session(self, api: Api, *fields: Any) -> Any:
         topics = self.checked(api, self.group, self.name, self.epoch, *fields)[1]
         self.epoch += 1
         return topics[0][1][0]
 
-    def share_fetch(self, *acknowledgements, count=500, strict=True, wait_ms=5000):
+    def share_fetch(
+        self, *acknowledgements: Acknowledgement, count: int = 500, strict: bool = True, wait_ms: int = 5000
+    ) -> Fetched:
         topics = [(self.topic_id, [(0, acknowledgements)])]
         return Fetched(*self._in_session(FETCH, wait_ms, 1, 1 << 20, count, count, strict, False, topics, []))
 
-    def acknowledge(self, *acknowledgements):
+    def acknowledge(self, *acknowledgements: Acknowledgement) -> int:
         """Returns the error code of the partition."""
         renews = any(RENEW in types for _, _, types in acknowledgements)
         return self._in_session(ACKNOWLEDGE, renews, [(self.topic_id, [(0, acknowledgements)])])[1]
 
-    def offsets(self):
+    def offsets(self) -> list[tuple[int, int]]:
         """(start offset, lag) of each partition that the group reads."""
         ([(_, topics, error, message)],) = self.call(DESCRIBE_OFFSETS, [(self.group, None)])
         if error:
             raise Refused(error, message)
         return [(start, lag) for _, _, partitions in topics for _, start, _, lag, _, _ in partitions]
 
-    def state(self):
+    def state(self) -> str:
         """State of the group; empty if it is no share group."""
         return self.call(DESCRIBE, [self.group], False)[0][0][3]

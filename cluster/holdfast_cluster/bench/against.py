@@ -14,7 +14,7 @@ from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.costs import idle_percent, processor_seconds, resident_megabytes, restart_seconds
 from holdfast_cluster.bench.peers.brokers import RabbitMQ
 from holdfast_cluster.bench.peers.loads import figure
-from holdfast_cluster.bench.peers.rabbitmq import rabbitmq_cluster
+from holdfast_cluster.bench.peers.rabbitmq import RabbitCluster, rabbitmq_cluster
 from holdfast_cluster.errors import ClusterError
 
 OURS, FOLLOWER, THEIRS = "Holdfast", "Holdfast by a follower", "RabbitMQ"
@@ -79,12 +79,12 @@ def running_cluster(bench: Bench, broker):
     cluster = bench.own_cluster() if broker == OURS else rabbitmq_cluster(bench.arguments.port_offset)
     try:
         declare(bench, cluster, "first")
-        if broker == THEIRS:
+        if isinstance(cluster, RabbitCluster):
             cluster.check_replicas()
         yield cluster
     finally:
         bench.discard(cluster)
-        if broker == THEIRS:
+        if isinstance(cluster, RabbitCluster):
             cluster.stop_mapper()
 
 

@@ -3,6 +3,7 @@
 The bucket is a SeaweedFS on the same machine. So the server, the restore and the plain download share cores and disk.
 """
 
+import http.client
 import os
 import shutil
 import statistics
@@ -10,13 +11,16 @@ import subprocess
 import time
 import urllib.error
 import urllib.request
+from collections.abc import Generator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from pathlib import Path
 from xml.etree import ElementTree
 
 from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.costs import processor_seconds
 from holdfast_cluster.bench.long_log import RECORD_BYTES, holdfast
+from holdfast_cluster.nodes import Cluster
 from holdfast_cluster.paths import default_root
 from holdfast_cluster.seaweedfs import KEY_ID, SECRET, WEED, server_command
 from holdfast_cluster.waiting import wait_until
@@ -27,13 +31,13 @@ RATE = 20_000_000 // RECORD_BYTES
 DOWNLOADS = 8
 
 
-def request(url, method="GET", headers=None):
+def request(url: str, method: str = "GET", headers: dict[str, str] | None = None) -> http.client.HTTPResponse:
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     return opener.open(urllib.request.Request(url, method=method, headers=headers or {}), timeout=120)
 
 
 @contextmanager
-def running_bucket(folder):
+def running_bucket(folder: Path) -> Generator[tuple[str, tuple[str, str]]]:
     """Yields the URL of an empty bucket, and the flags with which holdfast reaches it."""
 
     def is_created():
@@ -59,7 +63,7 @@ def running_bucket(folder):
         shutil.rmtree(folder)
 
 
-def object_names(url, having):
+def object_names(url: str, having: str) -> list[str]:
     """Names of all objects that contain `having`."""
     names = []
     while True:
@@ -70,7 +74,7 @@ def object_names(url, having):
             return [name for name in names if having in name]
 
 
-def download(url, folder, having=""):
+def download(url: str, folder: Path, having: str = "") -> dict[str, float]:
     """Copies the objects with `having` in their names into files.
 
     Returns their size, and the seconds until they are written and until they are synced.
@@ -93,7 +97,7 @@ def download(url, folder, having=""):
     return {"bytes": size, "written_s": written, "synced_s": synced}
 
 
-def await_upload(cluster):
+def await_upload(cluster: Cluster) -> None:
     leader = cluster.leader()
     index = leader.status()["applied"]
     # The entries of the backup itself cause no upload, so a change must follow them.

@@ -2,6 +2,10 @@
 
 import statistics
 import time
+from argparse import Namespace
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.bench.peers.loads import figure as figure_text
 from holdfast_cluster.bench.sections import SECTIONS
@@ -28,7 +32,12 @@ def compared_lines(name, other, this):
         )
 
 
-def compare(builds, arguments, measure, note):
+def compare(
+    builds: Sequence[Path | str],
+    arguments: Namespace,
+    measure: Callable[[Path | str, str], dict[str, Any]],
+    note: Callable[[str], None],
+) -> Iterator[tuple[str, ...]]:
     """Measures each section with both `builds` in turn, as often as --runs says. Yields the lines of a table.
 
     `measure(binary, name)` measures a section once and returns {series: [result]}.

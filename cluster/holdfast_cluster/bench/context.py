@@ -5,17 +5,21 @@ import os
 import statistics
 import subprocess
 import sys
+from argparse import Namespace
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from holdfast_cluster.bench import logins
 from holdfast_cluster.certificates import SASL
 from holdfast_cluster.errors import ClusterError
-from holdfast_cluster.nodes import Cluster, ephemeral_cluster
+from holdfast_cluster.nodes import Cluster, Node, ephemeral_cluster
 from holdfast_cluster.paths import default_root, require_binary
 from holdfast_cluster.wire import create_topic, leader_port
+
+T = TypeVar("T")
 
 # Options of each program. PROTOCOL-load is compiled from load.c.
 PROGRAMS = {
@@ -48,11 +52,11 @@ class Row:
     ratio: float | None = None
 
 
-def note(words):
+def note(words: str) -> None:
     print(words, file=sys.stderr, flush=True)
 
 
-def compile_programs(directory):
+def compile_programs(directory: Path) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     sources = Path(__file__).parent
     for name, options in PROGRAMS.items():
@@ -78,7 +82,7 @@ class Bench:
     # The cluster that the current section measures, once it has started one.
     cluster: Cluster
 
-    def __init__(self, arguments, binary=None):
+    def __init__(self, arguments: Namespace, binary: Path | str | None = None) -> None:
         self.arguments = arguments
         self.directory = default_root() / "bench-programs"
         self.rows: list[Row] = []
@@ -92,26 +96,26 @@ class Bench:
         self.login_variables = logins.VARIABLES if arguments.logins else {}
         self.login_settings = logins.LIBRDKAFKA_SETTINGS if arguments.logins else ()
 
-    def row(self, *values):
+    def row(self, *values: Any) -> None:
         self.rows.append(Row(self.section, *values))
 
     @property
-    def ports(self):
+    def ports(self) -> list[int]:
         return [node.kafka_port for node in self.cluster.nodes]
 
     @property
-    def bootstrap(self):
+    def bootstrap(self) -> str:
         """Kafka addresses for the load clients."""
         return ",".join(f"{node.host}:{node.kafka_port + self.kafka_offset}" for node in self.cluster.nodes)
 
     @property
-    def quick(self):
+    def quick(self) -> bool:
         return self.arguments.quick
 
-    def scaled(self, full, quick):
+    def scaled(self, full: T, quick: T) -> T:
         return quick if self.quick else full
 
-    def run(self, program, *arguments, variables=None):
+    def run(self, program: str, *arguments: object, variables: dict[str, str] | None = None) -> dict[str, Any]:
         """Runs one of the C programs and returns the JSON that it prints."""
         command = [str(self.directory / program), *map(str, arguments)]
         done = subprocess.run(
@@ -121,7 +125,7 @@ class Bench:
             raise ClusterError(f"{' '.join(command)} failed (exit {done.returncode})")
         return json.loads(done.stdout)
 
-    def record(self, series, program, *arguments):
+    def record(self, series: str, program: str, *arguments: object) -> None:
         """Runs a program against `cluster`, and adds its result to `raw[series]`."""
         before = self.written_bytes()
         result = self.run(program, *arguments)
@@ -131,29 +135,29 @@ class Bench:
         self.raw.setdefault(series, []).append(result)
         note(f"  run {len(self.raw[series])} of {self.arguments.runs}: {json.dumps(result)}")
 
-    def record_runs(self, series, program, *arguments):
+    def record_runs(self, series: str, program: str, *arguments: object) -> None:
         for _ in range(self.arguments.runs):
             self.record(series, program, *arguments)
 
-    def median(self, series, key):
+    def median(self, series: str, key: str) -> dict[str, Any]:
         """Result of the run whose `key` is the median."""
         return sorted(self.raw[series], key=lambda result: result[key])[len(self.raw[series]) // 2]
 
-    def written_bytes(self):
+    def written_bytes(self) -> int:
         return sum(node.written_bytes() for node in self.cluster.running())
 
-    def own_cluster(self, suffix="", **options):
+    def own_cluster(self, suffix: str = "", **options: Any) -> Cluster:
         """Starts a cluster in the folder of the current section. It replaces an earlier one with the same `suffix`."""
         return ephemeral_cluster(f"bench-{self.section}{suffix}", self.arguments.port_offset, self.binary, **options)
 
-    def discard(self, cluster):
+    def discard(self, cluster: Cluster) -> None:
         if self.arguments.keep:
             cluster.kill_all()
         else:
             cluster.delete()
 
     @contextmanager
-    def new_cluster(self, suffix="", **options):
+    def new_cluster(self, suffix: str = "", **options: Any) -> Generator[Cluster]:
         """Sets `cluster` to a new cluster, and yields it. It is discarded after the block."""
         cluster = self.cluster = self.own_cluster(suffix, **options)
         try:
@@ -162,7 +166,7 @@ class Bench:
             self.discard(cluster)
 
     @contextmanager
-    def new_topic(self, partitions=1):
+    def new_topic(self, partitions: int = 1) -> Generator[tuple[str, int, str]]:
         """Sets `cluster` to a new cluster that has `TOPIC`. Yields the host and port of its leader, and `TOPIC`."""
         with self.new_cluster(serve_options=logins.SERVE_OPTIONS if self.arguments.logins else ()):
             if self.arguments.logins:
@@ -170,25 +174,25 @@ class Bench:
             create_topic(self.ports, TOPIC, partitions)
             yield "127.0.0.1", leader_port(self.ports, TOPIC) + self.kafka_offset, TOPIC
 
-    def fill_topic(self, count):
+    def fill_topic(self, count: int) -> dict[str, Any]:
         note(f"  writing {count:,} records of 1 KB")
         return self.run("producer", self.bootstrap, TOPIC, count, 1024, *self.login_settings)
 
-    def measure_floor(self, kind, milliseconds):
+    def measure_floor(self, kind: str, milliseconds: int) -> dict[str, Any]:
         """Runs floor.c, which has the kinds `ack` and `bulk`. Returns its result."""
         self.keep(f"floor-{kind}", self.run("floor", default_root(), kind, milliseconds))
         return self.raw[f"floor-{kind}"][-1]
 
-    def keep(self, series, result):
+    def keep(self, series: str, result: T) -> T:
         self.raw.setdefault(series, []).append(result)
         note(f"  {series}: {json.dumps(result)}")
         return result
 
-    def followers(self):
+    def followers(self) -> list[Node]:
         leader = self.cluster.wait_ready()
         return [node for node in self.cluster.nodes if node is not leader]
 
-    def row_of_pairs(self, words, pairs, unit):
+    def row_of_pairs(self, words: str, pairs: Sequence[Sequence[float]], unit: str) -> None:
         """Adds a row for one (ours, floor) of each run. Its ratio is the median of the ratios within each run."""
         ours, floor = (f"{statistics.median(values):,.0f} {unit}" for values in zip(*pairs))
         self.row(words, ours, "", None, floor, statistics.median(one / other for one, other in pairs))

@@ -14,6 +14,7 @@ from pathlib import Path
 from holdfast_cluster import remoting
 from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.paths import default_root
 from holdfast_cluster.ports import free_ports
 from holdfast_cluster.processes import session
@@ -37,18 +38,18 @@ PARTITIONS = 100
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
-def resident_megabytes(cluster):
+def resident_megabytes(cluster: Cluster) -> float:
     return max(node.resident_kilobytes() for node in cluster.running()) / 1024
 
 
-def processor_seconds(node):
+def processor_seconds(node: Node) -> float:
     """Processor time of a node's process since its start, in user and system mode (proc(5), stat)."""
     with open(f"/proc/{node.pid}/stat") as stat:
         fields = stat.read().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / TICKS
 
 
-def idle_percent(cluster, seconds):
+def idle_percent(cluster: Cluster, seconds: float) -> float:
     """Processor time that the busiest node uses while no client is connected, in percent of one core."""
     before = {node.number: processor_seconds(node) for node in cluster.nodes}
     began = time.monotonic()
@@ -57,7 +58,7 @@ def idle_percent(cluster, seconds):
     return max(processor_seconds(node) - before[node.number] for node in cluster.nodes) / elapsed * 100
 
 
-def restart_seconds(cluster, patience=300):
+def restart_seconds(cluster: Cluster, patience: float = 300) -> float:
     cluster.kill_all()
     began = time.monotonic()
     for node in cluster.nodes:
@@ -200,6 +201,6 @@ def report_dev(bench: Bench) -> None:
     bench.row("    until it prints its addresses", f"{seen['ready_s']:.2f} s")
 
 
-def processor_nanoseconds(node):
-    """Processor time of a node's threads. /proc/PID/stat counts in steps of 10 ms, which is too coarse for a request."""
+def processor_nanoseconds(node: Node) -> int:
+    """Processor time of a node's threads. /proc/PID/stat counts in steps of 10 ms, which is often too coarse."""
     return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{node.pid}/task").glob("*/schedstat"))

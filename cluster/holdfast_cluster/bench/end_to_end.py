@@ -2,6 +2,7 @@
 
 import itertools
 import statistics
+from typing import Any
 
 from holdfast_cluster.bench.context import Bench
 from holdfast_cluster.bench.leader_cost import load_target
@@ -28,10 +29,11 @@ class RackedNode(Node):
         return [*super().serve_command(), f"--rack={self.rack}"]
 
 
-def end_to_end(bench: Bench, protocol, place, rate, milliseconds):
+def end_to_end(bench: Bench, protocol: str, place: str, rate: int, milliseconds: int) -> dict[str, Any]:
     """Sends to a new topic or queue at the leader, and consumes at `place`. Returns the result of the load."""
     name, leader = f"path-{next(NUMBERS)}", bench.cluster.wait_ready()
     node = leader if place == "leader" else bench.followers()[0]
+    assert isinstance(node, RackedNode)
     if protocol != "amqp":
         create_topic(bench.ports, name, 1)
     target, applied = load_target(bench, protocol, leader, name), leader.status()["applied"]

@@ -6,7 +6,9 @@ import struct
 import subprocess
 import time
 from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.bench.context import TOPIC, Bench
 from holdfast_cluster.bench.mixed import metric
@@ -77,7 +79,7 @@ class CountedNode(Node):
         return sorted(self.directory.glob("callgrind.1-*"))
 
 
-def read_profile(lines):
+def read_profile(lines: Iterable[str]) -> tuple[int, Counter[str]]:
     """Returns the instructions in a file of callgrind, and its system calls by the function that made them."""
     instructions, calls, function, is_call = 0, Counter(), None, False
     for line in lines:
@@ -104,7 +106,7 @@ def turns_and_entries(node):
     return metric(node, "loop_turn_seconds_count"), metric(node, "proposed_entries_total")
 
 
-def load_target(bench: Bench, protocol, node, name=TOPIC):
+def load_target(bench: Bench, protocol: str, node: Node, name: str = TOPIC) -> tuple[str, int, str]:
     """Host, port and name for a load of `protocol` at `node`. The topic `name` must exist; a queue is declared."""
     if protocol == "amqp":
         return *declare_queue(bench, node, f"{name}-1"), f"{name}-1"
@@ -112,7 +114,9 @@ def load_target(bench: Bench, protocol, node, name=TOPIC):
     return node.host, port, name
 
 
-def observed_load(bench: Bench, protocol, node, options, before, after):
+def observed_load(
+    bench: Bench, protocol: str, node: Node, options: Sequence[str], before: Callable[[], Any], after: Callable[[], Any]
+) -> tuple[dict[str, Any], Any, Any]:
     """Sends messages of 1 KB to `node`. Calls `before` after the warm-up, and `after` before the connections close.
 
     Returns the result of the load generator, and what the two functions returned.
@@ -162,6 +166,7 @@ def report_connections(bench: Bench) -> None:
 def count_instructions(bench: Bench, protocol, connections, requests):
     """Counts the work of the leader of `cluster` for one request. The cluster has `CountedNode`s, and is new."""
     leader = bench.cluster.node(1)
+    assert isinstance(leader, CountedNode)
     create_topic([leader.kafka_port], TOPIC, 1)
 
     def start():

@@ -6,10 +6,8 @@ The linker stores these functions side by side. A node that wakes for one messag
 import re
 from collections import Counter
 
-from holdfast_cluster.bench.context import Bench
-from holdfast_cluster.bench.context import TOPIC
-from holdfast_cluster.bench.leader_cost import CountedNode
-from holdfast_cluster.bench.leader_cost import observed_load
+from holdfast_cluster.bench.context import TOPIC, Bench
+from holdfast_cluster.bench.leader_cost import CountedNode, observed_load
 from holdfast_cluster.bench.peers.brokers import PROTOCOLS
 from holdfast_cluster.builds import LINK_ORDER
 from holdfast_cluster.wire import create_topic
@@ -40,7 +38,7 @@ def count_calls(lines):
 def frequent_functions(bench: Bench, protocol):
     """Functions that the nodes call for at least a third of the requests, if one request is in flight."""
     with bench.new_cluster(node_type=ProfiledNode):
-        nodes = [node for node in bench.cluster.nodes if node.is_counted]
+        nodes = [node for node in bench.cluster.nodes if isinstance(node, ProfiledNode) and node.is_counted]
         create_topic([nodes[0].kafka_port], TOPIC, 1)
 
         def start():
@@ -63,7 +61,7 @@ def frequent_functions(bench: Bench, protocol):
     return {name for name, count in calls.items() if count >= REQUESTS / 3 and re.fullmatch(r"[$_a-z][$\w]*", name)}
 
 
-def write_link_order(bench: Bench):
+def write_link_order(bench: Bench) -> None:
     bench.section = "link-order"
     groups = [frequent_functions(bench, protocol) for protocol in PROTOCOLS]
     common = set.intersection(*groups)

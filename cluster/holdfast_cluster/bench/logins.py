@@ -5,6 +5,7 @@ import subprocess
 from holdfast_cluster.certificates import SASL
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.keys import keyed_environment
+from holdfast_cluster.nodes import Cluster
 from holdfast_cluster.waiting import wait_until
 
 USER, PASSWORD = "bench", "password-of-bench"
@@ -31,7 +32,7 @@ def holdfast(cluster, *words):
         raise ClusterError(f"{' '.join(command)} failed (exit {done.returncode}): {done.stderr.strip()}")
 
 
-def add_user(cluster):
+def add_user(cluster: Cluster) -> None:
     """Creates `USER` with a password, an access key and `RULES`. Returns when all nodes know them."""
     holdfast(cluster, "user", "set", USER)
     holdfast(cluster, "user", "set-key", USER)

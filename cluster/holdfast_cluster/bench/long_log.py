@@ -8,17 +8,19 @@ import re
 import shutil
 import subprocess
 import time
+from pathlib import Path
 
 from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.costs import restart_seconds
 from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.nodes import Cluster
 from holdfast_cluster.paths import default_root, require_binary
 from holdfast_cluster.wire import create_topic
 
 RECORD_BYTES = 10_000
 
 
-def holdfast(cluster, *words, program=None):
+def holdfast(cluster: Cluster, *words: object, program: Path | None = None) -> str:
     done = subprocess.run(
         [str(program or cluster.binary), *map(str, words)], capture_output=True, text=True, env=cluster.environment()
     )

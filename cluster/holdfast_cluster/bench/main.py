@@ -6,6 +6,8 @@ import os
 import platform
 import shutil
 import sys
+from collections.abc import Sequence
+from pathlib import Path
 
 from holdfast_cluster.bench.comparison import HEADING, compare
 from holdfast_cluster.bench.context import Bench, compile_programs, note
@@ -19,7 +21,7 @@ from holdfast_cluster.processes import lock, running_as
 from holdfast_cluster.wire import WireError
 
 
-def print_table(bench):
+def print_table(bench: Bench) -> None:
     print(
         f"\n{os.cpu_count()} cores, {platform.system()} {platform.release()}, three nodes on this machine, "
         f"quorum fsync; median of {bench.arguments.runs} runs"
@@ -43,27 +45,27 @@ def print_table(bench):
     )
 
 
-def save(bench):
+def save(bench: Bench) -> None:
     path = default_root() / "bench-results.json"
     saved = {"raw": bench.raw, "rows": [vars(row) for row in bench.rows]}
     path.write_text(json.dumps(saved, indent=2, ensure_ascii=False) + "\n")
     print(f"\nEvery run: {path}")
 
 
-def measure(bench, name):
+def measure(bench: Bench, name: str) -> None:
     bench.section = name
     note(f"\n{name}: {SECTIONS[name].summary}")
     SECTIONS[name].measure(bench)
 
 
-def print_aligned(lines):
+def print_aligned(lines: Sequence[Sequence[str]]) -> None:
     widths = [max(map(len, column)) for column in zip(*lines)]
     print()
     for line in lines:
         print("  ".join(cell.ljust(width) for cell, width in zip(line, widths)).rstrip())
 
 
-def print_beside(arguments, binary):
+def print_beside(arguments: argparse.Namespace, binary: Path | str) -> None:
     """Compares `binary` with the program of --beside. After a failure or Ctrl-C, prints the sections that are done."""
 
     def measure_once(build, name):
@@ -79,7 +81,7 @@ def print_beside(arguments, binary):
         print_aligned(lines)
 
 
-def check_disk(arguments):
+def check_disk(arguments: argparse.Namespace) -> None:
     """Raises ClusterError if the disk has no room for the chosen sections."""
     needed = needed_gigabytes(arguments)
     default_root().mkdir(parents=True, exist_ok=True)
@@ -91,7 +93,7 @@ def check_disk(arguments):
         )
 
 
-def main():
+def main() -> int:
     arguments = parse(sys.argv[1:])
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0

@@ -11,6 +11,7 @@ from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.neighbours import leader_of, slow_disk
 from holdfast_cluster.faults.storage import why_no_strace
 from holdfast_cluster.keys import keyed_environment
+from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import (
     NO_ERROR,
@@ -71,7 +72,7 @@ def after(seconds):
     return lambda: time.monotonic() >= end
 
 
-def metric(node, name):
+def metric(node: Node, name: str) -> float:
     return float(node.get("/metrics")[1].decode().split(f"\nholdfast_{name} ")[1].split()[0])
 
 

@@ -7,14 +7,17 @@ import json
 import statistics
 import subprocess
 import time
+from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.costs import resident_megabytes
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.spaces import die_with_parent
 from holdfast_cluster.faults.storage import why_no_strace
+from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import (
     NO_ERROR,
@@ -34,7 +37,7 @@ CONNECTIONS, PARTITIONS = 1000, 100
 SYNC_DELAY_MILLISECONDS = 200
 
 
-def produce_for(cluster, seconds):
+def produce_for(cluster: Cluster, seconds: float) -> dict[str, float]:
     """Produces for `seconds` and follows the leader. The latency of a record includes its retries."""
     ports, body = [node.kafka_port for node in cluster.nodes], produce_body(TOPIC, 0, batch([bytes(1024)]))
     connection = Connection(leader_port(ports, TOPIC))
@@ -61,7 +64,7 @@ def produce_for(cluster, seconds):
     }
 
 
-def leader_of(cluster):
+def leader_of(cluster: Cluster) -> Node:
     return wait_until(cluster.leader, 20, "a leader")
 
 
@@ -80,7 +83,7 @@ def crowd(program, cluster, *consumed):
 
 
 @contextmanager
-def slow_disk(cluster):
+def slow_disk(cluster: Cluster) -> Generator[dict[str, Any]]:
     """Delays the syncs of the node that leads now. Only its log writer is traced, so other threads keep their speed."""
     node, figures = leader_of(cluster), {}
     writer = next(

@@ -2,6 +2,7 @@
 
 import argparse
 import os
+from collections.abc import Sequence
 from pathlib import Path
 
 from holdfast_cluster.arguments import positive as at_least_one
@@ -44,7 +45,7 @@ def chosen_sections(parser, parsed):
     return [name for name in possible if name in names]
 
 
-def parse(arguments):
+def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="cluster/bench",
         allow_abbrev=False,

@@ -64,7 +64,7 @@ def measure_for_readme(bench: Bench):
         bench.record("consumer", "consumer", bench.bootstrap, topic, records)
 
 
-def print_main_figures(bench: Bench):
+def print_main_figures(bench: Bench) -> None:
     commit = (
         subprocess.run(
             ["git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*"],

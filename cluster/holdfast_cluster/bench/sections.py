@@ -513,7 +513,7 @@ BESIDE = [name for name, section in SECTIONS.items() if section.beside]
 LOGINS = [name for name, section in SECTIONS.items() if section.logins]
 
 
-def needed_gigabytes(arguments):
+def needed_gigabytes(arguments: Namespace) -> float:
     """Free disk space that the chosen sections need. Each deletes its data when it ends, except with --keep."""
     if arguments.readme or arguments.link_order:
         return stored(0.6) + RESERVE_GIGABYTES

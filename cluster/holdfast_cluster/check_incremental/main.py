@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Sequence
 
 from holdfast_cluster.builds import DEVELOPMENT, RELEASE, copy_package, minutes, module_folders
 from holdfast_cluster.errors import ClusterError
@@ -122,7 +123,7 @@ class Check:
         )
 
 
-def parse(arguments):
+def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="cluster/dev/check-incremental",
         allow_abbrev=False,
@@ -141,7 +142,7 @@ def parse(arguments):
     return parser.parse_args(arguments)
 
 
-def main():
+def main() -> int:
     arguments = parse(sys.argv[1:])
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0

@@ -1,5 +1,6 @@
 """Puts a delay between a broker and its client: some clients fail by chance if answers come at once."""
 
+from collections.abc import Generator
 from contextlib import contextmanager
 from urllib.parse import urlsplit
 
@@ -7,7 +8,7 @@ from holdfast_cluster.faults.proxied import ProxyNetwork
 
 
 @contextmanager
-def at_distance(broker, seconds):
+def at_distance(broker: str, seconds: float) -> Generator[str]:
     """Yields an address of `broker` at which every byte is delayed by `seconds` each way."""
     if not seconds:
         yield broker

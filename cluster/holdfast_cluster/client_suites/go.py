@@ -12,7 +12,7 @@ from holdfast_cluster.paths import default_root
 AMQP091_GO = Suite("amqp091-go", "1.5.0", tests="github.com/rabbitmq/amqp091-go", files=(), sha256="")
 
 
-def run_go_suite(port, only):
+def run_go_suite(port: int, only: str | None) -> list[Result]:
     """Runs the tests whose names contain `only`, or all. Subtests count as a part of their test."""
     environment = {
         **os.environ,

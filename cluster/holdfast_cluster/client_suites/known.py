@@ -19,14 +19,14 @@ class Known:
     reason: str
 
     @property
-    def alone(self):
+    def alone(self) -> bool:
         return self.kind == "alone"
 
-    def covers(self, test):
+    def covers(self, test: str) -> bool:
         return fnmatchcase(test, self.pattern.replace("[", "[[]"))
 
 
-def read_known(client):
+def read_known(client: str) -> list[Known]:
     path = Path(__file__).with_name("known.txt")
     entries = []
     for number, line in enumerate(path.read_text().splitlines(), 1):

@@ -5,6 +5,7 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Sequence
 from contextlib import contextmanager
 
 from holdfast_cluster.arguments import whole
@@ -21,7 +22,7 @@ from holdfast_cluster.processes import lock, running_as
 CLIENTS = {**SUITES, AMQP091_GO.client: AMQP091_GO}
 
 
-def parse(arguments):
+def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="cluster/dev/client-suites",
         allow_abbrev=False,
@@ -158,7 +159,7 @@ def print_table(suite, results):
     print(f"{suite.client}: " + ", ".join(f"{number} {word}" for word, number in counts.items()), flush=True)
 
 
-def main():
+def main() -> int:
     arguments = parse(sys.argv[1:])
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0

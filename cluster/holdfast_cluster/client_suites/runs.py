@@ -5,9 +5,11 @@ import os
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from holdfast_cluster.client_suites.sources import Suite
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.paths import default_root
 
@@ -40,15 +42,21 @@ class Result:
             self.reason = entry.reason
 
 
-def log_of(client):
+def log_of(client: str) -> Path:
     return default_root() / f"suites-{client}.log"
 
 
-def certificates_of(client):
+def certificates_of(client: str) -> Path:
     return default_root() / f"suites-{client}-certificates"
 
 
-def run_suite(suite, folder, variables, only, wanted=lambda name: True):
+def run_suite(
+    suite: Suite,
+    folder: Path,
+    variables: Mapping[str, str],
+    only: str | None,
+    wanted: Callable[[str], bool] = lambda name: True,
+) -> list[Result]:
     """Runs the tests for whose name `wanted` is true. Returns their results in the order in which they ran.
 
     variables: environment variables that tell the suite where the broker is.

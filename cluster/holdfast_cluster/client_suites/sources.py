@@ -254,7 +254,7 @@ def download(suite, folder):
     return archive
 
 
-def fetch(suite):
+def fetch(suite: Suite) -> Path:
     """Returns the folder with the suite's tests. Raises ClusterError if they cannot be fetched or have been changed."""
     folder = default_root() / "suites" / f"{suite.client}-{suite.version}"
     if (folder / suite.tests).is_dir() and digest(folder / suite.tests) == suite.sha256:

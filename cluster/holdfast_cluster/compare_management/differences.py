@@ -1,6 +1,8 @@
 """Compares two responses, and names each difference that is expected."""
 
 import re
+from collections.abc import Iterator
+from typing import Any
 
 # Each entry has a pattern for the end of a field's path, and the reason.
 NOT_COMPARED = {
@@ -89,7 +91,7 @@ def kind(value):
     return "empty" if value in ([], {}) else "number" if type(value) in (int, float) else type(value).__name__
 
 
-def compare(request, ours, theirs):
+def compare(request: str, ours: dict[str, Any], theirs: dict[str, Any]) -> Iterator[str]:
     """Yields the unexpected differences. Holdfast may have further fields: tools ignore those that they do not know."""
 
     def is_excepted(field):

@@ -60,7 +60,7 @@ def on_holdfast(record, offset):
         cluster.delete()
 
 
-def main():
+def main() -> int:
     parser = argparse.ArgumentParser(
         prog="cluster/dev/compare-management",
         allow_abbrev=False,

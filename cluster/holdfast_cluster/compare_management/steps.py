@@ -5,6 +5,7 @@ from urllib.parse import quote
 import pika
 
 from holdfast_cluster.management import Management, message, permission, take
+from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 
 POLICY = {"pattern": "^quorum$", "definition": {"delivery-limit": -1}, "apply-to": "quorum_queues", "priority": 3}
@@ -53,7 +54,7 @@ def flatten(value, path):
 class Recording:
     """Runs all steps on one broker. `results` has each request with its status and fields."""
 
-    def __init__(self, node):
+    def __init__(self, node: Node) -> None:
         self.port, self.results = node.management_port, []
         self.declare()
         self.exchange_messages()

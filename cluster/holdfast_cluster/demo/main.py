@@ -4,6 +4,7 @@ import argparse
 import os
 import sys
 import time
+from collections.abc import Sequence
 
 from holdfast_cluster.arguments import positive, whole
 from holdfast_cluster.errors import ClusterError
@@ -166,7 +167,7 @@ class Story:
         return 0 if good else 1
 
 
-def parse(arguments):
+def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="cluster/demo",
         allow_abbrev=False,
@@ -190,7 +191,7 @@ def parse(arguments):
     return parsed
 
 
-def main():
+def main() -> int:
     arguments = parse(sys.argv[1:])
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0

@@ -3,6 +3,7 @@
 import itertools
 import threading
 from collections import Counter
+from collections.abc import Iterable
 
 import pika
 
@@ -22,6 +23,12 @@ class Sender(threading.Thread):
         self.cluster, self.acknowledged, self.is_over = cluster, [], threading.Event()
         self.bodies = (str(number).encode() for number in itertools.count())
         self.problem = None
+
+    def write(self) -> None:
+        raise NotImplementedError
+
+    def read(self) -> Iterable[bytes]:
+        raise NotImplementedError
 
     def run(self):
         try:

@@ -1,10 +1,12 @@
 """First part of cluster/demo: the leader is cut off while one producer has leader-only acks and one has quorum acks."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.history import Writer, judge, read_all
 from holdfast_cluster.link_cuts import directions, set_cuts
+from holdfast_cluster.nodes import Cluster
 from holdfast_cluster.waiting import wait_until
 
 # Records per second of each producer
@@ -58,7 +60,7 @@ class Level:
 
 
 class Partition:
-    def __init__(self, cluster, say):
+    def __init__(self, cluster: Cluster, say: Callable[[str], None]) -> None:
         self.cluster, self.say = cluster, say
         self.leader_only = Level(
             "leader only (acks=1)",
@@ -69,7 +71,7 @@ class Partition:
         self.quorum = Level("quorum (acks=all)", "quorum-acks", {}, {})
         self.levels = (self.leader_only, self.quorum)
 
-    def tell(self):
+    def tell(self) -> None:
         for level in self.levels:
             level.start(self.cluster)
         self.say(f"Two Kafka producers write {RATE:,} records a second: one with acks=1, one with acks=all.")

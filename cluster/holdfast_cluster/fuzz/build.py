@@ -8,6 +8,7 @@ import hashlib
 import os
 import re
 import subprocess
+from pathlib import Path
 
 from holdfast_cluster.builds import RELEASE_TESTS, Build, Progress, fast_allocator, passed_to, with_dependencies
 from holdfast_cluster.errors import ClusterError
@@ -41,12 +42,12 @@ SOURCES = (
 C_SOURCES = ("checksum.c", "memory.c")
 
 
-def fuzzer():
+def fuzzer() -> Path:
     """Path of the program with coverage guidance and address checks."""
     return link(INSTRUMENTED, "-O", "building the fuzzer")
 
 
-def replayer(build=RELEASE_TESTS):
+def replayer(build: Build = RELEASE_TESTS) -> Path:
     """Path of the program that is made of the modules of a test build. It still measures time and memory."""
     return link(build, "-Onone", "building the fuzz targets")
 

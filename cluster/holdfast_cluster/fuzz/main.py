@@ -12,6 +12,7 @@ import subprocess
 import sys
 import time
 import zipfile
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -99,7 +100,7 @@ class Outcome:
     finding: str
 
 
-def targets(program):
+def targets(program: Path) -> Iterator[Target]:
     listing = subprocess.run(
         [program], env={**os.environ, "FUZZ_LIST": "1"}, check=True, capture_output=True, text=True
     ).stdout
@@ -113,7 +114,7 @@ def fuzz(target, seconds, seed):
     return run_corpus(target, target.prepare(), f"-max_total_time={max(int(seconds), 1)}", f"-seed={seed}")
 
 
-def replay_saved(target, archives=SAVED, **variables):
+def replay_saved(target: Target, archives: Path = SAVED, **variables: str) -> Outcome:
     shutil.rmtree(WORK / "saved" / target.name, ignore_errors=True)
     # The modules of the test build do not measure coverage.
     return replace(run_corpus(target, target.prepare("saved", archives), "-runs=0", **variables), coverage=None)
@@ -154,7 +155,7 @@ def run_corpus(target, corpus, *options, **variables):
     )
 
 
-def explain(outcome):
+def explain(outcome: Outcome) -> list[str]:
     path = Path(outcome.finding)
     if not path.is_absolute():
         return [f"{outcome.target.name}: {outcome.finding}"]
@@ -226,13 +227,13 @@ def replay(target, path):
     return 1 if code else 0
 
 
-def named_in_sources():
+def named_in_sources() -> list[str]:
     """Names of the targets, read from the sources. So a wrong name is refused before the fuzzer is built."""
     text = "".join(path.read_text() for path in sorted(SOURCES.glob("*.swift")))
     return sorted(re.findall(r'FuzzTarget\(\s*"([a-z-]+)"', text))
 
 
-def parse(arguments):
+def parse(words: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="cluster/dev/fuzz",
         allow_abbrev=False,
@@ -256,7 +257,7 @@ def parse(arguments):
     )
     mode.add_argument("--replay", metavar="FILE", help="run one target on one input, for example a finding")
     mode.add_argument("--save", action="store_true", help="save the useful inputs found so far in Tests/FuzzCorpus")
-    arguments = parser.parse_args(arguments)
+    arguments = parser.parse_args(words)
     if arguments.saved and not arguments.saved.is_dir():
         parser.error(f"--saved {arguments.saved}: no such folder")
     known = named_in_sources()
@@ -270,7 +271,7 @@ def parse(arguments):
     return arguments
 
 
-def main():
+def main() -> int:
     arguments = parse(sys.argv[1:])
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0

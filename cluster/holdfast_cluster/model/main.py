@@ -87,7 +87,7 @@ def run(name, length):
     return bool(violated) == (name in RULES)
 
 
-def parse():
+def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="cluster/dev/model", description=__doc__, allow_abbrev=False)
     parser.add_argument(
         "--only",
@@ -108,7 +108,7 @@ def parse():
     return parser.parse_args()
 
 
-def main():
+def main() -> None:
     arguments = parse()
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return

@@ -60,7 +60,7 @@ HOLDERS = [
 ]
 
 
-def parse():
+def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="cluster/dev/pauses",
         allow_abbrev=False,
@@ -211,7 +211,7 @@ def measure(arguments, folder):
     return 0
 
 
-def main():
+def main() -> int:
     arguments = parse()
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0

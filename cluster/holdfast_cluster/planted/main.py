@@ -17,6 +17,7 @@ import re
 import statistics
 import subprocess
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 
 from holdfast_cluster.arguments import positive
@@ -57,7 +58,7 @@ def patches():
     return {patch.stem: patch for patch in DEFECTS.glob("*/*.patch")}
 
 
-def bugs():
+def bugs() -> list[str]:
     """Names of all planted defects."""
     return sorted(patches())
 
@@ -111,7 +112,7 @@ def edits(patch, lines_of):
         yield path, numbers[first], numbers[last] + 1 if last >= first else numbers[first], new[head : len(new) - tail]
 
 
-def planted_files():
+def planted_files() -> dict[str, str]:
     """Files that differ from the sources when all defects are planted, as {path: text}."""
     originals, changes = {}, []
 
@@ -133,7 +134,7 @@ def planted_files():
     }
 
 
-def build(programs):
+def build(programs: Iterable[str]) -> None:
     """Builds `programs` with all defects."""
     with lock(COPY):
         copy_package(COPY, planted_files())
@@ -236,7 +237,7 @@ def find_with_fuzzer(bug):
     return 1, f"cluster/dev/fuzz, {target.name}: {found[0]}"
 
 
-def main():
+def main() -> None:
     """The command."""
     parser = argparse.ArgumentParser(prog="cluster/dev/planted", description=__doc__)
     parser.add_argument(

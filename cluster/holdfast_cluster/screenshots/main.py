@@ -87,7 +87,7 @@ def take_pictures(cluster, folder, seconds):
         photograph(overview, folder, "no-answer")
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(
         prog="cluster/dev/screenshots",
         allow_abbrev=False,

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Sequence
 
 from holdfast_cluster.arguments import positive
 from holdfast_cluster.builds import DEVELOPMENT, RELEASE_TESTS, Progress, module_folders, tests_folder
@@ -16,7 +17,7 @@ from holdfast_cluster.test_runner.parts import Part, run_parts, say
 from holdfast_cluster.test_runner.reports import Counts
 from holdfast_cluster.test_runner.runs import PROGRAMS, PYTHON_TESTS, RESULTS, PythonRun, SwiftRun, workers
 from holdfast_cluster.test_runner.skips import unexpected
-from holdfast_cluster.test_runner.style import changed_paths, check_style
+from holdfast_cluster.test_runner.style import changed_paths, check_style, check_types
 from holdfast_cluster.test_runner.tiers import TIERS, append_history, current_commit, describe_left
 
 SIMULATOR_TESTS = PYTHON_TESTS / "tools" / "test_simulator.py"
@@ -138,6 +139,7 @@ def tier_parts(arguments, build):
         installed,
         programs,
         style,
+        *([] if tier == "fast" else [Part("Python types", check_types, (installed,))]),
         clients,
         built,
         simulator.part(installed, built if tier == "fast" else programs, niceness=BACKGROUND),
@@ -184,7 +186,7 @@ def chosen_parts(arguments):
     return tier_parts(arguments, build)
 
 
-def is_complete(arguments):
+def is_complete(arguments: argparse.Namespace) -> bool:
     """Whether the run has all tests of its tier."""
     return arguments.quick is None and not (arguments.install or arguments.only or arguments.filter or arguments.select)
 
@@ -215,7 +217,7 @@ def module(text):
     return text
 
 
-def parse(arguments):
+def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="cluster/test",
         allow_abbrev=False,
@@ -279,7 +281,7 @@ def parse(arguments):
     return parsed
 
 
-def main():
+def main() -> int:
     arguments = parse(sys.argv[1:])
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return 0

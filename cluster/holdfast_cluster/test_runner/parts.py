@@ -3,6 +3,7 @@
 import threading
 import time
 import traceback
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Callable
 
@@ -14,7 +15,7 @@ from holdfast_cluster.test_runner.reports import Counts
 _printing = threading.Lock()
 
 
-def say(text):
+def say(text: str) -> None:
     with _printing:
         print(text, flush=True)
 
@@ -39,14 +40,14 @@ class Part:
     done: threading.Event = field(default_factory=threading.Event)
 
     @property
-    def result(self):
+    def result(self) -> str:
         if self.ended is None:
             return "not run"
         if self.counts.passed:
             return f"{self.counts.passed} passed, {len(self.counts.problems)} failed"
         return "failed" if self.counts.problems else "skipped" if self.counts.skipped else "done"
 
-    def run(self, clock):
+    def run(self, clock: Callable[[], float]) -> None:
         try:
             for other in (*self.needs, *self.after):
                 other.done.wait()
@@ -72,7 +73,7 @@ class Part:
             return Counts(problems=[f"{self.name}: {error!r}"])
 
 
-def run_parts(parts):
+def run_parts(parts: Sequence[Part]) -> Counts:
     """Runs `parts`, then prints the table of their times. Returns the Counts of all."""
     start = time.monotonic()
 

@@ -3,6 +3,7 @@
 import xml.etree.ElementTree as ElementTree
 from collections import Counter
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from holdfast_cluster.test_runner.tiers import SLOW_SWIFT_TEST
 
@@ -26,7 +27,7 @@ class Counts:
         )
 
 
-def count(name, code, report):
+def count(name: str, code: int | None, report: Path) -> Counts:
     """Results of the test run `name`, which has ended with exit code `code`.
 
     A failure that the report does not explain, such as a crash, counts as one failed test.

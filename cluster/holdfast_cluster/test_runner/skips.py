@@ -3,6 +3,7 @@
 import os
 import platform
 import re
+from collections.abc import Iterable, Mapping
 
 # Each reason with which tests skip, and whether this machine may have it.
 EXPECTED = {
@@ -16,7 +17,7 @@ EXPECTED = {
 }
 
 
-def unexpected(skipped, expected=EXPECTED):
+def unexpected(skipped: Iterable[str], expected: Mapping[str, bool] = EXPECTED) -> list[str]:
     """The lines of `skipped` whose reason this machine must not have."""
     reasons = [reason for reason, is_possible in expected.items() if is_possible]
     return [line for line in skipped if not any(re.search(reason, line) for reason in reasons)]

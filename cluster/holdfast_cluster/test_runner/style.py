@@ -1,6 +1,8 @@
-"""Checks the Swift sources with the toolchain's formatter, and the Python with ruff."""
+"""Checks the Swift sources with the toolchain's formatter, and the Python with ruff and the type checker ty."""
 
 import subprocess
+from collections.abc import Sequence
+from pathlib import Path
 
 from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.processes import session
@@ -8,10 +10,11 @@ from holdfast_cluster.test_runner.parts import say
 from holdfast_cluster.test_runner.reports import Counts
 
 RUFF = REPOSITORY / ".venv" / "bin" / "ruff"
+TY = RUFF.with_name("ty")
 SWIFT_PATHS = ("Package.swift", "Sources", "Tests", "cluster/tests/swift", "cluster/holdfast_cluster/planted")
 
 
-def changed_paths():
+def changed_paths() -> list[str] | None:
     """Files that differ from the last commit, or are new. None if Git cannot tell."""
     done = subprocess.run(
         ["git", "status", "--porcelain", "-z", "--no-renames", "--untracked-files=all"],
@@ -22,7 +25,7 @@ def changed_paths():
     return [entry[len("XY ") :] for entry in done.stdout.split("\0") if entry] if done.returncode == 0 else None
 
 
-def check(name, command, advice):
+def check(name: str, command: Sequence[str | Path], advice: str) -> Counts:
     with session(command, cwd=REPOSITORY, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
         output = process.communicate()[0]
     if process.returncode == 0:
@@ -31,14 +34,19 @@ def check(name, command, advice):
     return Counts(problems=[f"{name}: see above; {advice}"])
 
 
-def check_style(changed=None):
-    """Runs both tools, the formatter only on the files `changed` if they are given. ruff always reads all files."""
+def check_style(changed: Sequence[str] | None = None) -> Counts:
+    """Runs ruff on all files, and Swift's formatter only on the files `changed` if they are given."""
     counts = Counts(skipped=["ruff: it is missing; to install it, run: cluster/test --install"])
     if RUFF.exists():
         counts = check(
             "ruff",
             [RUFF, "check", "--no-cache", "--output-format=concise", "cluster", "docker"],
             "its rules are in cluster/pyproject.toml",
+        )
+        counts += check(
+            "ruff format",
+            [RUFF, "format", "--no-cache", "--diff", "cluster", "docker"],
+            "run: .venv/bin/ruff format cluster docker",
         )
     paths = SWIFT_PATHS
     if changed is not None and ".swift-format" not in changed:
@@ -51,3 +59,9 @@ def check_style(changed=None):
             "most findings go away with: swift format --in-place FILE",
         )
     return counts
+
+
+def check_types() -> Counts:
+    """Runs ty. It follows all imports, so it needs the packages that the fast tier does not install."""
+    command = [TY, "check", "--project=cluster", "--python=.venv", "--error-on-warning", "--output-format=concise"]
+    return check("ty", command, "its rules are in cluster/pyproject.toml")

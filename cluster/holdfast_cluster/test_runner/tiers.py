@@ -1,9 +1,17 @@
 """The tiers of tests, and the history of complete runs."""
 
+from __future__ import annotations
+
 import subprocess
 import time
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 from holdfast_cluster.paths import REPOSITORY, default_root
+
+if TYPE_CHECKING:
+    from holdfast_cluster.test_runner.reports import Counts
+
 
 # Each tier includes those before it. Only the last three have complete runs.
 TIERS = ("quick", "fast", "release", "all")
@@ -11,7 +19,7 @@ TIERS = ("quick", "fast", "release", "all")
 SLOW_SWIFT_TEST = "slow: runs in a release build"
 
 
-def tier_of(markers):
+def tier_of(markers: set[str]) -> str:
     """First tier that runs a client test with this set of markers. cluster/pyproject.toml explains them."""
     if "long" in markers:
         return "all"
@@ -20,7 +28,7 @@ def tier_of(markers):
     return "release" if markers & {"slow", "optimised"} else "quick"
 
 
-def describe_left(left):
+def describe_left(left: Mapping[str, int]) -> str:
     """Sentence about the tests that a run has left out. `left` has their number by tier."""
     commands = {"fast": "cluster/test", "release": "cluster/test --release", "all": "cluster/test --all"}
     return (
@@ -30,7 +38,7 @@ def describe_left(left):
     )
 
 
-def current_commit():
+def current_commit() -> str:
     """Short hash of the checkout, with -dirty after an edit. "unknown" outside of a Git repository."""
     done = subprocess.run(
         ["git", "describe", "--always", "--dirty", "--exclude=*"], cwd=REPOSITORY, capture_output=True, text=True
@@ -38,7 +46,7 @@ def current_commit():
     return done.stdout.strip() or "unknown"
 
 
-def append_history(commit, tier, seconds, counts):
+def append_history(commit: str, tier: str, seconds: float, counts: Counts) -> None:
     result = "failed" if counts.problems else "passed"
     with open(default_root() / "test-history", "a") as file:
         print(

@@ -8,13 +8,16 @@ import json
 import re
 import socket
 import struct
+from collections.abc import Callable, Generator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
 from holdfast_cluster import remoting, wire
+from holdfast_cluster.bench.context import Bench
 from holdfast_cluster.bench.peers.nats import NatsCluster
 from holdfast_cluster.bench.peers.rabbitmq import rabbitmq_cluster
 from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 
 DELETE_TOPICS = 20
@@ -44,8 +47,11 @@ class Broker:
         """The port of Holdfast that this broker is compared with."""
         return holdfast(self.protocol if self.protocol in PROTOCOLS else "kafka")
 
+    def start(self, bench: Bench, cleanup: ExitStack) -> Callable[[str], tuple[str, int]]:
+        raise NotImplementedError
+
     @contextmanager
-    def running(self, bench):
+    def running(self, bench: Bench) -> Generator[Callable[[str], tuple[str, int]]]:
         try:
             with ExitStack() as cleanup:
                 yield self.start(bench, cleanup)
@@ -53,14 +59,14 @@ class Broker:
             raise ClusterError(f"{self.name}{self.address and ' at '}{self.address}: {error}") from error
 
 
-def declare_queue(bench, node, name):
+def declare_queue(bench: Bench, node: Node, name: str) -> tuple[str, int]:
     """Declares a quorum queue. Its name must end with -1, because queues.c numbers its queues."""
     bench.run("queues", "declare", node.amqp_port, name.removesuffix("-1"), 1, 60_000)
     return node.host, node.amqp_port
 
 
 class Holdfast(Broker):
-    def start(self, bench, cleanup):
+    def start(self, bench: Bench, cleanup: ExitStack) -> Callable[[str], tuple[str, int]]:
         cluster = bench.own_cluster()
         cleanup.callback(bench.discard, cluster)
 
@@ -75,7 +81,7 @@ class Holdfast(Broker):
 
 
 class RabbitMQ(Broker):
-    def start(self, bench, cleanup):
+    def start(self, bench: Bench, cleanup: ExitStack) -> Callable[[str], tuple[str, int]]:
         cluster = rabbitmq_cluster(bench.arguments.port_offset)
         cleanup.callback(cluster.stop_mapper)
         cleanup.callback(bench.discard, cluster)
@@ -90,7 +96,7 @@ class RabbitMQ(Broker):
 
 
 class Nats(Broker):
-    def start(self, bench, cleanup):
+    def start(self, bench: Bench, cleanup: ExitStack) -> Callable[[str], tuple[str, int]]:
         cluster = NatsCluster(bench.arguments.port_offset, self.syncs)
         cleanup.callback(bench.discard, cluster)
         cluster.form()
@@ -111,7 +117,7 @@ def connect(module, address):
 class Kafka(Broker):
     """A running Kafka. Its topics have one partition with three replicas."""
 
-    def start(self, _, cleanup):
+    def start(self, bench: Bench, cleanup: ExitStack) -> Callable[[str], tuple[str, int]]:
         settings = {"min.insync.replicas": "2", **({"flush.messages": "1"} if self.syncs else {})}
         layout = struct.pack(">ihii", 1, 3, 0, len(settings)) + b"".join(
             wire.string(key) + wire.string(value) for key, value in settings.items()
@@ -151,7 +157,7 @@ class Kafka(Broker):
 class RocketMQ(Broker):
     """A running RocketMQ; `address` is its name server. Its topics have one partition, on the first master."""
 
-    def start(self, _, cleanup):
+    def start(self, bench: Bench, cleanup: ExitStack) -> Callable[[str], tuple[str, int]]:
         # RocketMQ writes numeric keys without quotes.
         text = re.sub(rb"([{,])(-?\d+):", rb'\1"\2":', self.call(self.address, CLUSTER_INFO).body)
         groups = [group["brokerAddrs"] for _, group in sorted(json.loads(text)["brokerAddrTable"].items())]
@@ -197,7 +203,7 @@ PEERS = {
 }
 
 
-def parse_brokers(text):
+def parse_brokers(text: str) -> list[Broker]:
     """The brokers for a value of --against: first the ports of Holdfast that are needed, then the others."""
     if text == "nothing":
         return list(map(holdfast, PROTOCOLS))

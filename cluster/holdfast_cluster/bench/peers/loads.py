@@ -4,6 +4,8 @@ import math
 import os
 import secrets
 import statistics
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
 
 from holdfast_cluster.bench.context import Bench, note
 from holdfast_cluster.bench.peers.brokers import Holdfast
@@ -34,13 +36,13 @@ RATES = [1000 << step for step in range(8)]
 OVERLOAD_MICROSECONDS = 100_000
 
 
-def figure(value):
+def figure(value: float | str | None) -> str:
     if value is None or isinstance(value, str):
         return value or ""
     return f"{value:,.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
 
 
-def curve_points(runs):
+def curve_points(runs: Sequence[Mapping[int, dict[str, Any]]]) -> dict[int, tuple[float, float]]:
     """{rate: (median, 99th percentile)} in ms, for the rates with which the broker kept up in most of the `runs`.
 
     Each run has results for the rates with which it kept up. At the other rates it counts as the slowest run.
@@ -56,7 +58,7 @@ def curve_points(runs):
     }
 
 
-def new_topic(create):
+def new_topic(create: Callable[[str], tuple[str, int]]) -> tuple[str, int, str]:
     """Creates a topic or queue with a random name. Returns host and port of its leader, and the name."""
     name = f"bench-{secrets.token_hex(4)}-1"
     return *create(name), name

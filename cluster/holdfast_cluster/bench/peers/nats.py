@@ -18,6 +18,8 @@ from holdfast_cluster.waiting import wait_until
 class NatsNode(Node):
     """A node of NATS. Its clients use the Kafka port."""
 
+    cluster: "NatsCluster"
+
     def format(self):
         self.data.mkdir(parents=True)
         routes = [f"nats://{node.host}:{node.peer_port}" for node in self.cluster.nodes if node is not self]
@@ -63,7 +65,7 @@ class NatsNode(Node):
 class NatsCluster(Cluster):
     """Three nodes of NATS in .cluster/nats.run. With `syncs` they sync each write, and otherwise every two minutes."""
 
-    def __init__(self, offset, syncs):
+    def __init__(self, offset: int, syncs: bool | None) -> None:
         super().__init__(
             default_root() / "nats.run",
             Shape(3, "nats", free_ports(offset)),
@@ -72,7 +74,7 @@ class NatsCluster(Cluster):
         )
         self.syncs = syncs
 
-    def form(self):
+    def form(self) -> None:
         shutil.rmtree(self.directory, ignore_errors=True)
         self.format_and_start()
         self.wait_ready()
@@ -81,10 +83,10 @@ class NatsCluster(Cluster):
         """Any node serves the API. Each stream has a leader of its own."""
         return self.nodes[0]
 
-    def version(self):
+    def version(self) -> str:
         return json.loads(self.leader().get("/varz")[1])["version"]
 
-    def create_stream(self, name):
+    def create_stream(self, name: str) -> Node:
         """Creates a stream with three replicas on disk, and returns its leader. A new cluster refuses at first."""
         settings, answers = {"name": name, "subjects": [name], "storage": "file", "num_replicas": 3}, []
 

@@ -4,6 +4,7 @@ import io
 import math
 import re
 import textwrap
+from collections.abc import Sequence
 from typing import NamedTuple
 
 SYNC_WORDS = {True: "syncs", False: "does not sync", None: "does not sync by default"}
@@ -57,7 +58,7 @@ def chart(curves, rates, conditions):
     return figure
 
 
-def draw(curves, rates, conditions):
+def draw(curves: Sequence[Curve], rates: Sequence[int], conditions: str) -> str:
     """The text of an SVG file, with lines that are short enough for the repository."""
     from matplotlib import rc_context
 

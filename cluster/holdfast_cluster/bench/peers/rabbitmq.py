@@ -10,18 +10,21 @@ import secrets
 import shutil
 import socket
 import subprocess
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.paths import default_root
-from holdfast_cluster.ports import free_ports
+from holdfast_cluster.ports import Ports, free_ports
 from holdfast_cluster.shape import Shape
 from holdfast_cluster.waiting import wait_until
 
 BOOT_SECONDS = 120
 
 
-def start_process(command, log, environment=None):
+def start_process(
+    command: Sequence[object], log: Path, environment: Mapping[str, str] | None = None
+) -> subprocess.Popen[bytes]:
     """Starts a process that the kernel ends when this one ends."""
     with open(log, "ab") as output:
         return subprocess.Popen(
@@ -36,6 +39,8 @@ def start_process(command, log, environment=None):
 
 class RabbitNode(Node):
     """A node of RabbitMQ. It talks to the other nodes on the peer port."""
+
+    cluster: "RabbitCluster"
 
     @property
     def name(self):
@@ -90,7 +95,9 @@ class RabbitNode(Node):
 class RabbitCluster(Cluster):
     """Nodes of RabbitMQ in .cluster/rabbitmq.run."""
 
-    def __init__(self, ports, nodes=3, node_type=RabbitNode):
+    nodes: list[RabbitNode]
+
+    def __init__(self, ports: Ports, nodes: int = 3, node_type: type[Node] = RabbitNode) -> None:
         super().__init__(
             default_root() / "rabbitmq.run",
             Shape(nodes, "rabbitmq", ports),
@@ -100,7 +107,7 @@ class RabbitCluster(Cluster):
         self.mapper_port = ports.of("admin", 1)
         self.mapper = None
 
-    def form(self):
+    def form(self) -> None:
         """Starts all nodes together, because each waits for the others."""
         shutil.rmtree(self.directory, ignore_errors=True)
         self.directory.mkdir(parents=True)
@@ -118,19 +125,19 @@ class RabbitCluster(Cluster):
         """A quorum queue is led by the node through which it was declared. The benchmark uses the first."""
         return self.nodes[0]
 
-    def version(self):
+    def version(self) -> str:
         return wait_until(
             lambda: re.search(r"Starting RabbitMQ (\S+)", self.leader().log.read_text(errors="replace")),
             20,
             "RabbitMQ to log its version",
         )[1]
 
-    def stop_mapper(self):
+    def stop_mapper(self) -> None:
         if self.mapper is not None:
             self.mapper.kill()
             self.mapper.wait()
 
-    def check_replicas(self):
+    def check_replicas(self) -> None:
         """Raises ClusterError unless every node is a member of all quorum queues."""
         wait_until(
             lambda: all(node.queue_count() == self.leader().queue_count() > 0 for node in self.nodes),
@@ -139,7 +146,7 @@ class RabbitCluster(Cluster):
         )
 
 
-def rabbitmq_cluster(offset):
+def rabbitmq_cluster(offset: int) -> RabbitCluster:
     """Starts a new cluster on free ports and waits until it is ready."""
     # Each quorum queue keeps files open.
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)

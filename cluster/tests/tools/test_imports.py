@@ -1,0 +1,72 @@
+"""Rules for the imports of the Python in cluster/."""
+
+import ast
+import re
+import sys
+
+import pytest
+
+from holdfast_cluster.paths import REPOSITORY
+
+ROOT = REPOSITORY / "cluster"
+PACKAGE = ROOT / "holdfast_cluster"
+
+
+def imports(source):
+    """Yields each dotted name that `source` imports, even inside a function. `from a import b` gives a and a.b."""
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Import):
+            yield from (alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            module = "." * node.level + (node.module or "")
+            yield module
+            yield from (f"{module}.{alias.name}" for alias in node.names)
+
+
+def needs(program):
+    """The files of the package that `program` can load, and the other packages beyond the standard library."""
+    files, packages, pending = set(), set(), {PACKAGE / program}
+    while pending:
+        files.add(path := pending.pop())
+        names = [name.split(".") for name in imports(path.read_text())]
+        packages |= {parts[0] for parts in names}
+        found = {path.with_name("__init__.py"), *(ROOT.joinpath(*parts).with_suffix(".py") for parts in names)}
+        pending |= {file for file in found - files if file.exists()}
+    return files, packages - sys.stdlib_module_names - {PACKAGE.name}
+
+
+def imports_a_test(source):
+    return any(
+        part in ("tests", "conftest") or (part.startswith("test_") and part != "test_runner")
+        for name in imports(source)
+        for part in name.split(".")
+    )
+
+
+@pytest.mark.parametrize("program", ("builds.py", "local/main.py", "local/command_line.py"))
+def test_a_local_cluster_needs_only_the_standard_library(program):
+    assert needs(program)[1] == set()
+
+
+def test_the_check_finds_a_package_that_a_function_of_another_module_imports():
+    assert "playwright" in needs("screenshots/main.py")[1]
+
+
+def test_a_build_needs_only_the_files_that_the_image_gets():
+    assert "!cluster/holdfast_cluster/*.py" in (REPOSITORY / "docker" / "Dockerfile.dockerignore").read_text().split()
+    assert {path.parent for path in needs("builds.py")[0]} == {PACKAGE}
+
+
+def test_nothing_imports_a_test():
+    found = []
+    for path in ROOT.rglob("*.py"):
+        source = path.read_text()
+        # Parsing all files would take seconds.
+        if re.search(r"^ *(from|import) .*\b(test_|tests|conftest)", source, re.MULTILINE) and imports_a_test(source):
+            found.append(path)
+    assert not found, "move what tests share to holdfast_cluster/testing, or a fixture to conftest.py"
+
+
+@pytest.mark.parametrize("source", ("import test_a", "from conftest import a", "def a():\n from tests.b import c"))
+def test_the_check_finds_an_import_of_a_test(source):
+    assert imports_a_test(source)
