@@ -1,17 +1,18 @@
 """Sets Kafka's client quotas."""
 
-from kafka.protocol.admin.client_quotas import AlterClientQuotasRequest, AlterClientQuotasResponse
+from kafka.protocol.admin.client_quotas import AlterClientQuotasRequest
 
+from holdfast_cluster.testing.kafka_requests import ask
 from holdfast_cluster.wire import Connection
 
 SECONDS = 60
-KEY_DESCRIBE, KEY_ALTER = 48, 49
 
 
 def alter(port, entity, **values):
     """Sets quotas of an entity. A value of None removes one. Returns the error code."""
     entry = AlterClientQuotasRequest.EntryData
     request = AlterClientQuotasRequest(
+        version=0,
         validate_only=False,
         entries=[
             entry(
@@ -21,6 +22,5 @@ def alter(port, entity, **values):
         ],
     )
     with Connection(port, seconds=SECONDS) as connection:
-        reader = connection.ask(KEY_ALTER, 0, bytes(request.encode(version=0)))
-        response = AlterClientQuotasResponse.decode(reader.raw(len(reader.data) - reader.at), version=0)
+        response = ask(connection, request)
     return response.entries[0].error_code

@@ -4,8 +4,8 @@ import confluent_kafka
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
-from holdfast_cluster.testing.clusters import kafka_ports
-from holdfast_cluster.wire import NO_ERROR, produce_to_leader
+from holdfast_cluster.testing.clusters import kafka_ports, wait_applied
+from holdfast_cluster.wire import NO_ERROR, batch, produce_to_leader
 
 SECONDS = 60
 
@@ -56,3 +56,9 @@ def read_first(cluster, topic, count):
 
 def write_batch(cluster, topic, partition, records):
     assert produce_to_leader(kafka_ports(cluster), topic, partition, records)[0] == NO_ERROR
+
+
+def fill(cluster, topic, count, partition=0, size=1, **options):
+    """Writes one batch of `count` values of `size` bytes, and waits until all running nodes have applied it."""
+    write_batch(cluster, topic, partition, batch([b"x" * size] * count, **options))
+    wait_applied(cluster)

@@ -5,11 +5,12 @@ import time
 import confluent_kafka
 import kafka
 import pytest
-from kafka.protocol.admin.client_quotas import DescribeClientQuotasRequest, DescribeClientQuotasResponse
+from kafka.protocol.admin.client_quotas import DescribeClientQuotasRequest
 
 from holdfast_cluster.testing.clusters import kafka_ports, total_metric
 from holdfast_cluster.testing.commands import run
-from holdfast_cluster.testing.quotas import KEY_DESCRIBE, alter
+from holdfast_cluster.testing.kafka_requests import ask
+from holdfast_cluster.testing.quotas import alter
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import Connection, leader_port
 
@@ -18,10 +19,9 @@ SECONDS = 60
 
 def described(port):
     """All quotas, as {((type, name), …): {key: value}}"""
-    request = DescribeClientQuotasRequest(components=[], strict=False)
+    request = DescribeClientQuotasRequest(version=0, components=[], strict=False)
     with Connection(port, seconds=SECONDS) as connection:
-        reader = connection.ask(KEY_DESCRIBE, 0, bytes(request.encode(version=0)))
-        response = DescribeClientQuotasResponse.decode(reader.raw(len(reader.data) - reader.at), version=0)
+        response = ask(connection, request)
     assert response.error_code == 0
     return {
         tuple((part.entity_type, part.entity_name) for part in entry.entity): {

@@ -1,9 +1,9 @@
 """Share groups with hand-written requests: version 2, Kafka's tools, and what no client library would send."""
 
-import struct
 from contextlib import ExitStack
 
 import pytest
+from kafka.protocol.consumer import JoinGroupRequest
 
 from holdfast_cluster.share_wire import (
     ACCEPT,
@@ -24,9 +24,10 @@ from holdfast_cluster.share_wire import (
     encode,
 )
 from holdfast_cluster.testing.clusters import follower, metric
+from holdfast_cluster.testing.kafka_requests import ask
 from holdfast_cluster.testing.quotas import alter
 from holdfast_cluster.waiting import wait_until
-from holdfast_cluster.wire import NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION, batch, string
+from holdfast_cluster.wire import NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION, batch
 
 SECONDS = 20
 NOT_COORDINATOR, INCONSISTENT_GROUP_PROTOCOL, UNKNOWN_MEMBER_ID, INVALID_CONFIG, INVALID_REQUEST = 16, 23, 25, 40, 42
@@ -169,8 +170,10 @@ def test_members_expire_and_keep_other_kinds_of_members_out(member):
     assert a.heartbeat(epoch) == epoch and refusal(a.heartbeat, epoch + 1) == FENCED_MEMBER_EPOCH
     join = (CONSUMER_HEARTBEAT, a.group, "c", 0, None, None, 1000, [a.topic], None, None, [])
     assert refusal(a.checked, *join) == GROUP_ID_NOT_FOUND
-    classic = string(a.group) + struct.pack(">ih", 10_000, 0) + string("consumer") + b"\0\0\0\1\0\1r\0\0\0\0"
-    assert a.ask(11, 0, classic).take("h") == INCONSISTENT_GROUP_PROTOCOL
+    classic = JoinGroupRequest(
+        version=0, group_id=a.group, session_timeout_ms=10_000, protocol_type="consumer", protocols=[("r", b"")]
+    )
+    assert ask(a, classic).error_code == INCONSISTENT_GROUP_PROTOCOL
     a.configure(session_timeout_ms=100, heartbeat_interval_ms=10)
     a.heartbeat(epoch)
     wait_until(lambda: a.state() != "Stable", SECONDS, "the member to expire")

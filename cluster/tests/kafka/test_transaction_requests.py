@@ -1,25 +1,21 @@
-"""Handmade requests of transactions: wrong ones get the same errors as from Kafka."""
-
-import struct
+"""Single requests of transactions: wrong ones get the same errors as from Kafka."""
 
 import pytest
 from kafka import KafkaAdminClient, TopicPartition
+from kafka.protocol.producer import (
+    AddOffsetsToTxnRequest,
+    AddPartitionsToTxnRequest,
+    EndTxnRequest,
+    InitProducerIdRequest,
+    TxnOffsetCommitRequest,
+)
 
 from holdfast_cluster.testing.clusters import kafka_ports
-from holdfast_cluster.wire import Connection, batch, leader_port, string
+from holdfast_cluster.testing.kafka_requests import ask
+from holdfast_cluster.wire import Connection, batch, leader_port
 
-INIT, ADD_PARTITIONS, ADD_OFFSETS, END, COMMIT_OFFSETS = 22, 24, 25, 26, 28
-(
-    NONE,
-    INVALID_REQUEST,
-    INVALID_EPOCH,
-    INVALID_STATE,
-    UNKNOWN_MAPPING,
-    INVALID_TIMEOUT,
-    UNKNOWN_TOPIC,
-    NOT_ATTEMPTED,
-    FENCED,
-) = (0, 42, 47, 48, 49, 50, 3, 55, 90)
+NONE, UNKNOWN_TOPIC, INVALID_REQUEST, INVALID_EPOCH, INVALID_STATE = 0, 3, 42, 47, 48
+UNKNOWN_MAPPING, INVALID_TIMEOUT, NOT_ATTEMPTED, FENCED = 49, 50, 55, 90
 TRANSACTIONAL = 16
 
 
@@ -32,44 +28,30 @@ class Producer:
         error, self.id, self.epoch = self.initialize(timeout_ms)
         assert error == NONE
 
-    def initialize(self, timeout_ms=60000, name=None):
-        reader = self.connection.ask(INIT, 0, string(name or self.name) + struct.pack(">i", timeout_ms))
-        reader.take("i")
-        return reader.take("hqh")
+    def initialize(self, timeout_ms=60000):
+        request = InitProducerIdRequest(version=0, transactional_id=self.name, transaction_timeout_ms=timeout_ms)
+        response = ask(self.connection, request)
+        return response.error_code, response.producer_id, response.producer_epoch
 
-    def _head(self, epoch=None, producer=None, name=None):
-        return string(name or self.name) + struct.pack(
-            ">qh", producer or self.id, self.epoch if epoch is None else epoch
-        )
+    def _identity(self, epoch=None, producer=None, name=None):
+        return name or self.name, producer or self.id, self.epoch if epoch is None else epoch
 
     def add(self, topic, *partitions, version=0, **who):
         """Adds partitions to the transaction. Returns the error code of each partition."""
-        body = struct.pack(">i", 1) + string(topic) + struct.pack(f">i{len(partitions)}i", len(partitions), *partitions)
-        reader = self.connection.ask(ADD_PARTITIONS, version, self._head(**who) + body)
-        reader.take("ii")
-        reader.string()
-        return dict(reader.array(lambda: reader.take("ih")))
+        request = AddPartitionsToTxnRequest(*self._identity(**who), [(topic, partitions)], version=version)
+        [result] = ask(self.connection, request).results_by_topic_v3_and_below
+        return {one.partition_index: one.partition_error_code for one in result.results_by_partition}
 
     def add_group(self, group, version=0, **who):
-        return self.connection.ask(ADD_OFFSETS, version, self._head(**who) + string(group)).take("ih")[1]
+        return ask(self.connection, AddOffsetsToTxnRequest(*self._identity(**who), group, version=version)).error_code
 
     def commit_offset(self, group, topic, offset, **who):
-        body = (
-            string(who.pop("name", self.name))
-            + string(group)
-            + struct.pack(">qh", who.get("producer", self.id), who.get("epoch", self.epoch))
-            + struct.pack(">i", 1)
-            + string(topic)
-            + struct.pack(">iiq", 1, 0, offset)
-            + string("")
-        )
-        reader = self.connection.ask(COMMIT_OFFSETS, 0, body)
-        reader.take("ii")
-        reader.string()
-        return reader.array(lambda: reader.take("ih"))[0][1]
+        name, producer, epoch = self._identity(**who)
+        request = TxnOffsetCommitRequest(name, group, producer, epoch, [(topic, [(0, offset, "")])], version=0)
+        return ask(self.connection, request).topics[0].partitions[0].error_code
 
     def end(self, commits, version=0, **who):
-        return self.connection.ask(END, version, self._head(**who) + struct.pack(">b", commits)).take("ih")[1]
+        return ask(self.connection, EndTxnRequest(*self._identity(**who), commits, version=version)).error_code
 
     def batch(self, *values, epoch=None, attributes=TRANSACTIONAL, sequence=0):
         return batch(values, self.id, self.epoch if epoch is None else epoch, sequence, attributes=attributes)
@@ -165,8 +147,8 @@ def test_names_and_timeouts_that_are_refused(producer):
     _, one = producer
     for timeout in (0, -1, 900_001):
         assert one.initialize(timeout)[0] == INVALID_TIMEOUT
-    reader = one.connection.ask(INIT, 0, string("") + struct.pack(">i", 60000))
-    assert reader.take("ihqh")[1] == INVALID_REQUEST
+    one.name = ""
+    assert one.initialize()[0] == INVALID_REQUEST
 
 
 def test_administrators_see_open_transactions(cluster, producer):

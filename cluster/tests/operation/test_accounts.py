@@ -1,7 +1,6 @@
 """The account of each queue and group, in the API, the commands, the metrics and the alarms."""
 
 import json
-import struct
 import time
 
 import confluent_kafka
@@ -13,12 +12,13 @@ from holdfast_cluster.nodes import ephemeral_cluster
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.clusters import delete_checked, kafka_ports, wait_applied
 from holdfast_cluster.testing.commands import command
+from holdfast_cluster.testing.kafka_requests import delete_before
 from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.testing.topics import fill
 from holdfast_cluster.waiting import wait_until
 
 # These tests raise alarms, so they share a cluster of their own.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("accounts")]
-DELETE_RECORDS = 21
 PARTS = (
     "done",
     "waiting",
@@ -66,17 +66,13 @@ def series(cluster, name):
     return [next(int(line.split()[-1]) for line in page if line.startswith(name + " ")) for page in pages]
 
 
-def produce(cluster, name, count):
-    assert wire.produce_to_leader(kafka_ports(cluster), name, 0, wire.batch([b"x"] * count))[0] == 0
-
-
 def test_losses_are_counted_outlast_the_leader_and_their_alarms_end(cluster, api, amqp, topic):
     expired, missed = 'holdfast_queues_drops_total{reason="expired"}', "holdfast_groups_missed_total"
     assert series(cluster, expired) == series(cluster, missed) == [0, 0, 0]
     full, stale = amqp.queue(max_length=5, overflow="reject-publish"), amqp.queue(message_ttl=0)
     (failing, _), (delaying, _) = amqp.queue_with_dead_letters(), amqp.queue_with_dead_letters(message_ttl=0)
     group = topic()
-    produce(cluster, group, 1000)
+    fill(cluster, group, 1000)
     command(cluster, "consume", group, "--group", group, "--count", "10")
     for name in (failing, delaying, stale):
         amqp.publish(name, *[b"x"] * 12)
@@ -87,7 +83,7 @@ def test_losses_are_counted_outlast_the_leader_and_their_alarms_end(cluster, api
         with pytest.raises(pika.exceptions.NackError):
             amqp.publish(full, b"x")
     with wire.Connection(cluster.leader().kafka_port) as kafka:
-        kafka.ask(DELETE_RECORDS, 0, b"\0\0\0\1" + wire.string(group) + struct.pack(">iiqi", 1, 0, 1000, 10_000))
+        delete_before(kafka, group, 0, 1000)
     account(api, "queue", failing, dead=12)
     cluster.change("transfer", "--to", api.node.number)
 
@@ -126,11 +122,10 @@ def test_a_group_answers_for_all_partitions_and_for_records_after_its_commit(clu
         account(api, "group", name, state="no-consumers", stored=20, waiting=20)
         rows = api("/group", name=name)["progress"]
         assert [(row["committed"], row["lag"]) for row in rows] == [(1000, 0), (None, 20)]
-        produce(cluster, name, 5)
+        fill(cluster, name, 5)
         account(api, "group", name, stored=25, waiting=25)
         for partition, end in ((0, 5), (1, 12)):
-            rest = struct.pack(">iiqi", 1, partition, end, 10_000)
-            kafka.ask(DELETE_RECORDS, 0, b"\0\0\0\1" + wire.string(name) + rest)
+            delete_before(kafka, name, partition, end)
     account(api, "group", name, state="missed", done=0, waiting=8, missed=17)
     wait_for_alarms(api, {name: ["group-messages-deleted"]})
     api("/group/delete", name=name)
@@ -159,7 +154,7 @@ def test_a_message_counts_once_however_often_it_fails(cluster, api, topic):
 
 def test_groups_are_listed_at_once_without_an_admin_port(cluster, topic):
     group = topic()
-    produce(cluster, group, 1)
+    fill(cluster, group, 1)
     command(cluster, "consume", group, "--group", group, "--count", "1")
     start = time.monotonic()
     assert group in command(cluster, "group", "list", "--admin", "127.0.0.1:1")
@@ -173,7 +168,7 @@ def test_a_group_behind_an_open_transaction_is_blocked(cluster, api, topic):
     producer.begin_transaction()
     producer.produce(name, b"open")
     assert producer.flush(30) == 0
-    produce(cluster, name, 100)
+    fill(cluster, name, 100)
     consumer = confluent_kafka.Consumer({**servers, "group.id": name, "enable.auto.commit": False})
     try:
         consumer.subscribe([name])

@@ -13,7 +13,7 @@ from holdfast_cluster.keys import key_file
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.ports import port_is_free
-from holdfast_cluster.testing.clusters import kafka_ports, leader_and_followers
+from holdfast_cluster.testing.clusters import kafka_ports, leader_and_followers, start_all
 from holdfast_cluster.testing.commands import holdfast, run
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import NO_ERROR, Connection, batch, create_topic, leader_port, produce_to_leader
@@ -150,9 +150,7 @@ def declare_queue(node, password):
 
 def restart(cluster):
     cluster.kill_all()
-    for node in cluster.nodes:
-        node.start()
-    return cluster.wait_ready(60)
+    return start_all(cluster)
 
 
 @pytest.mark.slow

@@ -8,14 +8,15 @@ from confluent_kafka import Consumer, KafkaException, Producer
 from kafka import KafkaAdminClient, TopicPartition
 from kafka.admin import AbortTransactionSpec
 
-from holdfast_cluster import remoting, wire
+from holdfast_cluster import remoting
 from holdfast_cluster.browser import chromium
 from holdfast_cluster.nodes import ephemeral_cluster
 from holdfast_cluster.paths import require_binary
-from holdfast_cluster.testing.clusters import delete_checked, kafka_ports, wait_applied
+from holdfast_cluster.testing.clusters import delete_checked
 from holdfast_cluster.testing.commands import command
 from holdfast_cluster.testing.page_tab import Tab
 from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.testing.topics import fill
 from holdfast_cluster.waiting import wait_until
 
 # These tests raise alarms, so they share a cluster of their own.
@@ -29,11 +30,6 @@ def cluster():
     cluster = ephemeral_cluster("test-retention", next_offset(), require_binary(), serve_options=options)
     yield cluster
     delete_checked(cluster)
-
-
-def produce(cluster, name, count):
-    assert wire.produce_to_leader(kafka_ports(cluster), name, 0, wire.batch([b"x" * 1000] * count))[0] == 0
-    wait_applied(cluster)
 
 
 def move(cluster, group, name, place):
@@ -60,8 +56,8 @@ def test_retention_warns_of_each_stopped_group_and_waits_if_the_topic_says_so(cl
     for group, name in ("billing", "sized"), ("mailer", "timed"), ("archive", "kept"):
         move(cluster, group, name, "earliest")
     for name in ("sized", "timed", "kept"):
-        produce(cluster, name, 1)
-        produce(cluster, name, 8)
+        fill(cluster, name, 1, size=1000)
+        fill(cluster, name, 8, size=1000)
     for name in ("sized", "kept"):
         move(cluster, "prompt", name, "latest")
     with remoting.Connection(api.node.rocketmq_port) as client:
@@ -85,7 +81,7 @@ def test_retention_warns_of_each_stopped_group_and_waits_if_the_topic_says_so(cl
 
     def feed_and_look():
         """New records keep coming, so some are always in the last quarter of their retention."""
-        produce(cluster, "timed", 1)
+        fill(cluster, "timed", 1, size=1000)
         return alarm_texts(api("/overview"), "retention-nears-group").get("mailer")
 
     api("/topic/configure", name="sized", settings={"retention.bytes": "-1"})
@@ -116,7 +112,7 @@ def test_an_operator_finds_and_aborts_the_transaction_that_blocks_a_group(cluste
     [earlier] = api("/transactions")["transactions"]
     producer.abort_transaction(30)
     begin(cluster, "invoices", producer)
-    produce(cluster, "invoices", 1)
+    fill(cluster, "invoices", 1, size=1000)
 
     assert "topic 'invoices'" in wait_for_alarms(api, "transaction-blocks-readers", "invoices")["invoices"]
     [row] = json.loads(command(cluster, "transaction", "list", "--json"))

@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import struct
 import subprocess
 import sys
 import time
@@ -17,14 +16,15 @@ from holdfast_cluster.keys import keyed_environment
 from holdfast_cluster.nodes import ephemeral_cluster
 from holdfast_cluster.paths import REPOSITORY, require_binary
 from holdfast_cluster.share_wire import REJECT, ShareMember
-from holdfast_cluster.testing.clusters import delete_checked, kafka_ports, wait_applied
+from holdfast_cluster.testing.clusters import delete_checked, kafka_ports
 from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.kafka_requests import delete_before
 from holdfast_cluster.testing.page_tab import Tab
 from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.testing.topics import fill
 
 # These tests raise alarms, so they share a cluster of their own.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("share-operation")]
-DELETE_RECORDS = 21
 
 
 @pytest.fixture(scope="module")
@@ -46,14 +46,9 @@ def group(api, verb, *words, code=0):
     return holdfast(api.node.cluster, "group", verb, *words, *address, code=code)
 
 
-def produce(cluster, name, count, **options):
-    assert wire.produce_to_leader(kafka_ports(cluster), name, 0, wire.batch([b"x"] * count, **options))[0] == 0
-    wait_applied(cluster)
-
-
 def delete_records(cluster, name, before):
     with wire.Connection(cluster.leader().kafka_port) as kafka:
-        kafka.ask(DELETE_RECORDS, 0, b"\0\0\0\1" + wire.string(name) + struct.pack(">iiqi", 1, 0, before, 10_000))
+        delete_before(kafka, name, 0, before)
 
 
 def wait_for(api, name, *expected):
@@ -75,7 +70,7 @@ def metrics(cluster):
 
 def test_all_tools_show_the_states_of_messages(cluster, api, client, topic):
     name = topic()
-    produce(cluster, name, 11)
+    fill(cluster, name, 11)
     group(api, "configure", name, "holdfast.delivery.limit=1")
     for wrong in ("holdfast.delivery.limit=0", "colour=red"):
         assert "holdfast.delivery.limit" in group(api, "configure", name, wrong, code=1)
@@ -105,9 +100,9 @@ def test_all_tools_show_the_states_of_messages(cluster, api, client, topic):
 def test_a_redrive_reaches_one_group_and_keeps_dead_letters_without_an_original(cluster, api, client, topic):
     name, odd = topic(), "not a topic's name"
     api("/topic/configure", name=name, settings={"retention.ms": "100000000"})
-    produce(cluster, name, 600)
-    produce(cluster, name, 1, timestamp=int(time.time() * 1000) - 95_000_000)
-    produce(cluster, name, 2)
+    fill(cluster, name, 600)
+    fill(cluster, name, 1, timestamp=int(time.time() * 1000) - 95_000_000)
+    fill(cluster, name, 2)
     api("/group/configure", name=odd, settings={"share.auto.offset.reset": "earliest"})
     with ShareMember(cluster.leader().kafka_port, odd, name) as member:
         while member.share_fetch().acquired[-1][1] < 602:
@@ -128,7 +123,7 @@ def test_a_redrive_reaches_one_group_and_keeps_dead_letters_without_an_original(
 def test_a_stopped_group_is_reset_to_a_time_and_deleted(cluster, api, client, topic):
     name, now = topic(), int(time.time() * 1000)
     for age in (3000, 2000, 1000):
-        produce(cluster, name, 1, timestamp=now - age)
+        fill(cluster, name, 1, timestamp=now - age)
     client.commit(name, name, 0, 0).ok()
     # This waits until a new leader knows the members. Before that, it refuses a reset.
     client.members(name)

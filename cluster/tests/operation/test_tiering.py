@@ -2,7 +2,6 @@
 
 import json
 import re
-import struct
 import time
 from contextlib import closing
 
@@ -18,6 +17,7 @@ from holdfast_cluster.testing.api_client import walk
 from holdfast_cluster.testing.backups import SMALL, await_upload, restore, restored
 from holdfast_cluster.testing.clusters import metric
 from holdfast_cluster.testing.commands import command, holdfast
+from holdfast_cluster.testing.kafka_requests import delete_before
 from holdfast_cluster.testing.page_tab import Tab
 from holdfast_cluster.testing.rocketmq_clients import NEW
 from holdfast_cluster.testing.small_disks import on_small_disks
@@ -41,11 +41,11 @@ from holdfast_cluster.testing.tiering import (
     value,
 )
 from holdfast_cluster.waiting import wait_until
-from holdfast_cluster.wire import NO_ERROR, Connection, batch, batches, commit, committed, string
+from holdfast_cluster.wire import NO_ERROR, Connection, batch, batches, commit, committed
 
 pytestmark = pytest.mark.slow
 
-KAFKA_STORAGE_ERROR, DELETE_RECORDS = 56, 21
+KAFKA_STORAGE_ERROR = 56
 SWEEPS = ("--backup-base-interval-ms=300", "--backup-keep-ms=300")
 
 
@@ -438,7 +438,7 @@ def test_a_deleted_topic_comes_back_with_its_old_records_and_its_groups(tiered, 
     with Connection(node.kafka_port) as kafka, remoting.Connection(node.rocketmq_port) as rocketmq:
         commit(kafka, "readers", "old", 1, 77)
         # The log start is now inside a pack.
-        kafka.ask(DELETE_RECORDS, 0, b"\0\0\0\1" + string("old") + struct.pack(">iiqi", 1, 0, 13, 10_000))
+        delete_before(kafka, "old", 0, 13)
         command(cluster, "topic", "delete", "old", "--yes")
         await_upload(cluster)
         [history] = json.loads(holdfast(cluster, "backup", "list", bucket.url, *bucket.flags, "--json"))

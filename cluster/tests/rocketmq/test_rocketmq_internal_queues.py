@@ -1,23 +1,27 @@
 """The queues in which delayed and half messages wait are unknown to clients of all protocols."""
 
-import struct
+import uuid
+
+from kafka.protocol.consumer import FetchRequest
 
 from holdfast_cluster import remoting, wire
 from holdfast_cluster.keys import admin_token
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clusters import follower
+from holdfast_cluster.testing.kafka_requests import ask
 
 UNKNOWN_TOPIC, UNKNOWN_TOPIC_ID = 3, 100
 
 
 def fetch_by_id(kafka, topic_id):
     """Error code of the first partition in the response to Fetch, version 13."""
-    partition = struct.pack(">iiqiqi", 0, -1, 0, -1, -1, 1 << 20) + b"\0"
-    head = b"\0" + struct.pack(">iiiibii", -1, 0, 0, 1 << 20, 0, 0, -1)
-    reader = kafka.ask(wire.FETCH, 13, head + b"\2" + topic_id + b"\2" + partition + b"\0" + b"\1\1\0")
-    _, _, error, _, topics = reader.take("bihib")
-    assert (error, topics, reader.raw(16)) == (0, 2, topic_id)
-    return reader.take("bih")[2]
+    partition = FetchRequest.FetchTopic.FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1 << 20)
+    topic = FetchRequest.FetchTopic(topic_id=uuid.UUID(bytes=topic_id), partitions=[partition])
+    response = ask(kafka, FetchRequest(version=13, max_bytes=1 << 20, topics=[topic]))
+    [found] = response.responses
+    # kafka-python reads an id of zeros as None.
+    assert (response.error_code, found.topic_id or uuid.UUID(int=0)) == (0, topic.topic_id)
+    return found.partitions[0].error_code
 
 
 def test_no_protocol_reaches_a_half_message(cluster, topic, amqp):

@@ -1,9 +1,9 @@
 """Monitoring and administration of RocketMQ clients. All requests go to a follower, while a node is down."""
 
 import json
-import struct
 
 import pytest
+from kafka.protocol.consumer import OffsetDeleteRequest
 
 from holdfast_cluster import remoting, wire
 from holdfast_cluster.keys import admin_token
@@ -12,12 +12,13 @@ from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower
 from holdfast_cluster.testing.commands import holdfast
+from holdfast_cluster.testing.kafka_requests import ask
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 
 # One worker runs all of these tests, so that they share a cluster.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("rocketmq-operation")]
-OFFSET_DELETE, NON_EMPTY_GROUP = 47, 68
+NON_EMPTY_GROUP = 68
 
 
 @pytest.fixture(scope="module")
@@ -121,8 +122,7 @@ def test_a_group_shows_members_locks_and_dead_letters_and_gets_them_again(api, c
     holdfast(api.node.cluster, *reset, "--bootstrap", api.node.cluster.bootstrap, code=1)
     holdfast(api.node.cluster, "group", "delete", "billing", "--bootstrap", api.node.cluster.bootstrap, code=1)
     with wire.Connection(api.node.cluster.leader().kafka_port) as kafka:
-        deleted = kafka.ask(OFFSET_DELETE, 0, wire.string("billing") + struct.pack(">i", 0))
-        assert deleted.take("h") == NON_EMPTY_GROUP
+        assert ask(kafka, OffsetDeleteRequest(version=0, group_id="billing", topics=[])).error_code == NON_EMPTY_GROUP
 
     assert api("/group/redrive", name="billing", limit=1) == {"moved": 1, "left": 1}
     assert json.loads(tool(api, "group", "redrive", "billing", "--json")) == {"moved": 1, "left": 0}
@@ -139,8 +139,8 @@ def test_a_redrive_says_that_kafka_offsets_keep_the_dead_letters(api, client):
         wire.commit(kafka, "mixed", "read-by-kafka", 1, 1)
         assert "Kafka's consumers use or have used" in api("/group/redrive", 409, name="mixed")["error"]
         assert "--delete-offsets" in tool(api, "group", "redrive", "mixed", code=1)
-        offsets = struct.pack(">i", 1) + wire.string("read-by-kafka") + struct.pack(">ii", 1, 0)
-        assert kafka.ask(OFFSET_DELETE, 0, wire.string("mixed") + offsets).take("h") == wire.NO_ERROR
+        request = OffsetDeleteRequest(version=0, group_id="mixed", topics=[("read-by-kafka", [(0,)])])
+        assert ask(kafka, request).error_code == wire.NO_ERROR
     client.commit("mixed", "read-by-rocketmq", 0, 1).ok()
     assert api("/group/redrive", name="mixed") == {"moved": 1, "left": 0}
 

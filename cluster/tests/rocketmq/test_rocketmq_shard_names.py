@@ -1,19 +1,20 @@
 """Several masters: clients and strangers cannot harm a leader through its checks of topic names."""
 
 import resource
-import struct
 from contextlib import ExitStack
 
 import pytest
+from kafka.protocol.admin import IncrementalAlterConfigsRequest
 
 from holdfast_cluster.keys import key_file
 from holdfast_cluster.shards import spread_topic
 from holdfast_cluster.testing.clusters import neighbour
 from holdfast_cluster.testing.commands import holdfast
-from holdfast_cluster.wire import NO_ERROR, Connection, string
+from holdfast_cluster.testing.kafka_requests import receive, send
+from holdfast_cluster.wire import NO_ERROR, Connection
 
 pytestmark = pytest.mark.slow
-INCREMENTAL_ALTER_CONFIGS, TOPIC_RESOURCE = 44, 2
+TOPIC_RESOURCE, SET = 2, 0
 
 
 def test_a_query_about_names_needs_a_shards_token_although_reads_are_open(new_shards):
@@ -39,7 +40,7 @@ def test_thousands_of_waiting_changes_do_not_depose_the_leader(new_shards):
         links = [stack.enter_context(Connection(port, seconds=60)) for _ in range(3000)]
         links[-1].create_topic("orders", 1)
         for number, link in enumerate(links):
-            change = string("holdfast.dedup.window.ms") + b"\0" + string(str(60000 + number))
-            body = struct.pack(">ib", 1, TOPIC_RESOURCE) + string("orders") + struct.pack(">i", 1) + change + b"\0"
-            link.send(link.frame(INCREMENTAL_ALTER_CONFIGS, 0, body))
-        assert {link.receive().take("iih")[2] for link in links} == {NO_ERROR}
+            change = ("holdfast.dedup.window.ms", SET, str(60000 + number))
+            request = IncrementalAlterConfigsRequest(version=0, resources=[(TOPIC_RESOURCE, "orders", [change])])
+            send(link, request)
+        assert {receive(link, request).responses[0].error_code for link in links} == {NO_ERROR}

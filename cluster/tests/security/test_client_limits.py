@@ -1,16 +1,17 @@
 """No client holds up a node or fills it: compressed batches, silent connections, unread answers, guessed users."""
 
 import socket
-import struct
 import time
 from contextlib import ExitStack
 
 import pytest
+from kafka.protocol.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
 from kafka.record import MemoryRecordsBuilder
 
 from holdfast_cluster.certificates import SASL, SSL, secure_options
 from holdfast_cluster.testing.clusters import neighbour, total_metric
 from holdfast_cluster.testing.commands import run
+from holdfast_cluster.testing.kafka_requests import ask
 from holdfast_cluster.testing.secure_clients import client_certificate, write
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import (
@@ -22,11 +23,9 @@ from holdfast_cluster.wire import (
     fetch_body,
     produce_body,
     read_produce,
-    string,
     until,
 )
 
-SASL_HANDSHAKE, SASL_AUTHENTICATE = 17, 36
 GZIP = 1
 
 
@@ -133,11 +132,10 @@ def challenge(node, user):
 
     def attempt():
         with Connection(node.kafka_port + SASL) as connection:
-            connection.ask(SASL_HANDSHAKE, 1, string("SCRAM-SHA-256"))
-            message = f"n,,n={user},r=nonce".encode()
-            reader = connection.ask(SASL_AUTHENTICATE, 0, struct.pack(">i", len(message)) + message)
-            assert (reader.take("h"), reader.string()) == (NO_ERROR, None)
-            return reader.bytes().partition(b",")[2]
+            ask(connection, SaslHandshakeRequest(version=1, mechanism="SCRAM-SHA-256"))
+            response = ask(connection, SaslAuthenticateRequest(version=0, auth_bytes=f"n,,n={user},r=nonce".encode()))
+            assert (response.error_code, response.error_message) == (NO_ERROR, None)
+            return bytes(response.auth_bytes).partition(b",")[2]
 
     return until(30, "a challenge", attempt)
 

@@ -8,15 +8,13 @@ import ssl
 
 import pytest
 
-from holdfast_cluster.certificates import SSL, make_certificates, secure_options
+from holdfast_cluster.certificates import SSL, secure_options
 from holdfast_cluster.wire import NO_ERROR, PRODUCE, Connection, batch, create_topic, produce_body, read_produce
 
 
 @pytest.fixture(scope="module")
-def options(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("certificates")
-    make_certificates(folder)
-    return secure_options(folder, needs_client=False)
+def options(certificates):
+    return secure_options(certificates, needs_client=False)
 
 
 @pytest.fixture
