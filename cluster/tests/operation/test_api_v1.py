@@ -51,7 +51,7 @@ def test_the_description_names_exactly_the_routes_and_each_has_a_test(api):
         "security/test_logins_and_audit.py",
     ):
         source += (own.parents[1] / name).read_text()
-    assert not [path for path in served if not re.search(rf'(api\(|, )"{path}"', source)]
+    assert not [path for path in served if not re.search(rf'(api\(|,)\s*"{path}"', source)]
 
 
 def test_channels_are_listed_and_a_connection_of_another_node_is_closed(api):
