@@ -50,7 +50,8 @@ def test_scripts_refuse_wrong_arguments_by_name():
 def test_the_pages_name_every_command_and_folder():
     pages = "cluster/README.md", "Sources/Handbook/Use/LocalCluster.md", "Sources/Handbook/Change/BuildTestDebug.md"
     text = "".join((REPOSITORY / page).read_text() for page in pages)
-    folders = [path for path in REPOSITORY.glob("cluster/t*/*") if path.is_dir() and any(path.glob("*.py"))]
+    paths = [*REPOSITORY.glob("cluster/holdfast_cluster/*"), *REPOSITORY.glob("cluster/tests/*")]
+    folders = [path for path in paths if path.is_dir() and any(path.glob("*.py"))]
     names = [str(path.relative_to(REPOSITORY)) for path in COMMANDS]
     names += [f"{path.parent.name}/{path.name}/" for path in folders]
     assert len(names) > 30 and [name for name in names if f"`{name}" not in text] == []
