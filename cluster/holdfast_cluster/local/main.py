@@ -1,4 +1,4 @@
-"""Commands on a local cluster: cluster/up, down, status, kill, start, cut, heal, grow, shrink, reseed and transfer.
+"""Commands on a local cluster, from cluster/up to cluster/transfer.
 
 Uses only the standard library, so that it runs without .venv/.
 """
@@ -19,6 +19,7 @@ from holdfast_cluster.local.launch import (
     up_command,
 )
 from holdfast_cluster.local.options import FOR_ALL_SHARDS, parse
+from holdfast_cluster.local.pausing import active_nodes, is_paused, pause_node, resume_nodes
 from holdfast_cluster.nodes import Cluster
 from holdfast_cluster.paths import default_root, name_flag, require_binary
 from holdfast_cluster.ports import SHARD_PERIOD, SHARD_PORTS, Ports, port_is_free
@@ -81,6 +82,7 @@ def up(arguments, directory):
     for cluster in shards:
         cluster.binary = require_binary()
         check_settings(cluster.nodes)
+        resume_nodes(cluster.nodes)
         if has_cuts(cluster):
             set_cuts(cluster, set())
             print("healed the links that were cut")
@@ -258,6 +260,7 @@ def down(arguments, directory):
         return 0
     cluster = find(directory)
     running = cluster.running()
+    resume_nodes(running)
     cluster.stop_all()
     print(f"stopped {len(running)} nodes" if running else "no node was running")
     if arguments.delete:
@@ -283,9 +286,10 @@ def status(arguments, directory):
         print(f"{'node':<6}{'process':<12}{'ready':<8}{'Kafka':<18}{'resident':<10}")
         for node in cluster.nodes:
             pid = node.pid
+            ready = "paused" if is_paused(node) else "yes" if pid and node.ready() else "no"
             resident = node.resident_kilobytes()
             print(
-                f"{node.number:<6}{pid or 'not running':<12}{'yes' if pid and node.ready() else 'no':<8}"
+                f"{node.number:<6}{pid or 'not running':<12}{ready:<8}"
                 f"{node.bootstrap:<18}{f'{resident // 1024} MB' if resident else '-':<10}"
             )
     return 0 if all(node.pid and node.ready() for node in cluster.nodes) and not has_cuts(cluster) else 1
@@ -317,7 +321,7 @@ def start(arguments, directory):
     check_settings([node])
     if node.number not in cluster.shape.formatted:
         raise ClusterError(f"node {node.number} has never been formatted; use: cluster/up{name_flag(directory)}")
-    if node.pid is not None:
+    if node.pid is not None and not resume_nodes([node]):
         print(f"node {node.number} runs already (pid {node.pid})")
         return 0
     node.format()
@@ -330,7 +334,7 @@ def start(arguments, directory):
     def is_old_copy():
         return (node.status() or {}).get("oldCopy")
 
-    running = len(cluster.running())
+    running = len(active_nodes(cluster))
     if any(node.number in pair for pair in present_cuts(cluster)):
         print(f"node {node.number} runs (pid {node.pid}); its links stay cut until: cluster/heal{name_flag(directory)}")
     elif 2 * running > len(cluster.nodes):
@@ -342,6 +346,28 @@ def start(arguments, directory):
             f"node {node.number} runs (pid {node.pid}); {running} of {len(cluster.nodes)} nodes are no majority, "
             "so there is no leader yet"
         )
+    return 0
+
+
+def pause(arguments, directory):
+    cluster = find(directory)
+    node, leader = node_named(cluster, arguments.node), cluster.leader()
+    if node.pid is None:
+        raise ClusterError(f"{node} is not running; start it with: cluster/start{name_flag(directory)} {node.number}")
+    pause_node(node)
+    print(f"paused {node} (pid {node.pid}) with SIGSTOP: its connections stay open, but it answers nothing")
+    if leader is not None and not has_majority(cluster, leader, cuts := present_cuts(cluster)):
+        print(f"{leader} was the leader, and has no majority now; {next_leader(cluster, leader, cuts)}")
+    print(f"to let it continue, run: cluster/resume{name_flag(directory)}")
+    return 0
+
+
+def resume(arguments, directory):
+    cluster = find(directory)
+    if not resume_nodes(cluster.nodes if arguments.node is None else [cluster.node(arguments.node)]):
+        print("no node is paused" if arguments.node is None else f"node {arguments.node} is not paused")
+    elif 2 * len(active := active_nodes(cluster)) > len(cluster.nodes) and not has_cuts(cluster):
+        print(f"{cluster.wait_ready(30, active)} is the leader")
     return 0
 
 
@@ -368,7 +394,7 @@ def cut(arguments, directory):
 
 def has_majority(cluster, node, cuts):
     """Whether `node` runs, and has links that work in both directions to enough running nodes."""
-    running = cluster.running()
+    running = active_nodes(cluster)
     return node in running and 2 * sum(not directions(node, [other]) & cuts for other in running) > len(cluster.nodes)
 
 
@@ -386,7 +412,7 @@ def heal(arguments, directory):
         print("no link is cut")
         return 0
     set_cuts(cluster, set())
-    running = cluster.running()
+    running = active_nodes(cluster)
     if 2 * len(running) > len(cluster.nodes):
         print(f"all links are healed; node {cluster.wait_ready(30, running).number} leads")
     else:
@@ -411,6 +437,8 @@ def running_cluster(directory):
     cluster.binary = current_program(directory)
     if not cluster.running():
         raise ClusterError(f"no node of {directory.name} runs; start them with: {up_command(directory)}")
+    if any(map(is_paused, cluster.nodes)):
+        raise ClusterError(f"a node is paused; first kill it, or run: cluster/resume{name_flag(directory)}")
     return cluster
 
 
@@ -481,6 +509,8 @@ def main():
         "status": status,
         "kill": kill,
         "start": start,
+        "pause": pause,
+        "resume": resume,
         "cut": cut,
         "heal": heal,
         "grow": grow,

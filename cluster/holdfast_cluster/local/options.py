@@ -41,6 +41,10 @@ def parser_for(command):
         parser.add_argument("node", metavar="N|leader|all", help="number of the node to kill, 'leader' or 'all'")
     if command == "start":
         parser.add_argument("node", metavar="N", type=whole, help="number of the node to start")
+    if command == "pause":
+        parser.add_argument("node", metavar="N|leader", help="number of the node to freeze, or 'leader'")
+    if command == "resume":
+        parser.add_argument("node", metavar="N", type=whole, nargs="?", help="number of the node (default: all)")
     if command == "cut":
         parser.add_argument("node", metavar="N|leader", help="node whose links are cut")
         parser.add_argument("other", metavar="M|leader", nargs="?", help="cut only the link to this node")
@@ -111,11 +115,14 @@ def add_up_arguments(parser):
 
 DESCRIPTIONS = {
     "up": "Builds holdfast, starts a local cluster and waits until it has a leader. Can be repeated at any time: "
-    "running nodes are left alone, data is kept, and cut links are healed.",
+    "running nodes are left alone, data is kept, paused nodes are resumed, and cut links are healed.",
     "down": "Stops all nodes cleanly. Their data stays, and cluster/up starts them again.",
     "status": "Shows the nodes of the cluster. Exit code 0 if all of them are ready and no link is cut, else 1.",
     "kill": "Ends one node, or all, with kill -9, as a crash would.",
     "start": "Starts one node that was killed or stopped, and waits until it is ready.",
+    "pause": "Freezes one node with SIGSTOP, like a hung machine. Its connections stay open, so its clients must wait "
+    "for their own timeouts.",
+    "resume": "Lets paused nodes continue, and waits until they are ready.",
     "cut": "Cuts a node off from all other nodes, or cuts the link between two. The nodes drop what arrives there, as "
     "a broken network would. Clients still reach every node. Cuts add up, and last until cluster/heal, also "
     "through a restart of a node. Needs no root.",

@@ -208,6 +208,17 @@ def test_idle_followers_hear_each_other_and_a_silent_node_is_not_heard(local):
     wait_until(hears_second, SECONDS, "a keepalive frame")
 
 
+@pytest.mark.long
+def test_a_paused_leader_is_replaced_and_the_other_commands_know_of_it(local):
+    old = local.cluster.wait_ready(SECONDS).number
+    assert re.search(rf"node (?!{old})\d leads", local.shell("cluster/pause leader"))
+    assert re.search(rf"^{old} +\d+ +paused", local.shell("cluster/status", code=1), re.MULTILINE)
+    assert "cluster/resume" in local.shell(f"cluster/reseed {old}", code=1)
+    assert "no node is paused" in local.shell("cluster/resume; cluster/resume")
+    for command in (f"cluster/start {old}", "cluster/up", "cluster/down; cluster/up"):
+        assert f"resumed node {old}" in local.shell(f"cluster/pause {old}; {command}")
+
+
 def test_a_node_without_the_setting_cannot_be_cut(cluster, monkeypatch):
     monkeypatch.setattr(
         "holdfast_cluster.link_cuts.wait_until", lambda condition, _, what: wait_until(condition, 1, what)
