@@ -327,6 +327,20 @@ require_clients() {
     touch "$mark"
 }
 
+# Exports CLUSTER_ROCKETMQ_CLIENT: a folder for PYTHONPATH with RocketMQ's remoting client. Call require_clients first.
+require_rocketmq_client() {
+    local client
+    client="$(rocketmq_clients | sed -n 1p)"
+    [ -n "$client" ] || fail "RocketMQ's Python client exists only for x86-64"
+    export CLUSTER_ROCKETMQ_CLIENT="$venv/rocketmq/${client%==*}"
+    ! venv_has "$client" || return 0
+    CLUSTER_ROCKETMQ_CLIENT="$repository/.build/${client/==/-}"
+    [ ! -d "$CLUSTER_ROCKETMQ_CLIENT/rocketmq" ] || return 0
+    say "installing $client into .build/"
+    quietly "$python" -m pip install --only-binary :all: --no-deps --target "$CLUSTER_ROCKETMQ_CLIENT" "$client" ||
+        fail "pip could not install $client"
+}
+
 # build development|release|release-tests PROGRAM: builds a program and prints its path.
 build() { CLUSTER_COMMAND="$command_name" python3 "$tools/builds.py" "$@"; }
 

@@ -6,7 +6,7 @@ import subprocess
 import time
 
 from holdfast_cluster.errors import ClusterError
-from holdfast_cluster.faults import links, measurements, report, storage
+from holdfast_cluster.faults import links, report, storage
 from holdfast_cluster.faults.catalogue import FAULTS, classes_of
 from holdfast_cluster.faults.checkers import Checkers
 from holdfast_cluster.faults.machines import ClockNode, MovingNode, why_no_compiler
@@ -97,10 +97,6 @@ class Campaign:
     def run(self):
         if self.arguments.list:
             return self.print_list()
-        if self.arguments.measure:
-            if reason := self.machine["bandwidth"]:
-                raise ClusterError(f"the measurement '{self.arguments.measure}' cannot run here: {reason}")
-            return measurements.run(self.arguments)
         plan, skipped = {}, {}
         for name in classes_of(self.arguments.only):
             if reason := self.why_not(FAULTS[name]):

@@ -2,6 +2,7 @@
 
 from base64 import b64encode
 from html import escape
+from pathlib import Path
 
 from holdfast_cluster.faults import report, timeline
 from holdfast_cluster.faults.outcomes import CONTROL
@@ -54,13 +55,15 @@ def write_report(folder, outcomes):
         *(f"<li><b>{escape(name)}</b> could not run here: {escape(why)}</li>" for name, why in run["skipped"].items()),
         "<li>The handbook's page Fault suite lists what no run covers.</li></ul>",
     ]
-    folder.report.write_text(
+    write_page(folder.report, "Holdfast: fault report", sections)
+
+
+def write_page(path: Path, title: str, sections: list[str]) -> None:
+    head = (
         "<!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content='width=device-width'>"
-        f"<title>Holdfast: fault report</title><style>{STYLE}</style><h1>Holdfast: fault report</h1>\n"
-        + "\n".join(sections)
-        + "\n",
-        encoding="utf-8",
+        f"<title>{title}</title><style>{STYLE}</style><h1>{title}</h1>"
     )
+    path.write_text("\n".join([head, *sections, ""]), encoding="utf-8")
 
 
 def failure(number, outcome, run):
@@ -115,9 +118,12 @@ def properties(outcomes):
     )
 
 
-def table(rows):
+def table(rows, bad=()):
+    """`bad` has the first cells of the rows to highlight."""
+
     def line(tag, row):
-        return "<tr>" + "".join(f"<{tag}>{escape(cell)}</{tag}>" for cell in row) + "</tr>"
+        start = "<tr class=bad>" if row[0] in bad else "<tr>"
+        return start + "".join(f"<{tag}>{escape(cell)}</{tag}>" for cell in row) + "</tr>"
 
     return (
         f"<div class=scroll><table class=numbers>{line('th', rows[0])}"

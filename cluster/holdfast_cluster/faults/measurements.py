@@ -1,4 +1,4 @@
-"""cluster/faults --measure: long measurements on links with limited bandwidth. The nodes have default settings."""
+"""cluster/dev/measure: long measurements on links with limited bandwidth. The nodes have default settings."""
 
 import json
 import shutil
@@ -251,7 +251,7 @@ def replace(arguments, wanted):
 
 
 def run(arguments):
-    """Runs the measurement that --measure names. Raises ClusterError if its condition does not hold."""
+    """Runs one measurement. Raises ClusterError if its condition does not hold."""
     if arguments.measure == "full-links":
         full_links(arguments)
     else:

@@ -4,6 +4,7 @@ run.json              command, time, network and number of rounds, and the class
 round-NNNN.json.gz    one `Outcome` as JSON, without its verdicts: `cluster/faults --check` computes them again
 round-NNNN/           logs of all nodes and clients, only for a failed round
 report.html
+junit.xml             only for an application; its scenes are the rounds, and each keeps its logs
 """
 
 import gzip
@@ -103,6 +104,7 @@ class RunFolder:
     def __init__(self, path):
         self.path = path
         self.report = path / "report.html"
+        self.junit = path / "junit.xml"
 
     @staticmethod
     def create(description):

@@ -67,7 +67,7 @@ class ProxyNetwork:
     def peer_address(self, source, destination, port):
         return f"127.0.0.1:{self.peer_ports.get((source, destination), port)}"
 
-    def kafka_address(self, node, _):
+    def kafka_address(self, node, port):
         return f"127.0.0.1:{self.kafka_ports[node]}"
 
     def site_address(self, site, node, port):

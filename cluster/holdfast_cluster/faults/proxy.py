@@ -80,6 +80,9 @@ class Link:
         try:
             await self.rules.wait_open(f"{self.near}>{self.far}")
             await self.rules.wait_open(f"{self.far}>{self.near}")
+            if near_writer.is_closing():
+                # The connection was reset during the cut, so its bytes must not arrive.
+                return
             far_reader, far_writer = await asyncio.open_connection("127.0.0.1", far_port)
             self.writers.append(far_writer)
             pumps = [

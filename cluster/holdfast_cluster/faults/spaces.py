@@ -62,7 +62,7 @@ def _inside(body):
     except KeyboardInterrupt:
         code = 130
     except (OSError, subprocess.CalledProcessError) as error:
-        print(f"cluster/faults: cannot set up namespaces: {error}", file=sys.stderr)
+        print(f"cannot set up namespaces: {error}", file=sys.stderr)
         code = 1
     except Exception:  # The forked process must not return into the code of its parent.
         traceback.print_exc()

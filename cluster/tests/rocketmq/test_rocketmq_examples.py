@@ -53,12 +53,11 @@ def test_the_example_for_grpc_prints_what_it_promises(cluster, scratch):
 
 
 @pytest.mark.slow
-def test_the_examples_for_kafka_print_what_they_promise(cluster):
-    producer, *consumers = examples("WhereMessagesGetLost.md", "python")
-    assert len(consumers) == 2
-    run_python(producer, cluster)
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda program: run_python(program, cluster), consumers))
+def test_the_example_of_a_kafka_transaction_prints_what_it_promises(cluster):
+    [program] = examples("WhereMessagesGetLost.md", "python")
+    produce = [cluster.binary, "produce", "tickets", "--bootstrap", cluster.bootstrap]
+    subprocess.run(produce, input=b"ticket\n" * 100, check=True, timeout=SECONDS)
+    run_python(program, cluster)
 
 
 @pytest.mark.slow

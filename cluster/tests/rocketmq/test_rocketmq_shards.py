@@ -533,7 +533,7 @@ def test_shards_with_their_own_keys_call_each_other_with_tokens_over_tls(new_sha
 def test_the_fault_run_for_shards_passes():
     package_folder(NEW)
     done = subprocess.run(
-        [REPOSITORY / "cluster" / "faults", "--shards", "2", "--brief", "--port-offset", str(next_offset())],
+        [REPOSITORY / "cluster/dev/measure", "shards", "2", "--brief", "--port-offset", str(next_offset())],
         capture_output=True,
         text=True,
         timeout=400,

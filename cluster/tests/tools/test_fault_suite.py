@@ -186,9 +186,14 @@ def test_the_command_that_repeats_a_run_has_every_option():
 
 
 @pytest.mark.parametrize(
-    "words, problem", [("--seconds 5", "need --measure"), ("--measure full-links --brief", "--measure takes only")]
+    "words, problem",
+    [
+        ("--hold 5", "needs --producer"),
+        ("--consumer x --brief", "--brief does not go with"),
+        ("--example spool --producer x", "--producer does not go with"),
+    ],
 )
-def test_options_of_rounds_and_of_measurements_do_not_mix(words, problem, capsys):
+def test_options_of_rounds_and_of_applications_do_not_mix(words, problem, capsys):
     with pytest.raises(SystemExit):
         parse(words.split())
     assert problem in capsys.readouterr().err

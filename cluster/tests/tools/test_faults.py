@@ -159,7 +159,8 @@ def test_a_short_measurement_ends_with_its_table(known, words):
     """Its times are no test. So the measurement may miss its target for a pause, and nothing else."""
     if known["thin-links"]:
         pytest.skip(known["thin-links"])
-    done = subprocess.run(command("--measure", *words.split()), capture_output=True, text=True, timeout=400)
+    measure = [REPOSITORY / "cluster/dev/measure", *words.split(), "--port-offset", str(next_offset())]
+    done = subprocess.run(measure, capture_output=True, text=True, timeout=400)
     assert "elections" in done.stdout, done.stdout + done.stderr
     assert done.returncode == 0 or re.search(r"FAILED\. The producer paused for \S+ s\.$", done.stderr), done.stderr
 

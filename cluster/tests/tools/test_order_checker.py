@@ -1,4 +1,4 @@
-"""The checks of cluster/faults --order, with hand-made histories, and one short run."""
+"""The checks of cluster/dev/measure order, with hand-made histories, and one short run."""
 
 import os
 import subprocess
@@ -40,7 +40,7 @@ def test_a_pause_is_that_of_the_slowest_key_and_a_repeat_does_not_end_it():
 @pytest.mark.skipif(os.uname().machine != "x86_64", reason="rocketmq-client-python has no wheel for this machine")
 def test_keys_keep_their_order_when_their_node_is_killed_or_frozen():
     done = subprocess.run(
-        [REPOSITORY / "cluster" / "faults", "--brief", "--order", "kill-follower", "freeze-leader"],
+        [REPOSITORY / "cluster/dev/measure", "order", "--brief", "kill-follower", "freeze-leader"],
         capture_output=True,
         text=True,
         timeout=580,

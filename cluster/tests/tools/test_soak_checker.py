@@ -1,8 +1,8 @@
-"""The checks of cluster/faults --measure soak, with hand-made curves and messages."""
+"""The checks of cluster/dev/measure soak, with hand-made curves and messages."""
 
 import pytest
 
-from holdfast_cluster.faults.main import parse
+from holdfast_cluster.faults.measure import parse
 from holdfast_cluster.faults.soak.ledger import WINDOW, Ledger, body
 from holdfast_cluster.faults.soak.levels import CHECKER, OUTAGE, Sample, judge, judge_restarts
 from holdfast_cluster.faults.soak.space import Reading, judge_space
@@ -110,4 +110,4 @@ def test_a_writer_waits_for_its_oldest_unread_message():
 
 def test_a_measurement_has_a_default_duration():
     options = ("soak", "full-links", "soak --seconds 3600")
-    assert [parse(["--measure", *words.split()]).seconds for words in options] == [1200, 600, 3600]
+    assert [parse(words.split()).seconds for words in options] == [1200, 600, 3600]

@@ -1,1 +1,1 @@
-"""cluster/faults --shards: plain RocketMQ sends while whole shards are killed."""
+"""cluster/dev/measure shards: plain RocketMQ sends while whole shards are killed."""

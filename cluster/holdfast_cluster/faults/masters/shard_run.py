@@ -1,4 +1,4 @@
-"""cluster/faults --shards: kills each shard in turn under plain producers. Push consumers then read all messages."""
+"""cluster/dev/measure shards: kills each shard in turn under plain producers. Push consumers then read all messages."""
 
 import os
 import re

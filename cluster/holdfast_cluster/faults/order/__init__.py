@@ -1,1 +1,1 @@
-"""cluster/faults --order: RocketMQ's keyed producers and orderly consumers."""
+"""cluster/dev/measure order: RocketMQ's keyed producers and orderly consumers."""

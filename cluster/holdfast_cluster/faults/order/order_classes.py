@@ -1,4 +1,4 @@
-"""The classes of cluster/faults --order. Each breaks the node that the clients use, unless its words say otherwise."""
+"""The classes of cluster/dev/measure order. Each breaks the node that the clients use, unless it says otherwise."""
 
 import signal
 import time

@@ -1,4 +1,4 @@
-"""One class of cluster/faults --order, on a cluster in namespaces of its own. The argument is the task, as JSON."""
+"""One class of cluster/dev/measure order, on a cluster in namespaces of its own. The argument is the task, as JSON."""
 
 import json
 import os

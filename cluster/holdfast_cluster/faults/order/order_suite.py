@@ -1,4 +1,4 @@
-"""cluster/faults --order: plays its classes side by side, and prints their verdicts and the pauses of the clients."""
+"""cluster/dev/measure order: plays its classes side by side, and prints their verdicts and the clients' pauses."""
 
 import json
 import os
@@ -133,7 +133,7 @@ def run(arguments):
         print(*(f"{name:<21}{one.words}" for name, one in CLASSES.items()), sep="\n")
         return 0
     if os.geteuid() != 0:
-        raise ClusterError("--order needs root, for its network namespaces")
+        raise ClusterError("order needs root, for its network namespaces")
     folder = default_root().absolute() / "order.run"
     with lock(folder):
         return run_in(folder, arguments)

@@ -1,1 +1,1 @@
-"""cluster/faults --measure soak: the ageing run on small disks."""
+"""cluster/dev/measure soak: the ageing run on small disks."""

@@ -1,4 +1,4 @@
-"""cluster/faults --measure soak: ages a cluster on small disks with all protocols. A node is down for half the run."""
+"""cluster/dev/measure soak: ages a cluster on small disks with all protocols. A node is down for half the run."""
 
 import csv
 import logging
@@ -345,7 +345,7 @@ def run(arguments):
         cluster.kill_all()
         soak.save(
             folder,
-            f"cluster/faults --measure soak --seconds {arguments.seconds} "
+            f"cluster/dev/measure soak --seconds {arguments.seconds} "
             f"--turnovers {arguments.turnovers:g} --live-percent {arguments.live_percent}",
         )
         storage.close()

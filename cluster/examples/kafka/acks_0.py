@@ -1,0 +1,23 @@
+"""Unsafe: with acks=0, a record counts as delivered as soon as it is written to the socket."""
+
+import itertools
+import os
+import sys
+import time
+
+from confluent_kafka import Producer
+
+producer = Producer({"bootstrap.servers": os.environ["KAFKA_BROKERS"], "acks": 0})
+
+
+def on_delivery(error, record):
+    if error:
+        print("not sent:", record.value(), error, file=sys.stderr)
+    else:
+        print(record.value().decode())  # The order is sent.
+
+
+for number in itertools.count():
+    producer.produce(os.environ["TOPIC"], f"{os.environ['ID_PREFIX']}{number}", on_delivery=on_delivery)
+    time.sleep(0.1)
+    producer.poll(0)

@@ -1,0 +1,87 @@
+"""The verdict on an application, with hand-made output and histories."""
+
+from xml.etree import ElementTree
+
+import pytest
+
+from holdfast_cluster.faults.applications import examples, programs
+from holdfast_cluster.faults.applications.results import Result, has_passed, write_junit
+from holdfast_cluster.faults.applications.verdicts import NOT_PROCESSED, NOT_STORED, UNPLACED
+from holdfast_cluster.faults.outcomes import Outcome
+from holdfast_cluster.paths import REPOSITORY
+
+TOKEN = "hf0123abcds"
+
+
+def result(sent="abc", stored="abc", processed="abc", skipped="", **changes):
+    """Each letter is an id."""
+    lines = {"sent": sent, "processed": processed, "skipped": skipped}
+    history = {name: list(enumerate(ids)) for name, ids in lines.items()}
+    history |= {"stored": list(stored), "is_producer_settled": True, "is_consumer_settled": True, **changes}
+    return Result(Outcome("ack-lost", 1, fired=1, histories={"application": history}))
+
+
+@pytest.mark.parametrize("stored, place", [("ac", NOT_STORED), ("abc", NOT_PROCESSED), ("", UNPLACED), ("c", UNPLACED)])
+def test_a_loss_is_placed_only_if_the_search_has_found_all_processed_ids(stored, place):
+    for judged in ({}, {"sent": "ab", "later": ["c"]}):
+        found = result(stored=stored, processed="ac", **judged)
+        assert (found.label, found.verdict.losses) == ("LOST", {place: ["b"]})
+
+
+@pytest.mark.parametrize(
+    "label, history",
+    [
+        ("ok", {}),
+        ("ok", {"processed": "bc"}),
+        ("ok", {"processed": "abbc"}),
+        ("ok", {"processed": "ac", "skipped": "bc", "forbids_duplicates": True}),
+        ("DUPLICATED", {"processed": "abbc", "forbids_duplicates": True}),
+        ("SLOW", {"processed": "ac", "is_consumer_settled": False}),
+        ("STUCK", {"processed": "a"}),
+        ("STUCK", {"processed": "ac", "unacked": ["b"]}),
+        ("STUCK", {"processed": "ac", "stored": "", "backlogs": ["1 in queue 'dead'"]}),
+        ("PENDING", {"processed": "a", "stored": "a"}),
+        ("PENDING", {"processed": "ac", "stored": "ac", "is_producer_settled": False}),
+        ("ERROR", {"processed": ""}),
+        ("ERROR", {"sent": ""}),
+    ],
+)
+def test_what_is_not_a_loss(label, history):
+    found = result(**history)
+    assert (found.label, found.verdict.lost) == (label, 0)
+
+
+def test_the_pause_of_a_stuck_consumer_lasts_to_the_end():
+    assert [result(processed=ids, observed_at=60).verdict.pause for ids in ("abc", "ab")] == [1, 59]
+
+
+def test_an_incomplete_run_fails_in_junit_too(tmp_path):
+    run = {"scenes": ["ack-lost", "disk-lost"], "skipped": {"consumer-killed": "built in"}}
+    assert not has_passed([result()], run)
+    write_junit(tmp_path / "junit.xml", [result(processed="ac")], run)
+    suite = ElementTree.parse(tmp_path / "junit.xml").getroot()
+    assert [suite.get(name) for name in ("tests", "failures", "errors", "skipped")] == ["3", "1", "1", "1"]
+
+
+def test_only_complete_lines_of_this_scenes_ids_count():
+    output = programs.Output(TOKEN)
+    for piece in ("@1", "0\r\nfailed: @2\n@3@4\n\nduplicate @5\nhf00000000s1-6\n@7"):
+        output.parse(piece.replace("@", f"{TOKEN}1-").encode())
+    output.exited(137)
+    output.parse(b"8\n")
+    assert [id_.partition("-")[2] for _, id_ in output.ids] == ["10", "3", "4"]
+    assert (len(output.skipped), output.other_lines) == (1, 2)
+
+
+def test_a_flood_takes_bounded_memory(monkeypatch):
+    monkeypatch.setattr(programs, "MAX_IDS", 10)
+    output = programs.Output(TOKEN)
+    output.parse(f"{TOKEN}1-1\n".encode() * 100 + bytes(1 << 20))
+    assert output.is_full and len(output.ids) == 10 and len(output.tail) == programs.TAIL_BYTES
+
+
+def test_the_handbook_links_every_example():
+    for page in ("TestYourApplication.md", "WhereMessagesGetLost.md"):
+        text = (REPOSITORY / "Sources/Handbook/Use" / page).read_text()
+        for name, example in examples.EXAMPLES.items():
+            assert name in text and example.unsafe in text and example.safe in text, (page, name)
