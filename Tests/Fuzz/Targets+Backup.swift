@@ -5,6 +5,7 @@ import HoldfastRaft
 import HoldfastRecords
 import HoldfastTestSupport
 
+@testable import HoldfastBackup
 @testable import HoldfastBroker
 @testable import HoldfastNode
 @testable import HoldfastObjectStorage

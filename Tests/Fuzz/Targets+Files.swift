@@ -7,6 +7,7 @@ import HoldfastTestSupport
 
 @testable import HoldfastLogStore
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 extension FuzzTarget {
     static let voteFile = FuzzTarget(

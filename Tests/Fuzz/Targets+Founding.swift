@@ -72,7 +72,8 @@ extension FuzzTarget {
             var choices = ByteReader(input)
             while !choices.isAtEnd {
                 let (request, deadline) = (choices.counted(), node.clock.now + .seconds(1))
-                _ = other.node?.forward(request, to: leader.id, on: Joining.protocolID, deadline: deadline) { _ in }
+                let router = other.node?.router
+                _ = router?.forward(request, to: leader.id, on: Joining.protocolID, deadline: deadline) { _ in }
                 cluster.run(milliseconds: 20)
                 _ = joining.onInquiry(request, from: other.id)
             }

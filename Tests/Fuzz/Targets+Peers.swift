@@ -4,6 +4,7 @@ import HoldfastPorts
 import HoldfastRaft
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 extension FuzzTarget {
     static let peerFrame = FuzzTarget(

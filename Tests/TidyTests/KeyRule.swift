@@ -7,7 +7,7 @@ enum KeyRule {
         "Broker", "Records", "Node", "Queues", "GatewayCore", "KafkaGateway", "AMQPGateway", "RocketMQGateway",
         "KafkaWire", "AMQPWire", "RocketMQWire", "HTTP2", "ClientSockets", "Spool", "Server", "Access",
         "AdminCore", "Configuration", "Listeners", "Monitoring", "Definitions", "AdminAPI", "ManagementAPI",
-        "Operations", "QueueSessions", "LeaderProxy",
+        "Operations", "QueueSessions", "LeaderProxy", "Replication", "Backup",
     ]
     /// Beginnings of paths that may have such keys, each with its reason.
     static let exceptions = [

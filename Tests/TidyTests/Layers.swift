@@ -13,7 +13,7 @@ enum Layers {
     /// The modules between the node and its gateways.
     static let services: Set<String> = ["Operations", "QueueSessions", "LeaderProxy", "GatewayCore"]
     private static let cores: Set<String> = [
-        "Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node", "Queues", "Access", "Founding",
+        "Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node", "Queues", "Access", "Founding", "Backup",
     ]
 
     /// The modules of a node's process, from the bottom up.
@@ -40,7 +40,11 @@ enum Layers {
         "Compaction": ["Bytes", "Records", "Compression"],
         "Broker": ["Bytes", "Records"],
         "LogStore": ["Bytes", "Ports"],
-        "Node": ["Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore"],
+        "Replication": ["Bytes", "Ports", "Raft", "LogStore"],
+        "Node": [
+            "Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore", "Replication",
+        ],
+        "Backup": ["Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Replication", "Node"],
         "Founding": ["Bytes", "Ports", "Raft", "LogStore", "Node"],
         "Queues": ["Bytes", "Ports", "Records", "NamePatterns", "Compression", "Broker", "Node"],
         "Access": ["Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node"],
@@ -89,7 +93,7 @@ enum Layers {
         "SimulatedIO": ["Bytes", "Ports", "LogStore"],
         "Simulator": cores.union(codecs).union(gateways).union(services).union(["Compression", "SimulatedIO"]),
         "SpoolSimulator": cores.union(codecs).union(gateways).union(services).union([
-            "SimulatedIO", "Simulator", "Spool", "HoldfastClient", "SystemIO",
+            "SimulatedIO", "Simulator", "Configuration", "Spool", "HoldfastClient", "SystemIO",
         ]),
         "CLICore": codecs.union(["Digests", "HoldfastClient", "SystemIO", "Records", "Bytes"]),
         "CLI": cores.union(codecs).union([
@@ -97,7 +101,10 @@ enum Layers {
             "ObjectStorage",
         ]),
         "holdfast": ["CLI", "CLICore"],
-        "holdfast-devtools": ["Bytes", "CLICore", "Simulator", "SpoolSimulator", "Node", "SystemIO", "HoldfastClient"],
+        "holdfast-devtools": [
+            "Bytes", "Ports", "Records", "Raft", "LogStore", "Broker", "CLICore", "Simulator", "SpoolSimulator", "Node",
+            "SystemIO", "HoldfastClient",
+        ],
     ]
 
     /// Modules that may call the operating system.

@@ -39,6 +39,11 @@ import Testing
         expectNone(repository.files.flatMap(AssignmentRule.check))
     }
 
+    @Test func theCoreHidesItsPartsAndKnowsNoSpool() {
+        expectNone(repository.files.flatMap(StructureRule.checkReplicaParts))
+        expectNone(repository.files.flatMap(StructureRule.checkSpools))
+    }
+
     @Test func proposalsHaveOneCaller() {
         expectNone(StructureRule.checkProposals(repository.files))
     }

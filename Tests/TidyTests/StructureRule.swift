@@ -71,6 +71,23 @@ enum StructureRule {
         return calls.count == 1 ? [] : calls
     }
 
+    /// `Node` exports all of `Replication`, but only `Node` and `Backup` may use the inner parts of a replica.
+    static func checkReplicaParts(_ file: SourceFile) -> [Violation] {
+        guard let module = file.module, !["Replication", "Node", "Backup"].contains(module) else { return [] }
+        let parts: Set = ["RaftReplica", "RaftLeader", "replica.storage", "replica.context"]
+        return (file.tokens + members(in: file)).filter { parts.contains($0.text) }.map {
+            file.violation($0.line, "replica", "names `\($0.text)`: use the members of `Replica` and `Leader`")
+        }
+    }
+
+    /// The code in `Sources/Core` does not know spools. A setting names its effect, and `configureForSpool` sets it.
+    static func checkSpools(_ file: SourceFile) -> [Violation] {
+        guard file.isSwift, file.path.hasPrefix("Sources/Core/") else { return [] }
+        return file.tokens.filter { $0.isWord && $0.text.lowercased().contains("spool") }.map {
+            file.violation($0.line, "spool", "names `\($0.text)`: add a setting that names the effect")
+        }
+    }
+
     /// Gateways use the node's operations, and not the parts behind them. They reach the state only through `Rights`.
     static func checkGateway(_ file: SourceFile) -> [Violation] {
         guard let module = file.module, module.hasSuffix("Gateway") || Layers.services.contains(module) else {

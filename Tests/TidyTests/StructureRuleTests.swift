@@ -77,6 +77,15 @@ import Testing
         #expect(StructureRule.checkRights(file("hub.authorizer.nodeRights", "Programs/Server/A.swift")).isEmpty)
     }
 
+    @Test func theCoreKeepsItsLayers() {
+        #expect(ImportRule.check(file("import HoldfastBroker", "Core/Replication/A.swift")).count == 1)
+        #expect(ImportRule.check(file("import HoldfastBackup", "Core/Node/A.swift")).count == 1)
+        #expect(StructureRule.checkReplicaParts(file("replica.storage.log", "Core/Queues/A.swift")).count == 1)
+        #expect(StructureRule.checkReplicaParts(file("replica.storage.log", "Core/Backup/A.swift")).isEmpty)
+        #expect(StructureRule.checkSpools(file("settings.isSpool", "Core/Node/A.swift")).count == 1)
+        #expect(StructureRule.checkSpools(file("settings.isSpool", "Programs/Server/A.swift")).isEmpty)
+    }
+
     @Test func theListHasExactlyTheFilesThatUseTheRightsOfTheNode() {
         let (use, path) = ("hub.authorizer.nodeRights", "Protocols/Kafka/KafkaGateway/A.swift")
         let listed = ["Sources/" + path: "timeouts"]

@@ -11,7 +11,7 @@ extension RecordBatch {
 
     /// Leader epoch with which a spool marks the batches that it delivers. Producers send -1, and brokers replace it.
     /// The base offset of such a batch is the time at which the spool has stored it, in milliseconds since 1970.
-    package static var spooledEpoch: Int32 { -2 }
+    package static var forwardedEpoch: Int32 { -2 }
 
     /// Encodes a time for the leader epoch of a batch in a spool's own log: a negative number, in steps of 32 ms. It
     /// wraps after two years. The record's timestamp cannot serve, because applications may set it.

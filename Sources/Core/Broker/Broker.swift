@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// The replicated state machine. It uses no clock, I/O or random numbers, so the same commands give the same state and
 /// results on every node. A copy costs only one reference, and may be read on another thread.
 package struct Broker: Sendable {

@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 struct BrokerState: Sendable {
     var level = ClusterLevel.supported.upperBound
     var appliedIndex: UInt64 = 0

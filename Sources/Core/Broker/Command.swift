@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// A change of the broker's state, stored as an entry of the log. Only the leader proposes commands.
 package enum Command: Equatable, Sendable {
     case records(RecordCommand)

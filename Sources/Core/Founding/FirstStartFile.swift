@@ -43,7 +43,7 @@ package struct FirstStartFile {
         do { try FirstStartFile(ticket: ticket, plan: plan).write(to: disk) } catch { throw .disk(error) }
         let founders = Membership(voters: plan.founders.keys.map(\.rawValue).sorted())
         let identity = NodeIdentity(cluster: plan.cluster, node: node, membership: founders)
-        try Node.format(disk, identity: identity, settings: settings, entropy: entropy)
+        try DataDirectory.format(disk, identity: identity, settings: settings, entropy: entropy)
     }
 
     /// Voids the ticket of a formatted directory, and returns what the node tells empty peers. Call it before the node

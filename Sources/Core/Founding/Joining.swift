@@ -24,7 +24,7 @@ package final class Joining {
         self.node = node
         self.plan = plan
         self.address = address
-        node.serve(Self.protocolID) { [weak self] request, respond in
+        node.router.serve(Self.protocolID) { [weak self] request, respond in
             do throws(DecodeError) {
                 try self?.onRequest(request)
                 respond(ByteSlice([1]))
@@ -70,7 +70,9 @@ package final class Joining {
         let request = writer.finish()
         // A node that is not a member does not know the leader. The log shows the outcome, so no reply is needed.
         for peer in node.connectedPeers.sorted() {
-            _ = node.forward(request, to: peer, on: Self.protocolID, deadline: node.clock.now + .seconds(1)) { _ in }
+            _ = node.router.forward(request, to: peer, on: Self.protocolID, deadline: node.clock.now + .seconds(1)) {
+                _ in
+            }
         }
     }
 

@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// Boot epochs of this node and of its peers; each start of a process begins one. They reveal a node that runs from an
 /// older copy of its data: a peer then remembers a boot epoch that the node does not know. See "Old copies" in
-/// `Node.docc/Node.md`.
+/// `Replication.md`.
 package struct BootEpochs: Equatable, Sendable {
     package struct Start: Equatable, Sendable {
         package let number: UInt32

@@ -3,7 +3,7 @@ import HoldfastLogStore
 import HoldfastPorts
 
 extension OwnerFormats {
-    /// Version checks for the broker's state and the offset index files.
+    /// Checks for the broker's state and the offset index files.
     package static var broker: OwnerFormats {
         var formats = OwnerFormats()
         formats.unknownStateVersion = Broker.unknownSnapshotVersion
@@ -15,6 +15,7 @@ extension OwnerFormats {
             let head = try disk.salvage(file, offset: 0, count: length).bytes
             return OffsetIndexFile.isIntact(head: head) ? version : nil
         }
+        formats.isOffsetIndexIntact = OffsetIndexJobs.isIntact
         return formats
     }
 }

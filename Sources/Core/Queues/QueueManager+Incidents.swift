@@ -7,7 +7,7 @@ extension QueueManager {
     /// At most `limit` incidents of each kind, without the muted ones.
     package func incidents(limit: Int) -> [Incident] {
         func reported(_ queues: [LeaderQueue], as incident: (QueueName, Int64) -> Incident) -> [Incident] {
-            let shown = context.settings.isSpool ? [] : queues.filter { !context.broker.isMuted($0.name) }
+            let shown = context.settings.reportsQueueNotices ? queues.filter { !context.broker.isMuted($0.name) } : []
             return shown.prefix(limit).map { incident($0.name, $0.messages.ready.count) }
         }
         return monitor.incidents.incidents(limit: limit, context)

@@ -195,7 +195,7 @@ extension QueueManager {
         }
     }
 
-    /// Removes the times at which a spool has acknowledged the messages of a transaction from its progress message.
+    /// Removes the times at which a forwarder has acknowledged the messages of a transaction from its progress message.
     /// A second call returns none.
     package func takeTimes(from progress: inout Publication) -> [IDTime] {
         let format = context.environment.format
@@ -208,8 +208,8 @@ extension QueueManager {
         return times.map(IDTime.init(acknowledgedAt:))
     }
 
-    /// Fills in the headers of a spool's progress message: which messages of its transaction are `unrouted`, and how
-    /// many `copies` they need. Raises `copies` to the number that the spool's earlier transactions still need.
+    /// Fills in the headers of a forwarder's progress message: which messages of its transaction are `unrouted`, and
+    /// how many `copies` they need. Raises `copies` to the number that the forwarder's earlier transactions still need.
     package func record(unrouted: [Bool], copies: inout Int, in progress: inout Publication) {
         let format = context.environment.format
         guard case .success(var properties) = Result(catching: { try format.init(progress.message.properties) }) else {
@@ -223,7 +223,7 @@ extension QueueManager {
         progress.omitPlainHeaders()
     }
 
-    /// Whether each queue of a spool's messages that may be full has its waiting list. Begins to create the others.
+    /// Whether each queue of a forwarder's messages that may be full has its waiting list. Begins to create the others.
     package func hasWaitingLists(for publications: some Swift.Sequence<Publication>) -> Bool {
         var isComplete = true
         for publication in publications {

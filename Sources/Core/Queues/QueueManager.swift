@@ -144,7 +144,7 @@ package final class QueueManager: QueueService {
             isInEndTurn = false
             context.budget.account = .requests
         }
-        if !hasAdoptedHosts, !context.settings.isSpool {
+        if !hasAdoptedHosts, context.settings.storesVirtualHosts {
             hasAdoptedHosts = true
             adoptVirtualHosts()
         }
@@ -188,9 +188,9 @@ package final class QueueManager: QueueService {
         guard isOpen, !context.isBudgetSpent else { return }
         scheduler.admitElapsed { registry.loaded[$0] }
         // Background work leaves the larger part of the budget to the queues that are due.
-        registry.examineTopics(steps: context.settings.stepsPerTurn / 8)
-        lifecycle.deleteUnboundExchanges(steps: context.settings.stepsPerTurn / 8)
-        hostRemover.serve(steps: context.settings.stepsPerTurn / 8)
+        registry.examineTopics(steps: context.settings.replication.stepsPerTurn / 8)
+        lifecycle.deleteUnboundExchanges(steps: context.settings.replication.stepsPerTurn / 8)
+        hostRemover.serve(steps: context.settings.replication.stepsPerTurn / 8)
         importer.serve(self)
         if halfMessages.isDue { halfMessages.serve() }
         if checker.isDue { checker.serve() }

@@ -25,7 +25,7 @@ package final class AdminForwarder {
     /// Sets the handler for the requests that reach this node.
     package func serve(_ handler: @escaping Handler) {
         self.handler = handler
-        node.serve(.admin) { [unowned self] request, reply in
+        node.router.serve(.admin) { [unowned self] request, reply in
             let respond = { (response: HTTPResponse) in
                 var writer = ByteWriter()
                 writer.uint16(UInt16(response.status))
@@ -54,7 +54,7 @@ package final class AdminForwarder {
         writer.uint16(UInt16(path.count))
         writer.text(path)
         writer.bytes(body)
-        return node.forward(writer.finish(), to: peer, on: .admin, deadline: node.clock.now + timeout) {
+        return node.router.forward(writer.finish(), to: peer, on: .admin, deadline: node.clock.now + timeout) {
             completion($0.flatMap(Self.decode))
         }
     }

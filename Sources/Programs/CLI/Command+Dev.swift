@@ -104,7 +104,7 @@ private struct DevNode {
             try ClusterKey.random().write(to: disk)
             // A small first log file keeps the start short.
             let settings = LogStoreSettings(segmentBytes: 4 << 20)
-            try Node.format(disk, identity: identity, settings: settings, entropy: entropy)
+            try DataDirectory.format(disk, identity: identity, settings: settings, entropy: entropy)
         }
         return try ClusterKey.read(inDirectory: disk.root)
     }

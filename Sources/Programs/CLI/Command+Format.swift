@@ -53,7 +53,7 @@ extension Command {
                 try chosen.key.write(to: disk)
                 origin = chosen.origin
             }
-            try Node.format(
+            try DataDirectory.format(
                 disk, identity: identity, settings: LogStoreSettings(segmentBytes: UInt64(segmentBytes)),
                 entropy: SystemEntropy())
         } catch let failure as CommandError {

@@ -21,7 +21,7 @@ extension Configuration {
         settings.watermarkFollowsSnapshots = minimumFreeBytes > 0 && spoolBytes == nil
         settings.maximumHeldBytes = UInt64(maximumHeldBytes)
         settings.maximumLogBytes = UInt64(spoolBytes ?? 0)
-        settings.isSpool = spoolBytes != nil
+        if spoolBytes != nil { settings.configureForSpool() }
         settings.cacheBytes = cacheBytes
         settings.snapshotIntervalBytes = snapshotBytes
         settings.levels = levels

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 
 /// Version of this build. It is not released yet.
 package enum Version {

@@ -1,4 +1,5 @@
 import HoldfastAdminCore
+import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastConfiguration

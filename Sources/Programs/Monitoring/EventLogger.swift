@@ -108,11 +108,6 @@ package struct EventLogger {
         case .diskLow, .diskHasCapacity, .writesBlocked, .writesUnblocked, .transferringForSpace,
             .transferringForSlowDisk, .resignedForStalledDisk, .filesRewritten, .filesMissing:
             logDiskEvent(event)
-        case .cleaned(let key, let offset):
-            logger.info("partition compacted", ["topic": key.topic, "partition": key.partition, "through": offset])
-        case .rewritten(let bytes): logger.info("records moved out of old segments", ["bytes": bytes])
-        case .replacementRefused(let keys):
-            logger.info("records were changed while they were being moved", ["partitions": keys.count])
         case .rejoined, .oldCopy, .awaitingWitnesses, .lossAccepted, .termLearned, .followerLostEntries:
             logRejoinEvent(event)
         case .unknownPeerRefused(let peer):
@@ -125,6 +120,16 @@ package struct EventLogger {
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
         case .nodeIDInUse:
             logger.error("\(Self.idInUseText): 'holdfast cluster remove --node \(configuration.node)'")
+        }
+    }
+
+    package func log(_ event: BrokerEvent) {
+        switch event {
+        case .cleaned(let key, let offset):
+            logger.info("partition compacted", ["topic": key.topic, "partition": key.partition, "through": offset])
+        case .rewritten(let bytes): logger.info("records moved out of old segments", ["bytes": bytes])
+        case .replacementRefused(let keys):
+            logger.info("records were changed while they were being moved", ["partitions": keys.count])
         case .backup(let event): log(event)
         }
     }

@@ -167,6 +167,7 @@ package final class MetricsReporter: AdminHandler {
 
     private func addNodeMetrics(to page: inout MetricsPage) {
         let counts = replica.metrics
+        let work = replica.brokerMetrics
         page.counter("holdfast_proposed_entries_total", "entries proposed as leader", counts.proposedEntries)
         page.counter("holdfast_proposed_bytes_total", "payload bytes proposed as leader", counts.proposedBytes)
         page.counter("holdfast_applied_entries_total", "entries applied", counts.appliedEntries)
@@ -179,17 +180,17 @@ package final class MetricsReporter: AdminHandler {
             "time since this node's state last equalled a majority's; -1: never",
             replica.comparison.agreementAge?.wholeSeconds ?? -1)
         page.counter(
-            "holdfast_verified_bytes_total", "bytes of batches read from log files and checked", counts.verifiedBytes)
-        page.counter("holdfast_reread_entries_total", "entries read whole after a failed check", counts.rereadEntries)
+            "holdfast_verified_bytes_total", "bytes of batches read from log files and checked", work.verifiedBytes)
+        page.counter("holdfast_reread_entries_total", "entries read whole after a failed check", work.rereadEntries)
         page.counter("holdfast_rewritten_files_total", "damaged or deleted files written again", counts.rewrittenFiles)
         page.counter("holdfast_failed_jobs_total", "background jobs that have failed", counts.failedJobs)
-        page.counter("holdfast_moved_bytes_total", "bytes moved or compacted as leader", counts.rewrittenBytes)
+        page.counter("holdfast_moved_bytes_total", "bytes moved or compacted as leader", work.rewrittenBytes)
         page.gauge("holdfast_held_bytes", "old log files kept only for followers and backups", counts.heldBytes)
-        page.counter("holdfast_shared_bytes_total", "bytes saved as leader by shared messages", counts.sharedBytes)
-        page.counter("holdfast_indexes_written_total", "indexes of sealed segments written", counts.indexesWritten)
-        page.counter("holdfast_index_lookups_total", "reads of an index file", counts.indexLookUps)
+        page.counter("holdfast_shared_bytes_total", "bytes saved as leader by shared messages", work.sharedBytes)
+        page.counter("holdfast_indexes_written_total", "indexes of sealed segments written", work.indexesWritten)
+        page.counter("holdfast_index_lookups_total", "reads of an index file", work.indexLookUps)
         page.counter("holdfast_snapshots_written_total", "state snapshots written", counts.snapshotsWritten)
-        page.counter("holdfast_outcome_queries_total", "queries about a record's outcome", counts.outcomeQueries)
+        page.counter("holdfast_outcome_queries_total", "queries about a record's outcome", work.outcomeQueries)
         page.counter("holdfast_role_changes_total", "changes of role or leader", counts.roleChanges)
         page.counter(
             "holdfast_refused_peers_total", "connections refused at the peer port",
@@ -199,7 +200,7 @@ package final class MetricsReporter: AdminHandler {
             port.refusals)
         context.audit.report(to: &page)
         addLaneMetrics(to: &page)
-        page.counter("holdfast_rejected_peer_frames_total", "undecodable frames from peers", node.rejectedFrames)
+        page.counter("holdfast_rejected_peer_frames_total", "undecodable frames from peers", node.router.rejectedFrames)
         page.counter(
             "holdfast_lost_log_lines_total", "log lines dropped because the reader was too slow",
             context.logger.lostLines)

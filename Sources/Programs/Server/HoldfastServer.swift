@@ -1,6 +1,7 @@
 import HoldfastAccess
 import HoldfastAdminAPI
 import HoldfastAdminCore
+import HoldfastBackup
 import HoldfastBytes
 import HoldfastConfiguration
 import HoldfastDefinitions
@@ -66,7 +67,7 @@ package final class HoldfastServer {
         let environment = NodeEnvironment(
             settings: configuration.nodeSettings, disk: disk, queue: queue, transport: links, clock: loop,
             entropy: entropy, queueFactory: QueueEnvironment(clock: loop, entropy: entropy, format: queueMessageFormat),
-            objectStore: try configuration.startObjectStore(loop))
+            backupService: NodeBackups.self, objectStore: try configuration.startObjectStore(loop))
         let node = try Self.openNode(environment, identity, configuration, logger)
         try Self.keepCompanions(on: disk)
         var settings = configuration.gatewaySettings
@@ -97,7 +98,7 @@ package final class HoldfastServer {
         self.disk = disk
         self.queue = queue
         observeEvents()
-        node.replica.callbacks.onApplying = try Self.system(CrashReporter.watchEntries)
+        node.replica.brokerCallbacks.onApplying = try Self.system(CrashReporter.watchEntries)
         peers.start()
         try Self.system { [shutdown] () throws(SystemError) in
             try loop.handleSignals(Self.stopSignals) { _ in shutdown.onSignal() }
@@ -181,14 +182,15 @@ package final class HoldfastServer {
             events.log(change)
             admin.api.onRoleChange()
         }
-        runtime.node.onPeerEvent = { events.log($0) }
+        runtime.node.router.onPeerEvent = { events.log($0) }
         replica.queueEnvironment.onNotice = { events.log($0) }
         replica.queueEnvironment.onSubscriptionWarning = { [logger] in
             logger.warning("a group needs attention", ["reason": $0])
         }
         replica.callbacks.onEvent = { events.log($0) }
+        replica.brokerCallbacks.onEvent = { events.log($0) }
         replica.callbacks.onFault = { [unowned self] in stop($0) }
-        replica.callbacks.onOwnCommit = { [times = admin.api.context.commitTimes] in times.record($0) }
+        replica.brokerCallbacks.onOwnCommit = { [times = admin.api.context.commitTimes] in times.record($0) }
         replica.callbacks.onConfiguration = { [peers] in peers.onMembershipChanged() }
         replica.callbacks.onRemoved = { [logger, shutdown] index in
             logger.warning(
@@ -337,7 +339,7 @@ extension HoldfastServer {
             let rebuild = LogRebuild(disk: environment.disk, configuration: configuration, logger: logger)
             switch error {
             case .unreadableEntry: try rebuild.run()
-            case .log(.segmentDamaged) where environment.settings.isSpool: try rebuild.run()
+            case .log(.segmentDamaged) where environment.settings.isStandalone: try rebuild.run()
             default: break
             }
             throw .node(error, data: configuration.data)

@@ -146,7 +146,7 @@ package final class GatewayHub {
         gateways.append(gateway)
         protocols.all.append(gateway)
         proxy.add(gateway)
-        node.serve(gateway.protocolID) { [unowned self, unowned gateway] request, reply in
+        node.router.serve(gateway.protocolID) { [unowned self, unowned gateway] request, reply in
             self.handleForwarded(request, by: gateway, reply)
         }
     }

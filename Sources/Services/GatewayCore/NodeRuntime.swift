@@ -24,8 +24,8 @@ package final class NodeRuntime {
     ) -> GatewayHub {
         let hub = GatewayHub(node: node, settings: settings)
         makeGateways(hub)
-        node.replica.callbacks.onApplied = { [unowned hub] in hub.onApplied($0) }
-        node.replica.callbacks.onPackLoaded = { [unowned hub] in hub.onApplied(BrokerChanges(partition: $0)) }
+        node.replica.brokerCallbacks.onApplied = { [unowned hub] in hub.onApplied($0) }
+        node.replica.brokerCallbacks.onPackLoaded = { [unowned hub] in hub.onApplied(BrokerChanges(partition: $0)) }
         node.replica.callbacks.onRoleChange = { [unowned self, unowned hub] change in
             hub.onRoleChange()
             onRoleChange?(change)

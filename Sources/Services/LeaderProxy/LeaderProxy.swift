@@ -108,7 +108,7 @@ package final class LeaderProxy {
         lastTick = node.clock.now
         budget = ProxyBudget(node.replica.ledger)
         calls = PendingCalls(budget)
-        node.relay = relay
+        node.router.relay = relay
         serve(AllocateProducerCall.self) { _, _, respond in
             proposer.propose([.producers(.allocate(bumping: nil))], by: .cluster) { outcomes in
                 if case .applied(.producer(let producer)) = outcomes[0] { return respond(.success(producer.id)) }

@@ -41,7 +41,9 @@ final class SpoolProcess: SpoolLoop {
         simulation = run.simulation
         var amqpSettings = AMQPSettings()
         amqpSettings.isSpool = true
-        kafka = machine.member(1).serve(amqp: amqpSettings, rocketMQ: RocketMQSettings()).kafka
+        var rocketMQSettings = RocketMQSettings()
+        rocketMQSettings.isSpool = true
+        kafka = machine.member(1).serve(amqp: amqpSettings, rocketMQ: rocketMQSettings).kafka
         let file = try SpoolFile(machine.member(1).disk, nil)
         let log = Log(simulation: simulation)
         backlog = Backlog(kafka, self, log, run.settings, file, at: Address(host: "spool", port: 1))

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastClient
+import HoldfastConfiguration
 import HoldfastKafkaWire
 import HoldfastLogStore
 import HoldfastNode
@@ -61,7 +62,7 @@ package final class SpoolRun: BlockingClient {
     package func prepare() {
         checking {
             var node = NodeSettings()
-            node.isSpool = true
+            node.configureForSpool()
             node.spaceInterval = .zero
             node.raft.electionTicks = 5
             node.raft.heartbeatTicks = 1

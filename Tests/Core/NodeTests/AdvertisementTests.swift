@@ -4,6 +4,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// The addresses of nodes, for clients of other nodes.
 @Suite struct AdvertisementTests {

@@ -6,6 +6,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 @testable import HoldfastSimulator
 
 /// The cluster time, on which a majority of the clocks agrees.
@@ -90,7 +91,7 @@ import Testing
         let replica = try #require(cluster.leader?.node?.replica)
         let reply = PeerFrame.clock(milliseconds: cluster.clock.wallMilliseconds, requestedAt: cluster.clock.now)
         cluster.clock.advance(milliseconds: 30_000)
-        for other in replica.consensus.otherMembers { replica.onFrame(reply, from: other) }
+        for other in replica.consensus.otherMembers { replica.replication.onFrame(reply, from: other) }
         #expect(errors(cluster) == [0...0, 0...0, 0...0])
     }
 

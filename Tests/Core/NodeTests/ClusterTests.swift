@@ -222,7 +222,7 @@ import Testing
             let bytes = (0..<(length % 120)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
             node.transport.deliver?(.frame(from: NodeID(2), ByteSlice(bytes)))
         }
-        #expect(node.rejectedFrames > 1000)
+        #expect(node.router.rejectedFrames > 1000)
         #expect(node.replica.term == term)
     }
 }

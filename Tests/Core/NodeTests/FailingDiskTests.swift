@@ -8,6 +8,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// A failing disk neither leads nor hides.
 @Suite struct FailingDiskTests {
@@ -76,7 +77,7 @@ import Testing
         #expect(!rig.replica.isLeader && !rig.replica.diskProblems.isEmpty)
         #expect(try rig.acknowledges())
         for _ in 0..<4 {
-            rig.cluster.leader?.node?.replica.transfer.stepDown()
+            rig.cluster.leader?.node?.replica.replication.transfer.stepDown()
             rig.run(seconds: 2)
             #expect(!rig.replica.isLeader)
         }

@@ -9,7 +9,9 @@ import HoldfastSimulator
 import HoldfastTestTiers
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// Freeing space always ends, and always works.
 @Suite struct FreeingSpaceTests {
@@ -58,10 +60,10 @@ import Testing
             try #require(!leader.diskSpace.areWritesBlocked, "after \(number) segments")
         }
         scene.cluster.run(milliseconds: 1_000)
-        let moved = leader.metrics.rewrittenBytes
+        let moved = leader.brokerMetrics.rewrittenBytes
         #expect(moved < 4 * 150 * Self.segmentBytes)
         scene.cluster.run(milliseconds: 1_000)
-        #expect(leader.metrics.rewrittenBytes == moved)
+        #expect(leader.brokerMetrics.rewrittenBytes == moved)
     }
 
     /// Each pass over the log adds a run to a partition that grows. This one grows to 60 % of the space.
@@ -326,9 +328,9 @@ import Testing
         try scene.passing.produce(scene.values(segments: 5))
         try scene.passing.recreateTopic()
         scene.cluster.run(milliseconds: 300)
-        #expect(try scene.leader.metrics.rewrittenBytes < 15_000)
+        #expect(try scene.leader.brokerMetrics.rewrittenBytes < 15_000)
         try scene.passing.produce(scene.values(segments: 1))
-        #expect(try scene.leader.metrics.rewrittenBytes > 56_000)
+        #expect(try scene.leader.brokerMetrics.rewrittenBytes > 56_000)
     }
 
     /// Case 424. No move comes. The owner has six times the free space at first, and then 24 times.

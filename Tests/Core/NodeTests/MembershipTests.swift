@@ -9,6 +9,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// Members are added, removed and replaced while the cluster serves.
 @Suite struct MembershipTests {
@@ -303,9 +304,9 @@ import Testing
             voters: replica.membership.configuration.membership.voters.filter { $0 != old.id.rawValue })
         let known = replica.membership.configurations.lastIndex
         replica.consensus.remember(GroupConfiguration(membership: others), at: known + 10)
-        replica.onFrame(.notMember(configuration: known), from: peer)
+        replica.replication.onFrame(.notMember(configuration: known), from: peer)
         #expect(!old.isRemoved)
-        replica.onFrame(.notMember(configuration: known + 5), from: peer)
+        replica.replication.onFrame(.notMember(configuration: known + 5), from: peer)
         #expect(old.isRemoved)
     }
 

@@ -52,7 +52,7 @@ import Testing
         try #require(try offsetIndexFiles(member).count > 40)
         #expect(replica.broker.indexSize.checkpoints <= (isSparse ? 16 : 8))
         #expect(try writer.readAll(at: member, cluster) == (0..<600).map(value))
-        if !isSparse { #expect(try replica.metrics.indexLookUps <= 4 * offsetIndexFiles(member).count) }
+        if !isSparse { #expect(try replica.brokerMetrics.indexLookUps <= 4 * offsetIndexFiles(member).count) }
         let segments = replica.log.sealedSegments(through: replica.appliedIndex).map(\.last)
         var bytes = LiveBytes(lastIndexes: segments)
         for topic in replica.broker.topicNumbers {
@@ -103,9 +103,9 @@ import Testing
         #expect(try writer.readAll(at: member, cluster) == expected)
         #expect(damaged.count == 9)
         #expect(try offsetIndexFiles(member).count == names.count, "made again")
-        let lookUps = member.node?.replica.metrics.indexLookUps
+        let lookUps = member.node?.replica.brokerMetrics.indexLookUps
         #expect(try writer.readAll(at: member, cluster) == expected)
-        #expect(damaged.count == 9 && member.node?.replica.metrics.indexLookUps ?? 0 > lookUps ?? 0)
+        #expect(damaged.count == 9 && member.node?.replica.brokerMetrics.indexLookUps ?? 0 > lookUps ?? 0)
     }
 
     /// An index file is damaged, and a full disk does not take a new one.

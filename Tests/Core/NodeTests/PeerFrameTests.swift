@@ -4,6 +4,7 @@ import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 @Suite struct PeerFrameTests {
     private let encoded = PeerFrame.samples.map { ByteSlice.joined($0.encode(group: GroupID(0))) }

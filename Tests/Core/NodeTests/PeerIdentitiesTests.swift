@@ -4,6 +4,7 @@ import HoldfastRaft
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// Which data directory is at the other end of a link, when several had the same node id.
 @Suite struct PeerIdentitiesTests {

@@ -6,6 +6,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// Requests that a node passes on to the leader.
 struct ForwardsTests {
@@ -29,12 +30,12 @@ struct ForwardsTests {
         #expect(cluster.run(until: { cluster.leader?.node?.replica.isLeader ?? false }))
         let leading = try #require(cluster.leader?.node)
         let follower = try #require(cluster.members.first { $0.id != cluster.leader?.id }?.node)
-        leading.serve(.kafka) { request, answer in answer(request) }
+        leading.router.serve(.kafka) { request, answer in answer(request) }
         let transports = try [leading, follower].map { try #require($0.transport as? SimulatedTransport) }
         var answers: [Int?] = []
         let ask = { (bytes: Int) in
             let request = ByteSlice([UInt8](repeating: 1, count: bytes))
-            return follower.forward(request, to: leading.identity.node, on: .kafka, deadline: .distantFuture) {
+            return follower.router.forward(request, to: leading.identity.node, on: .kafka, deadline: .distantFuture) {
                 answers.append($0?.count)
             }
         }
@@ -53,9 +54,9 @@ struct ForwardsTests {
         #expect(cluster.run(until: { cluster.leader != nil }))
         let follower = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         let deadline = try #require(follower.node?.clock.now) + .seconds(1)
-        let before = try #require(follower.node?.forwards.add(peer: leader, deadline: deadline) { _ in })
+        let before = try #require(follower.node?.router.forwards.add(peer: leader, deadline: deadline) { _ in })
         try cluster.restart(follower)
-        let after = follower.node?.forwards.add(peer: leader, deadline: deadline) { _ in }
+        let after = follower.node?.router.forwards.add(peer: leader, deadline: deadline) { _ in }
         #expect(after != before)
     }
 }

@@ -7,6 +7,7 @@ import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 
 /// Producers that keep running while their cluster is replaced.

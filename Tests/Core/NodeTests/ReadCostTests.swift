@@ -9,6 +9,7 @@ import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// A reader pays for its own batches, in disk reads and in memory, and not for the others in their log entry.
 @Suite struct ReadCostTests {

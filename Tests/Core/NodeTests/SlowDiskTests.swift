@@ -6,6 +6,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// A slow disk neither fills a node's memory nor holds up the cluster.
 @Suite struct SlowDiskTests {
@@ -60,11 +61,11 @@ import Testing
 
     @Test(.slow) func aFollowerThatCannotApplyDropsFlushedEntries() throws {
         let replica = try #require(follower.node?.replica)
-        replica.applier.state = .rechecking
+        replica.replication.applier.state = .rechecking
         _ = try load(ticks: 150, stalled: nil)
         #expect(replica.storage.cache.bytes < Self.limit + 2_000)
-        replica.applier.state = .idle
-        replica.applier.applyCommitted()
+        replica.replication.applier.state = .idle
+        replica.replication.applier.applyCommitted()
         #expect(cluster.run(until: { writer.endOffset(at: follower) == 150 }))
     }
 }

@@ -9,6 +9,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// Followers whose next entry the leader has deleted. They fetch a state snapshot in small pieces, begin their log
 /// anew, and receive the live entries, whatever happens in between.
@@ -74,13 +75,13 @@ import Testing
 
         /// Bytes of the snapshot that have arrived; 0 without a transfer.
         func received(_ member: SimulatedCluster.Member) -> UInt64 {
-            member.node?.replica.snapshotTransfers.download.transfer?.received ?? 0
+            member.node?.replica.replication.snapshotTransfers.download.transfer?.received ?? 0
         }
 
         /// Whether the whole snapshot has arrived, and the log is not begun anew yet.
         func isInstalling(_ member: SimulatedCluster.Member) -> Bool {
             guard let replica = member.node?.replica else { return false }
-            return replica.raft.isReceivingSnapshot && !replica.snapshotTransfers.download.isActive
+            return replica.raft.isReceivingSnapshot && !replica.replication.snapshotTransfers.download.isActive
         }
 
         func isEqual(_ member: SimulatedCluster.Member, _ leader: SimulatedCluster.Member) -> Bool {
@@ -247,13 +248,13 @@ import Testing
         let replica = try #require(away.node?.replica)
         while replica.log.firstIndex == 1 { if !cluster.step() { cluster.tick() } }
         let first = replica.log.firstIndex
-        replica.applier.state = .reading
+        replica.replication.applier.state = .reading
         cluster.run(milliseconds: 500)
         let end = try #require(replica.log.sealedEnd(of: first))
         #expect(replica.log.newestSnapshot?.index ?? 0 > end && replica.broker.lowestLiveIndex ?? 0 > end)
         #expect(replica.log.firstIndex == first)
-        replica.applier.state = .idle
-        replica.applier.applyCommitted()
+        replica.replication.applier.state = .idle
+        replica.replication.applier.applyCommitted()
         try run.converge("the read has ended")
         cluster.run(milliseconds: 100)
         #expect(replica.log.firstIndex > end)
@@ -283,7 +284,7 @@ import Testing
         let leader = try #require(cluster.leader)
         try cluster.start(away)
         while run.received(away) == 0 { try #require(cluster.step()) }
-        leader.node?.replica.context.stop(.badSnapshot("silenced"))
+        leader.node?.replica.replication.context.stop(.badSnapshot("silenced"))
         try #require(cluster.run(until: { cluster.leader != nil }))
         #expect(cluster.leader?.id != leader.id)
         cluster.crash(leader, losesPower: false)

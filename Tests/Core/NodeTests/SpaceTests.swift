@@ -8,6 +8,7 @@ import HoldfastSimulator
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// The watermark: a leader refuses records before disks are full.
 @Suite struct SpaceTests {

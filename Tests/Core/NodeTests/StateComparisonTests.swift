@@ -6,6 +6,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 @Suite struct StateComparisonTests {
     private func begin(count: Int = 3) throws -> (SimulatedCluster, Writer) {
@@ -125,7 +126,7 @@ import Testing
 
     @Test func aLargeStateIsComparedRarely() {
         let periods = [0, 32_000, 40_000, 10_000_000].map {
-            StateComparison.period(forBytes: $0, NodeSettings()).wholeMilliseconds
+            StateComparison.period(forBytes: $0, ReplicationSettings()).wholeMilliseconds
         }
         #expect(periods == [2_000, 2_000, 4_000, 1_024_000])
     }

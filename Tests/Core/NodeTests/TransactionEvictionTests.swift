@@ -50,7 +50,7 @@ struct TransactionEvictionTests {
         #expect(initialize("a") == nil && remainingIDs() == "abcdo")
         #expect(initialize("e") == nil && initialize("f") == nil)
         #expect(remainingIDs() == "adefo")
-        #expect(replica.ledger.usage(of: .transactions) == bytes && replica.metrics.evictedTransactionalIDs == 2)
+        #expect(replica.ledger.usage(of: .transactions) == bytes && replica.brokerMetrics.evictedTransactionalIDs == 2)
         #expect(replica.broker.preview(.transactions(late)) == .refused(.unknownTransaction))
         #expect(!replica.ledger.isShareUsedUp(of: .transactions))
     }

@@ -5,6 +5,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// No command of an operator stops a working majority.
 @Suite struct WorkingMajorityTests {
@@ -133,7 +134,7 @@ import Testing
         let replica = try #require(nodes.leader.node?.replica)
         var outcome: ChangeOutcome?
         replica.change(.remove(nodes.followers[0].id.rawValue)) { outcome = $0 }
-        replica.transfer.stepDown()
+        replica.replication.transfer.stepDown()
         try nodes.run(milliseconds: 2_000)
         let voters = nodes.cluster.leader?.node?.replica.raft.membership.voters
         #expect(outcome == .refused(.notLeader(leader: nil)) && voters == [1, 2, 3])

@@ -2,6 +2,7 @@ import HoldfastBytes
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// A `WriteScheduler` in front of a log with a fixed bandwidth and delay. Times are in microseconds.
 private final class ScheduledLog {

@@ -1,4 +1,5 @@
 import HoldfastAccess
+import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore

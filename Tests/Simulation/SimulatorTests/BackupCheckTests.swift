@@ -1,3 +1,4 @@
+import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore

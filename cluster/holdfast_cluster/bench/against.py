@@ -210,7 +210,7 @@ def measure_unacked(bench: Bench) -> None:
             time.sleep(0.5)
         if holder.poll() is not None or publisher.returncode != 0 or not (line := holder.stdout.readline()):
             raise ClusterError("a client of the section unacked has failed")
-        # The leader looks for segments to empty every 15 s (NodeSettings.rewriteCheckInterval).
+        # The leader looks for segments to empty every 15 s (ReplicationSettings.rewriteCheckInterval).
         for _ in range(bench.scaled(40, 4)):
             time.sleep(0.5)
             sizes.append(disk_megabytes(cluster))

@@ -8,7 +8,7 @@ from holdfast_cluster.faults.segments import FIRST_POSITION, HEADER, entries_of,
 from holdfast_cluster.faults.spaces import die_with_parent
 from holdfast_cluster.waiting import wait_until
 
-# Speed of a node's background check of its log (NodeSettings.scrubBytes)
+# Speed of a node's background check of its log (ReplicationSettings.scrubBytes)
 CHECKED_BYTES_PER_SECOND = 4 << 20
 
 

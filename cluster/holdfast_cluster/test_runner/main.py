@@ -30,6 +30,7 @@ TESTED_WITH = {
     "SimulatedIO": "LogStore",
     "CSystem": "SystemIO",
     "Queues": "Node",
+    "Backup": "Node",
     "CChecksum": "Bytes",
     "ClientSockets": "Server",
     "Access": "GatewayCore",

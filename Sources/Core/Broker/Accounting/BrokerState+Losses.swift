@@ -65,11 +65,11 @@ extension BrokerState {
         losses.recent.add(lost: dropped, .dropped, of: .queue(number), now: clock)
     }
 
-    /// Number of unsettled messages whose deletion counts as a drop; 0 for an ordinary topic. A spool deletes the
+    /// Number of unsettled messages whose deletion counts as a drop; 0 for an ordinary topic. A forwarder deletes the
     /// messages of its own queues when it has forwarded them.
     func messageCount(ofQueue number: UInt32) -> Int64 {
         guard let slot = directory.slot(number), let queue = directory.topics[slot].queue,
-            !queue.declaration.name.belongsToSpool
+            !queue.declaration.name.belongsToForwarder
         else { return 0 }
         let stored = directory.topics[slot].partitions[0].endOffset - logStart(of: PartitionKey(queue: number))
         return max(stored - queue.settled.count - queue.transactions.openCount, 0)

@@ -53,7 +53,7 @@ extension Admission {
         } else if header.usesLogAppendTime {
             RecordBatch.clearAppendTime(in: batch)
         }
-        RecordBatch.assign(baseOffset: base, leaderEpoch: spoolEpoch ?? leaderEpoch, in: batch)
+        RecordBatch.assign(baseOffset: base, leaderEpoch: storeTimeEpoch ?? leaderEpoch, in: batch)
         var item = ProduceItem(
             key: pending[pendingIndex].key, baseOffset: base, recordCount: UInt32(header.recordCount), position: 0,
             length: UInt32(batch.count), maxTimestamp: RecordBatchFields(batch).maxTimestamp,

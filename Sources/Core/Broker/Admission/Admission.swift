@@ -17,8 +17,8 @@ package struct Admission: Sendable {
 
     package let term: UInt64
     let leaderEpoch: Int32
-    /// Value that admitted batches get in place of `leaderEpoch`. Only a spool sets it: see `RecordBatch.epoch`.
-    package var spoolEpoch: Int32?
+    /// Value that admitted batches get in place of `leaderEpoch`. Usually nil: see `RecordBatch.epoch`.
+    package var storeTimeEpoch: Int32?
     /// Clock for the timestamps of batches, in milliseconds since 1970. It never goes back.
     private(set) var clock: Int64
     /// Timestamp for the batches of queues. A message's lifetime begins with it, so it is the latest plausible time.

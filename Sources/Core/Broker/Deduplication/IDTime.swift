@@ -11,7 +11,7 @@ package struct IDTime: Equatable, Sendable {
 
     init(bits: UInt64) { self.bits = bits & 0xffff_ffff_ffff }
 
-    /// Time of a message that has waited in a spool, for its delay, or as a half message. Times are in milliseconds
+    /// Time of a message that has waited in a forwarder, for its delay, or as a half message. Times are in milliseconds
     /// since 1970. A time that is not positive is unknown, and gives `direct`.
     package init(acknowledgedAt time: Int64) { bits = time > 0 ? UInt64(min(time, Self.maximum)) << 1 | 1 : 0 }
 

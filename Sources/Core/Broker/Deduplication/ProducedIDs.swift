@@ -65,8 +65,8 @@ package struct ProducedIDs: Sendable {
     package mutating func add(_ bytes: ByteSlice, _ header: RecordBatchHeader, body: ByteSlice) throws(RecordError) {
         var ids: [RecordID] = []
         ids.reserveCapacity(min(Int(header.recordCount), body.count / 16))
-        let isSpooled = header.partitionLeaderEpoch == RecordBatch.spooledEpoch
-        let time = isSpooled ? IDTime(acknowledgedAt: header.baseOffset) : .direct
+        let isForwarded = header.partitionLeaderEpoch == RecordBatch.forwardedEpoch
+        let time = isForwarded ? IDTime(acknowledgedAt: header.baseOffset) : .direct
         try hasher.source.forEachID(in: body, count: header.recordCount) { [hasher] position, id in
             ids.append(RecordID(hasher.digest(id), time: time, position: position))
         }

@@ -21,8 +21,8 @@ package struct QueueName: Hashable, Comparable, Sendable {
         host == Self.defaultHost ? Self.escaped(name) : "\(Self.escaped(host))/\(Self.escaped(name))"
     }
 
-    /// Whether a spool keeps its messages or its progress in this queue.
-    package var belongsToSpool: Bool { name.hasPrefix(TopicName.spoolPrefix) }
+    /// Whether a forwarder keeps its messages or its progress in this queue.
+    package var belongsToForwarder: Bool { name.hasPrefix(TopicName.forwarderPrefix) }
 
     /// Returns `name` in the same virtual host as this name.
     package func sibling(_ name: ByteString) -> QueueName { QueueName(host: host, name: name) }

@@ -53,7 +53,7 @@ package struct OperationOutcome: Equatable, Sendable {
         /// The message is stored, but may be confirmed only when this many nodes have it.
         case needsCopies(UInt8)
         /// Like `committed`, but the client may learn that only when this many nodes have the transaction. `progress`
-        /// is the position of a spool's progress message; nil for other clients.
+        /// is the position of a forwarder's progress message; nil for other clients.
         case commitNeedsCopies(UInt8, unrouted: [UInt32], progress: UInt32?)
     }
 
@@ -78,7 +78,7 @@ extension [OperationOutcome] {
     }
 
     /// Returns the outcomes for the client, now that the operations have `copies` copies. A publish that needs more is
-    /// refused, and a transaction fails with `refusal`. Both stay stored. A spool gets its progress message back.
+    /// refused, and a transaction fails with `refusal`. Both stay stored. A forwarder gets its progress message back.
     package func resolved(copies: Int, refusal: @autoclosure () -> QueueRefusal) -> Self {
         map { outcome in
             var result = outcome

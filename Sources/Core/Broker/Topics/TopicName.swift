@@ -28,11 +28,12 @@ package enum TopicName {
     /// Whether the cluster makes the topic for RocketMQ: for retries, dead letters or given-up half messages.
     static func isInternal(_ name: ByteString) -> Bool { isOfGroup(name) || name == "TRANS_CHECK_MAX_TIME_TOPIC" }
 
-    /// Beginning of the names of a spool's own topics and queues.
-    package static let spoolPrefix: ByteString = "holdfast.spool."
+    /// Beginning of the names of a forwarder's own topics and queues. A forwarder is a client that passes on messages
+    /// which it has already stored and acknowledged.
+    package static let forwarderPrefix: ByteString = "holdfast.spool."
 
     /// Whether each shard makes its own topic with this name when it needs one, whatever the other shards have.
-    package static func isPerShard(_ name: ByteString) -> Bool { isInternal(name) || name.hasPrefix(spoolPrefix) }
+    package static func isPerShard(_ name: ByteString) -> Bool { isInternal(name) || name.hasPrefix(forwarderPrefix) }
 
     /// Whether `name` collides with no other name. Nobody can choose another name for a topic that the cluster makes
     /// for RocketMQ, so no similar name may keep it from being created.

@@ -115,7 +115,7 @@ extension BrokerState {
     }
 
     /// Topics in which an open transaction has records, sorted. A topic that has refused its records must not hold up
-    /// the commit. A transaction without any record counts all its topics: that is how a spool asks for their copies.
+    /// the commit. A transaction without any record counts all its topics: forwarders request copies that way.
     private func countedTopics(of transaction: Transaction) -> [UInt32] {
         let written = transaction.partitions.filter { directory.hasOpenRecords(of: transaction.producer.id, in: $0) }
         var topics: [UInt32] = []

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastPorts
 
-/// Format version checks for data that the log stores but its owner defines. Each check returns the version if this
+/// Checks for data that the log stores but its owner defines. Each version check returns the version if this
 /// build cannot read it. It returns nil if the version is supported or the data is damaged.
 package struct OwnerFormats: Sendable {
     /// Checks the first bytes of the state in an intact snapshot.
@@ -10,6 +10,8 @@ package struct OwnerFormats: Sendable {
     package var unknownOffsetIndexVersion: @Sendable (any Disk, DiskFile) throws(DiskError) -> UInt32? = { _, _ in
         nil
     }
+    /// Compares a segment's offset index with its checksums. Blocks.
+    package var isOffsetIndexIntact: @Sendable (any Disk, StoredSegment) throws(DiskError) -> Bool = { _, _ in true }
 
     package init() {}
 }

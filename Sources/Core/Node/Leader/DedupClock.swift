@@ -2,13 +2,14 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastRecords
+import HoldfastReplication
 
 /// Continues `DedupWindows.clock` for one term, and has the key of the digests.
 final class DedupClock {
     /// Shortest interval at which the time is logged while ids exist, in milliseconds.
     private static let logInterval: Int64 = 10_000
 
-    private let context: ReplicaContext
+    private let context: NodeContext
     private let clusterClock: ClusterClock
     private let inherited: DedupStamp?
     private let start: Instant
@@ -17,17 +18,17 @@ final class DedupClock {
     private var recent: IDHasher?
 
     /// Starts the clock. `broker` must have applied all entries of earlier terms.
-    init(context: ReplicaContext, clusterClock: ClusterClock, broker: Broker) {
+    init(context: NodeContext, clusterClock: ClusterClock, broker: Broker) {
         self.clusterClock = clusterClock
         self.context = context
         inherited = broker.dedup.stamp
         start = context.clock.now
     }
 
-    /// Hasher for the ids of a topic; nil in a spool, which leaves deduplication to its cluster.
+    /// Hasher for the ids of a topic; nil without `NodeSettings.deduplicates`.
     func hasher(_ source: MessageIDSource, topic: UInt32) -> IDHasher? {
         if let recent, recent.topic == topic, recent.source === source { return recent }
-        if context.settings.isSpool { return nil }
+        guard context.settings.deduplicates else { return nil }
         let hasher = IDHasher(source, topic: topic, key: key)
         recent = hasher
         return hasher

@@ -4,6 +4,7 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastRecords
+import HoldfastReplication
 
 /// Immediate result of a proposal, before the entry is committed.
 package enum AppendResult {
@@ -15,14 +16,15 @@ package enum AppendResult {
     case refused(BrokerError)
 }
 
-/// This node's leadership in one term: the only way to add an entry to the log.
+/// The broker's work as the leader of one term: it admits requests, appends them through the `RaftLeader`, and
+/// notifies their waiters after the commit.
 ///
 /// A `Leader` is created when the first entry of its term is applied. When the term ends or the replica stops, the
 /// `Leader` notifies all waiters, and refuses all further requests.
 package final class Leader {
     package let term: UInt64
     /// False once the term is over.
-    package private(set) var isActive = true
+    package var isActive: Bool { raftLeader.isActive }
     /// Assigns offsets to records, and tracks the changes that are not applied yet.
     package private(set) var admission: Admission
     /// Service that runs the queues. Nil once the term is over.
@@ -30,35 +32,33 @@ package final class Leader {
 
     let dedupClock: DedupClock
     private var waiters = WaiterQueue()
-    private var proposals = PendingProposals()
     /// Claims of the commands that are not applied yet, in log order.
     private var reservations = Deque<(index: UInt64, claims: [Reservation])>()
     private var eviction = TransactionEviction()
     private var scheduler: WriteScheduler
-    private var readBarriers = ReadBarriers()
     private var tasks: LeaderTasks?
     private var hasProducerSeries = false
 
-    private let context: ReplicaContext
+    private let context: NodeContext
     private let consensus: Consensus
-    private let machine: StateMachine
+    private let machine: BrokerMachine
     private let appender: LogAppender
-    private let diskSpace: DiskSpaceMonitor
+    private let raftLeader: RaftLeader
     private let clock: ClusterClock
     private let ledger: Ledger
 
     init(
-        context: ReplicaContext, consensus: Consensus, machine: StateMachine, appender: LogAppender,
-        diskSpace: DiskSpaceMonitor, clock: ClusterClock, ledger: Ledger
+        context: NodeContext, consensus: Consensus, machine: BrokerMachine, appender: LogAppender,
+        raftLeader: RaftLeader, clock: ClusterClock, ledger: Ledger
     ) {
         self.context = context
         self.consensus = consensus
         self.machine = machine
         self.appender = appender
-        self.diskSpace = diskSpace
+        self.raftLeader = raftLeader
         self.clock = clock
         self.ledger = ledger
-        term = consensus.raft.term
+        term = raftLeader.term
         admission = Admission(leading: machine.broker, term: term)
         scheduler = WriteScheduler(context.settings, term: term)
         dedupClock = DedupClock(context: context, clusterClock: clock, broker: machine.broker)
@@ -70,11 +70,13 @@ package final class Leader {
     /// Whether `maximumUncommittedBytes` or `maximumUnflushedBytes` is exceeded. Gateways then stop reading.
     package var isCongested: Bool {
         uncommittedBytes > context.settings.maximumUncommittedBytes
-            || appender.unflushedBytes > context.settings.maximumUnflushedBytes
+            || appender.unflushedBytes > context.settings.replication.maximumUnflushedBytes
     }
 
     /// Size of the accepted changes that are not applied yet, in bytes.
-    package var uncommittedBytes: Int { proposals.bytes + admission.openBytes + (queueService?.openBytes ?? 0) }
+    package var uncommittedBytes: Int {
+        raftLeader.proposals.bytes + admission.openBytes + (queueService?.openBytes ?? 0)
+    }
 
     /// Log index of the next entry: the one that is being filled with records.
     package var openEntryIndex: UInt64 { consensus.raft.lastPosition.index + 1 }
@@ -116,24 +118,16 @@ package final class Leader {
         _ kind: EntryKind = .command, waiter: (any CommitWaiter)?, ticket: UInt64 = 0,
         payload: (_ index: UInt64) -> [ByteSlice]
     ) -> UInt64? {
-        guard isActive, case .accepted(let position, _) = consensus.raft.propose(count: 1) else { return nil }
-        if let waiter { wait(for: position.index, waiter: waiter, ticket: ticket) }
-        write(kind, payload(position.index), at: position)
-        consensus.drain()
-        return position.index
-    }
-
-    private func write(_ kind: EntryKind, _ payload: [ByteSlice], at position: Position) {
-        let time = context.clock.now
-        let bytes = appender.append(kind, payload: payload, at: position)
-        proposals.add(position.index, bytes: bytes, at: time)
-        diskSpace.onAppended(bytes: bytes)
+        raftLeader.append(kind) { index in
+            if let waiter { wait(for: index, waiter: waiter, ticket: ticket) }
+            return payload(index)
+        }
     }
 
     /// Proposes the entry with the records accepted in this turn of the event loop, if there are any.
     package func flushOpenEntry() {
         guard isActive, admission.openBytes > 0 else { return }
-        let isRelaxed = admission.isOpenRelaxed && !context.settings.isSpool
+        let isRelaxed = admission.isOpenRelaxed && context.settings.allowsAsyncFlush
         let expected = openEntryIndex
         stampIDs()
         guard let payload = admission.seal(index: expected) else { return }
@@ -230,18 +224,12 @@ package final class Leader {
         return append(waiter: waiter, ticket: ticket, payload: payload).map { .appended(index: $0) } ?? .notLeading
     }
 
-    /// Appends the configuration for a change of members that Raft has accepted at `position`.
-    func append(_ configuration: GroupConfiguration, at position: Position) {
-        write(.configuration, [configuration.encoded()], at: position)
-        consensus.remember(configuration, at: position.index)
-    }
-
     /// Adds the records for one partition to the entry that is being filled. After `.accepted`, call `wait` with
     /// `openEntryIndex`. Returns nil if the leader cannot take the records now: the client must retry.
-    /// `staysInSpool` is true for the records that a spool does not deliver. Consumers need their leader epoch.
+    /// `keepsLeaderEpoch` exempts records for consumers from `NodeSettings.stampsStoreTime`.
     package func admit(
         _ batches: ByteSlice, to key: PartitionKey, earlier: EarlierBatches = .unknown, mayJoin: Bool = false,
-        ids: ProducedIDs? = nil, staysInSpool: Bool = false
+        ids: ProducedIDs? = nil, keepsLeaderEpoch: Bool = false
     ) -> AdmissionOutcome? {
         guard acceptsProposals else { return nil }
         let size = max(batches.count, ids?.maximumBytes ?? 0)
@@ -256,8 +244,8 @@ package final class Leader {
             guard queues.takesRecords(at: key, isTransactional: isTransactional) else { return .rejected(.queueFull) }
         }
         let time = clock.plausibleMilliseconds
-        if context.settings.isSpool {
-            admission.spoolEpoch = staysInSpool ? nil : RecordBatch.epoch(storedAt: time.upperBound)
+        if context.settings.stampsStoreTime {
+            admission.storeTimeEpoch = keepsLeaderEpoch ? nil : RecordBatch.epoch(storedAt: time.upperBound)
         }
         return admission.admit(
             batches, to: key, broker: machine.broker, now: max(appender.lastTimestamp, time.lowerBound), time: time,
@@ -310,15 +298,8 @@ package final class Leader {
         waiters.add(.init(index: index, ticket: ticket, target: waiter))
     }
 
-    /// Confirms with a majority that this node still leads (ReadIndex, thesis §6.4). `respond` gets true when
-    /// everything committed before the call is applied. It gets false if leadership is lost or entries cannot be
-    /// applied now.
-    package func readBarrier(_ respond: @escaping (Bool) -> Void) {
-        guard isActive else { return respond(false) }
-        let id = readBarriers.add(respond)
-        if case .notLeader = consensus.raft.requestRead(id: id) { readBarriers.take(id)?(false) }
-        consensus.drain()
-    }
+    /// Confirms with a majority that this node still leads. See `RaftLeader.readBarrier`.
+    package func readBarrier(_ respond: @escaping (Bool) -> Void) { raftLeader.readBarrier(respond) }
 
     // MARK: Transactions
 
@@ -358,24 +339,18 @@ package final class Leader {
         flushOpenEntry()
         queueService?.endTurn()
         guard acceptsProposals, admission.openBytes == 0, scheduler.endTurn(log, at: context.clock.now) else { return }
-        appendNoop()
+        raftLeader.appendNoop()
     }
-
-    /// Appends an empty entry. Call `flushOpenEntry` first.
-    func appendNoop() { _ = append(.noop, waiter: nil) { _ in [] } }
 
     func runTasks() { tasks?.tick() }
 
-    /// Removes and returns the callback of read barrier `id`, which Raft has confirmed or failed.
-    func takeReadBarrier(_ id: UInt64) -> ((Bool) -> Void)? { readBarriers.take(id) }
-
-    func onApplied(_ entry: LogEntry, _ result: ApplyResult?) {
-        if let proposal = proposals.take(through: entry.index) {
+    /// Notifies those who wait for a committed and applied entry. They then send their acknowledgements.
+    func onApplied(_ entry: LogEntry, _ result: ApplyResult?, _ proposal: PendingProposals.Proposal?) {
+        if let proposal {
             let now = context.clock.now
             context.callbacks.onOwnCommit?(now - proposal.time)
             scheduler.onApplied(proposal, isSynced: entry.kind != .relaxedCommand, at: now)
         }
-        if entry.term == term { proposals.onApplied(bytes: entry.payloadLength) }
         while let first = reservations.first, first.index <= entry.index {
             for claim in reservations.removeFirst().claims { claim.release() }
         }
@@ -395,9 +370,7 @@ package final class Leader {
     /// Ends the term. If `notifiesWaiters` is true, all waiters get the outcome `.unknown`, because the next leader may
     /// still commit their entries.
     func end(notifiesWaiters: Bool) {
-        isActive = false
         reservations = []
-        readBarriers = ReadBarriers()
         tasks.take()?.stop()
         queueService.take()?.close(notifiesWaiters: notifiesWaiters)
         for waiter in waiters.takeAll() where notifiesWaiters {

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReplication
 
 /// One client's state in the `WriteScheduler`.
 package final class WriteFlow {

@@ -4,18 +4,20 @@ import HoldfastLogStore
 import HoldfastPorts
 
 /// Job that builds the offset index of a segment from its entries, outside the event loop.
-struct OffsetIndexBuilder: Sendable {
+package struct OffsetIndexBuilder: Sendable {
     let segment: StoredSegment
     /// The finished offset index. It is set even if the index file cannot be written afterwards.
     let offsetIndex = JobResult<SegmentOffsetIndex>()
     /// Log index of the entry that could not be read, if there is one.
     let damage = JobResult<UInt64>()
 
+    package init(segment: StoredSegment) { self.segment = segment }
+
     func make(_ disk: any Disk) throws(DiskError) {
         offsetIndex.value = try OffsetIndexJobs.build(disk, segment, damage: damage)
     }
 
-    func makeFile(_ disk: any Disk) throws(DiskError) {
+    package func makeFile(_ disk: any Disk) throws(DiskError) {
         try make(disk)
         guard let made = offsetIndex.value else { return }
         try disk.replace(segment.offsetIndexPath, with: OffsetIndexFile.encode(made), directory: segment.directory)

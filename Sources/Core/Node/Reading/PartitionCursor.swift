@@ -4,10 +4,10 @@ import HoldfastBytes
 /// Cursor that locates and reads the stored batches of a partition from an offset on. It loads the needed part of the
 /// offset index from disk, and packs from the bucket. Each function calls its callback at once if everything is in
 /// memory.
-final class PartitionCursor {
+package final class PartitionCursor {
     private static let maximumReads = 128
 
-    enum Location {
+    package enum Location {
         /// Ranges with the batches from the offset on; never empty.
         case found([StoredRange])
         /// The partition has no batch at the offset, or does not exist.
@@ -18,20 +18,20 @@ final class PartitionCursor {
 
     private unowned let reader: PartitionReader
     let key: PartitionKey
-    var offset: Int64
+    package var offset: Int64
     /// Number of times that a part of the index had to be loaded.
     private(set) var indexLoads = 0
     /// Part of the index that was loaded last. The cursor keeps it, because the cache may drop it.
     private var offsetIndex: OffsetIndex?
 
-    init(_ reader: PartitionReader, _ key: PartitionKey, at offset: Int64) {
+    package init(_ reader: PartitionReader, _ key: PartitionKey, at offset: Int64) {
         self.reader = reader
         self.key = key
         self.offset = offset
     }
 
     /// Locates about `maximumBytes` of batches from `offset` on, but at least one range.
-    func locate(before end: Int64 = .max, maximumBytes: Int = 0, _ respond: @escaping (Location) -> Void) {
+    package func locate(before end: Int64 = .max, maximumBytes: Int = 0, _ respond: @escaping (Location) -> Void) {
         var ranges: [StoredRange] = []
         switch reader.locate(
             key, from: offset, before: end, maximumBytes: maximumBytes, held: offsetIndex, into: &ranges)
@@ -60,7 +60,7 @@ final class PartitionCursor {
     func locateInMemory() -> StoredRange? { reader.locateInMemory(key, at: offset, held: offsetIndex) }
 
     /// Reads `ranges`, several at a time. `respond` gets nil if a range is deleted or unreadable now.
-    func read(_ ranges: [StoredRange], _ respond: @escaping ([ByteSlice]?) -> Void) {
+    package func read(_ ranges: [StoredRange], _ respond: @escaping ([ByteSlice]?) -> Void) {
         let reader = reader
         var pieces: [ByteSlice] = []
         StepLoop.run { loop in

@@ -2,6 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
+import HoldfastReplication
 
 package enum LocateOutcome {
     /// At least one range was appended. `isCut` is true if the search stopped early, so that more batches may follow
@@ -26,13 +27,13 @@ package final class PartitionReader {
     package let packs: PackReader
     private var offsetIndex: OffsetIndexes
 
-    private let context: ReplicaContext
+    private let context: NodeContext
     private let storage: Storage
-    let machine: StateMachine
+    let machine: BrokerMachine
     let entries: LogReader
 
     init(
-        _ context: ReplicaContext, _ storage: Storage, _ machine: StateMachine, _ entries: LogReader,
+        _ context: NodeContext, _ storage: Storage, _ machine: BrokerMachine, _ entries: LogReader,
         store: (any ObjectStore)?
     ) {
         packs = PackReader(store, context, storage, machine)
@@ -46,7 +47,6 @@ package final class PartitionReader {
     /// Forgets the reads that wait. Called when a simulated process has ended.
     func abandon() {
         offsetIndex = OffsetIndexes(cacheBytes: 0)
-        entries.abandon()
         packs.abandon()
     }
 
@@ -125,7 +125,7 @@ package final class PartitionReader {
         // The failure is expected if the segment was deleted meanwhile.
         if build.segment.last >= storage.log.firstIndex { storage.report(failure, of: .offsetIndex) }
         offsetIndex.noteFailure(of: build)
-        if let index = build.damage.value { entries.suspect(index) }
+        if let index = build.damage.value { entries.locator.suspect(index) }
     }
 
     // MARK: Finding rows
@@ -243,7 +243,7 @@ package final class PartitionReader {
         else { return waiter.respond(nil) }
         if current.hasOffsetIndex {
             storage.log.onOffsetIndexDamaged(first: segment.first)
-            entries.reportDamagedIndex(first: segment.first)
+            entries.locator.reportDamagedIndex(first: segment.first)
         }
         build(current, for: waiter)
     }

@@ -7,5 +7,5 @@ package typealias ApplyObserver = (_ index: UInt64, _ term: UInt64, _ kind: UInt
 
 extension LogEntry {
     /// Kind of the entry's command; see `Command.kind(of:)`.
-    var commandKind: UInt8 { payload.isEmpty ? 0 : Command.kind(of: payload[0]) }
+    package var commandKind: UInt8 { payload.isEmpty ? 0 : Command.kind(of: payload[0]) }
 }

@@ -11,14 +11,14 @@ package final class Ledger {
     }
 
     package var limits: ResourceLimits
-    private let machine: StateMachine
+    private let machine: BrokerMachine
     private var local = Resource.allCases.map { _ in Tally<Principal>() }
     /// Accounts that somebody holds. An account removes itself.
     var accounts: [Principal: Entry] = [:]
     /// Sum of all accounts, for each resource.
     var accountTotals = Resource.allCases.map { _ in 0 }
 
-    init(_ limits: ResourceLimits, _ machine: StateMachine) {
+    init(_ limits: ResourceLimits, _ machine: BrokerMachine) {
         self.limits = limits
         self.machine = machine
     }

@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
+import HoldfastReplication
 
 package struct ReplicaView: Equatable, Sendable {
     package let term: UInt64
@@ -18,13 +19,20 @@ package struct ReplicaView: Equatable, Sendable {
 
 /// The replica as gateways, the server and the simulator see it.
 extension Replica {
-    package var group: GroupID { context.group }
+    package var group: GroupID { context.replication.group }
     package var node: NodeID { context.node }
     package var settings: NodeSettings { _read { yield context.settings } }
-    package var callbacks: ReplicaCallbacks { context.callbacks }
-    package var metrics: ReplicaMetrics { context.metrics }
+    package var callbacks: ReplicaCallbacks { context.replication.callbacks }
+    package var brokerCallbacks: BrokerCallbacks { context.callbacks }
+    package var metrics: ReplicaMetrics { context.replication.metrics }
+    package var brokerMetrics: BrokerMetrics { context.metrics }
+    package var comparison: StateComparison { replication.comparison }
+    package var witnesses: WitnessMonitor { replication.witnesses }
+    /// Whether the process is about to end. See `Node.beginStop`.
+    package var isStopping: Bool { replication.isStopping }
+    package var leaderlessTime: Duration { replication.leaderlessTime }
     /// Reason why this replica has stopped; nil while it runs.
-    package var fault: NodeError? { context.fault }
+    package var fault: NodeError? { context.replication.fault }
     /// Number of ticks since this node has started.
     package var ticks: Int { context.ticks }
     /// Value that `ticks` will have after `time`.
@@ -55,38 +63,42 @@ extension Replica {
     /// Whether this node runs from an older copy of its data. It may have forgotten terms and votes, so it ignores
     /// Raft's messages.
     package var isOldCopy: Bool { storage.log.isOldCopy }
-    package var savedBootEpochs: BootEpochs { rollback.savedBootEpochs }
+    package var savedBootEpochs: BootEpochs { replication.savedBootEpochs }
     /// The newest cluster level in the log, committed or not.
     package var level: ClusterLevel { membership.level }
     /// Memory for the entries that wait for this node's disk, in bytes.
     package var unflushedBytes: Int { appender.unflushedBytes }
-    package var diskProblems: [DiskProblem] { liveFiles.problems + storage.problems }
+    package var diskProblems: [DiskProblem] { replication.diskProblems }
     package var areDiskWritesStalled: Bool { storage.areWritesStalled }
     /// Time for which writes have waited while no entry was committed and applied.
-    package var commitWait: Duration { stalls.commitWait }
+    package var commitWait: Duration { replication.commitWait }
     /// Whether this node leads and has too many uncommitted or unflushed bytes. Gateways then stop reading.
     package var isCongested: Bool {
-        leader?.isCongested ?? (isLeader && appender.unflushedBytes > context.settings.maximumUnflushedBytes)
+        leader?.isCongested
+            ?? (isLeader && appender.unflushedBytes > context.settings.replication.maximumUnflushedBytes)
     }
 
     /// Whether this node transfers leadership, and no new leader is known yet. Gateways then hold requests back. A
     /// client that got the error "not the leader" at once would look for the new leader too early, and then pause.
-    package var isTransferringLeadership: Bool { transfer.isInProgress }
+    package var isTransferringLeadership: Bool { replication.transfer.isInProgress }
 
     /// Asks `target` to take over leadership (thesis §3.10).
     @discardableResult package func transferLeadership(to target: NodeID) -> TransferResult {
-        transfer.begin(to: target)
+        replication.transfer.begin(to: target)
     }
 
     /// Like `transferLeadership`; returns only whether the transfer has begun.
-    package func beginTransfer(to target: NodeID) -> Bool { transfer.begin(to: target) == .started }
+    package func beginTransfer(to target: NodeID) -> Bool { replication.transfer.begin(to: target) == .started }
 
     /// Sends the commit index to the followers at once, if this node leads. Otherwise they learn it with the next entry
     /// or heartbeat. Call this when consumers at other nodes wait for the records that were just applied.
-    package func announceCommit() {
-        consensus.raft.announceCommit()
-        consensus.drain()
-    }
+    package func announceCommit() { replication.announceCommit() }
+
+    /// Syncs the entries that were written without a sync.
+    package func syncLog() { appender.sync() }
+    package func saveFlushedMark() { replication.saveFlushedMark() }
+    package func rewriteMissingFiles() { replication.rewriteMissingFiles() }
+    package func isForeign(_ peer: NodeID) -> Bool { consensus.isForeign(peer) }
 
     /// Like `Leader.readBarrier`. `respond` gets false at once if this node has no `leader`.
     package func readBarrier(_ respond: @escaping (Bool) -> Void) {
@@ -100,7 +112,7 @@ extension Replica {
         _ change: MembershipChange, record: MemberRecord? = nil, level: ClusterLevel? = nil,
         _ respond: @escaping (ChangeOutcome) -> Void
     ) {
-        membership.change(change, record: record, level: level, by: leader, respond)
+        membership.change(change, record: record, level: level, by: replication.leader, respond)
     }
 
     /// Runs `work` on another thread. It may compute for long, but not use the disk.

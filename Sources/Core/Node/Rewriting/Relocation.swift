@@ -54,7 +54,7 @@ final class Relocation: RewriteTask {
 
     /// Creates a task that defragments partitions: it moves their scattered runs of batches together.
     static func merging(_ keys: [PartitionKey], rewriter: Rewriter, replica: Replica) -> Relocation {
-        let bytes = replica.settings.log.segmentBytes
+        let bytes = replica.settings.replication.log.segmentBytes
         return Relocation(rewriter: rewriter, replica: replica, keys: keys) { $0.mergeable($1, segmentBytes: bytes) }
     }
 

@@ -14,7 +14,7 @@ struct RewriteRate {
 
     /// `writtenBytes` is the size of all entries so far, without rewritten batches.
     mutating func tick(_ settings: NodeSettings, writtenBytes: Int, isShort: Bool) {
-        let base = max(settings.rewriteBytesPerSecond / max(settings.ticks(in: .seconds(1)), 1), 1)
+        let base = max(settings.rewriteBytesPerSecond / max(settings.replication.ticks(in: .seconds(1)), 1), 1)
         let written = max(writtenBytes - creditedBytes, 0)
         creditedBytes += written
         let factor = isShort ? Self.shortFactor : 1

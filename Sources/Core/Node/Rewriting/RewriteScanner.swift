@@ -25,9 +25,9 @@ struct RewriteScanner {
     init(_ replica: Replica) {
         segments = replica.log.sealedSegments(through: replica.appliedIndex)
         liveBytes = LiveBytes(lastIndexes: segments.map(\.last))
-        segmentBytes = replica.settings.log.segmentBytes
+        segmentBytes = replica.settings.replication.log.segmentBytes
         topics = replica.broker.storedTopicNumbers
-        time = replica.settings.isSpool ? nil : replica.clusterClock.agreedMilliseconds
+        time = replica.settings.appliesCleanupPolicies ? replica.clusterClock.agreedMilliseconds : nil
     }
 
     /// Scans the next partitions, as many as one tick allows. Returns true when the scan is complete.

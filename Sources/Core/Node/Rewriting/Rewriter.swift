@@ -62,7 +62,7 @@ final class Rewriter: CommitWaiter {
     private var isEmptying: Bool { currentPlan?.isEmptying == true }
     /// Whether so much was written since the last scan that merges and compactions must yield to a move.
     private var isMoveOverdue: Bool {
-        let limit = max(replica.diskSpace.headroom / 4, Int64(replica.settings.log.segmentBytes))
+        let limit = max(replica.diskSpace.headroom / 4, Int64(replica.settings.replication.log.segmentBytes))
         return !isDiskLow && replica.appender.writtenBytes - writtenAtScan > limit
     }
 
@@ -82,7 +82,7 @@ final class Rewriter: CommitWaiter {
             if isDiskLow { schedule.rewrite = .zero }
             stop()
         }
-        let written = replica.appender.writtenBytes - Int(replica.metrics.rewrittenBytes)
+        let written = replica.appender.writtenBytes - Int(replica.brokerMetrics.rewrittenBytes)
         schedule.rewriteRate.tick(replica.settings, writtenBytes: written, isShort: planner.isShort)
         if isThrottled, mayProceed {
             isThrottled = false
@@ -118,7 +118,7 @@ final class Rewriter: CommitWaiter {
         guard scanner?.step(replica) == true, let finished = scanner else { return }
         scanner = nil
         writtenAtScan = replica.appender.writtenBytes
-        let interval = replica.settings.rewriteCheckInterval
+        let interval = replica.settings.replication.rewriteCheckInterval
         schedule.rewrite = now + (isDiskLow ? min(interval, Self.blockedCheckInterval) : interval)
         plan(after: finished)
     }

@@ -79,7 +79,7 @@ final class SharedRelocation: RewriteTask {
 
     /// Creates a task that defragments queues: it merges two runs of each.
     static func merging(_ keys: [PartitionKey], rewriter: Rewriter, replica: Replica) -> SharedRelocation {
-        let bytes = replica.settings.log.segmentBytes
+        let bytes = replica.settings.replication.log.segmentBytes
         return SharedRelocation(rewriter: rewriter, replica: replica, keys: keys, through: .max) {
             $0.mergeable($1, segmentBytes: bytes).map { [$0] } ?? []
         }

@@ -23,7 +23,7 @@ final class QueueContext {
         self.environment = environment
         settings = replica.settings
         clock = environment.clock
-        budget = WorkBudget(limit: settings.stepsPerTurn)
+        budget = WorkBudget(limit: settings.replication.stepsPerTurn)
     }
 
     var now: Instant { clock.now }

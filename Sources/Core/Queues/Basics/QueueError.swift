@@ -89,8 +89,8 @@ package enum QueueError: Error, Equatable, Sendable {
     case invalidPolicy(QueueResource, String)
     /// The patterns of the policies need too many steps for this name.
     case costlyPolicies(QueueResource)
-    /// A spool has no policies, and only the virtual hosts of its command line.
-    case spool
+    /// See `NodeSettings.storesVirtualHosts`.
+    case fixedVirtualHosts
     /// The state machine has refused the command, or would refuse it.
     case broker(BrokerError)
 
@@ -158,7 +158,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .invalidPolicy(let resource, let reason): "\(resource) is invalid: \(reason)"
         case .costlyPolicies(let resource):
             "the patterns of the policies take too long to match \(resource); begin them with ^, and repeat less"
-        case .spool: "a spool has no policies, and only the virtual hosts of --amqp-vhosts"
+        case .fixedVirtualHosts: "this node has no policies, and only the virtual hosts of --amqp-vhosts"
         case .broker(let error): "\(error)"
         }
     }

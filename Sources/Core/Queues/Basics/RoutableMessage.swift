@@ -41,11 +41,11 @@ package protocol ProtocolProperties {
     mutating func record(_ reason: UnroutedReason)
     /// Records that the message has waited, so that no exchange delays it again.
     mutating func endDelay()
-    /// Number of copies that a spool's earlier transactions still need, as its progress message says; 0 if none.
+    /// Number of copies that a forwarder's earlier transactions still need, as its progress message says; 0 if none.
     var neededCopies: Int { get }
-    /// Removes and returns the times that a spool's progress message lists, in milliseconds since 1970.
+    /// Removes and returns the times that a forwarder's progress message lists, in milliseconds since 1970.
     mutating func takeAcknowledgementTimes() -> [Int64]
-    /// Fills in the headers of a spool's progress message.
+    /// Fills in the headers of a forwarder's progress message.
     mutating func record(unrouted: [Bool], neededCopies: Int)
 
     /// Text with which the protocol's clients expect `error`.

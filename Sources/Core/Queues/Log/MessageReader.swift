@@ -248,7 +248,7 @@ final class MessageReader {
     private func read(_ queue: LeaderQueue, _ key: PartitionKey, from offset: Int64, to end: Int64) {
         queue.cache.state = .reading
         // Read no more than one turn of the event loop can decode.
-        let bytes = min(256 << 10, 3 * context.settings.stepsPerTurn)
+        let bytes = min(256 << 10, 3 * context.settings.replication.stepsPerTurn)
         records.read(key, from: offset, to: end, maximumBytes: bytes, hidesAborted: true) { [self] batches, isLate in
             guard context.isOpen, !queue.isDeleted else { return }
             guard let batches else {
@@ -280,7 +280,7 @@ final class MessageReader {
                 scheduler.markDue(queue)
             }
         case .read(let batches):
-            let steps = context.settings.stepsPerTurn
+            let steps = context.settings.replication.stepsPerTurn
             // Lower priorities need the first messages of the batch, too.
             let lookBack = queue.cache.ranked.isEmpty ? 0 : Int64(min(steps / 100, 1_000))
             let window = MessageWindow(batches, of: queue.name.name, maximumSteps: steps, lookBack: lookBack)

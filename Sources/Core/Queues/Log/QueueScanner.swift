@@ -119,7 +119,7 @@ final class QueueScanner {
             if queue.messages.nextToRank != nil { scheduler.markDue(queue) }
         }
         // Save the index after enough work. The next leader repeats only the unsaved work, within a few turns.
-        guard queue.priorityScan.unsavedWork > context.settings.stepsPerTurn / 8,
+        guard queue.priorityScan.unsavedWork > context.settings.replication.stepsPerTurn / 8,
             !queue.messages.ready.isEmpty, let index = queue.messages.savedPriorities
         else { return }
         queue.priorityScan.unsavedWork = 0

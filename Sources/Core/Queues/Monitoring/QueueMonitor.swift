@@ -35,10 +35,11 @@ final class QueueMonitor {
 
     init(_ context: QueueContext) { self.context = context }
 
-    /// Whether a drop is no loss. A spool (the local store-and-forward buffer) drops messages from its own queues.
+    /// Whether a drop is no loss. A forwarder drops messages from its own queues.
     func isRoutine(_ reason: DropReason, in queue: LeaderQueue) -> Bool {
-        let isExpected = context.settings.isSpool || reason == .maximumLength && queue.settings.maximumLength == 1
-        return isExpected && queue.name.belongsToSpool
+        let isExpected =
+            !context.settings.reportsQueueNotices || reason == .maximumLength && queue.settings.maximumLength == 1
+        return isExpected && queue.name.belongsToForwarder
     }
 
     /// Reports messages that were dropped: removed from `queue` without an acknowledgement.

@@ -92,7 +92,7 @@ final class PolicyMatcher {
 
     /// Searches for the policy of a queue. The queues that Holdfast makes for itself have none.
     func match(_ queue: QueueDeclaration, in list: List, steps: inout Int) -> Match {
-        guard !list.isEmpty, !queue.name.name.hasPrefix(Self.replyPrefix), !queue.name.belongsToSpool
+        guard !list.isEmpty, !queue.name.name.hasPrefix(Self.replyPrefix), !queue.name.belongsToForwarder
         else { return .none }
         let arguments = queue.arguments
         steps += Steps.queue + Steps.decoding(bytes: queue.argumentBytes)

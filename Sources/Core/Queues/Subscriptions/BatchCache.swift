@@ -72,7 +72,7 @@ final class BatchCache {
     private func read(from offset: Int64, for partition: SubscribedPartition) {
         records.takePermit()
         // Retries are scattered, so only new messages are read ahead.
-        let bytes = offset < partition.next ? 0 : min(128 << 10, context.settings.stepsPerTurn)
+        let bytes = offset < partition.next ? 0 : min(128 << 10, context.settings.replication.stepsPerTurn)
         let key = partition.key
         records.read(key, from: offset, to: .max, maximumBytes: bytes, hidesAborted: false) { [self] read, _ in
             guard context.isOpen else { return }
@@ -82,7 +82,7 @@ final class BatchCache {
                 $0 + Steps.queue + Steps.copying($1.bytes.count) + Int(max($1.header.recordCount, 0))
             }
             let offsets = read.offsets
-            if steps <= context.settings.stepsPerTurn / 2, !stored.contains(where: \.isCompressed) {
+            if steps <= context.settings.replication.stepsPerTurn / 2, !stored.contains(where: \.isCompressed) {
                 context.charge(steps)
                 finishRead(Self.index(stored, offsets), for: partition)
             } else if records.usedPermits > Self.permits {

@@ -42,7 +42,7 @@ final class SubscriptionAgenda {
     /// Begins a piece of work. It gets a part of the turn's budget, so that other work is done, too.
     func beginWork() {
         context.charge(1)
-        stepLimit = context.budget.steps(of: .queues) + context.settings.stepsPerTurn / 8 + 1
+        stepLimit = context.budget.steps(of: .queues) + context.settings.replication.stepsPerTurn / 8 + 1
     }
 
     var mayContinue: Bool { context.isOpen && context.budget.steps(of: .queues) < stepLimit }

@@ -6,9 +6,9 @@ import HoldfastRecords
 
 extension Replica {
     /// Whether clients may use this virtual host. A configured one counts even before the leader has created it. A
-    /// spool has only the configured ones.
+    /// node without `storesVirtualHosts` has only the configured ones.
     package func hasVirtualHost(_ name: ByteString) -> Bool {
-        if settings.isSpool { return settings.virtualHosts?.contains(name) ?? true }
+        if !settings.storesVirtualHosts { return settings.virtualHosts?.contains(name) ?? true }
         if let host = broker.virtualHosts[name] { return !host.isDeleting }
         guard let configured = settings.virtualHosts else { return true }
         return configured.contains(name) && !broker.virtualHosts.hasAdopted(name)
@@ -23,7 +23,7 @@ extension QueueManager {
 
     /// Throws unless virtual hosts and policies can be changed.
     package func requireStoredVirtualHosts() throws(QueueError) {
-        if context.settings.isSpool { throw .spool }
+        guard context.settings.storesVirtualHosts else { throw .fixedVirtualHosts }
     }
 
     /// Creates the configured virtual hosts that no leader has created before.
@@ -61,7 +61,7 @@ extension QueueManager {
     /// Gives a new queue the default type of its virtual host. Temporary queues are classic, as in RabbitMQ.
     func addDefaultType(to arguments: inout FieldTable, of queue: QueueDeclaration, isExclusive: Bool) {
         guard let usual = context.broker.virtualHosts[queue.name.host]?.options.defaultQueueType, usual != .classic,
-            !queue.name.belongsToSpool,
+            !queue.name.belongsToForwarder,
             arguments[QueueType.argument] == nil, queue.isDurable, !queue.isAutoDelete, !isExclusive
         else { return }
         let type = registry.queue(named: queue.name).map { QueueType($0.declaration.arguments) } ?? usual

@@ -56,7 +56,7 @@ final class WaitingMover {
     /// Begins a piece of work. It gets a part of the turn's budget, so that the other queues are served, too.
     func beginWork() {
         context.charge(1)
-        stepLimit = context.budget.steps(of: .queues) + context.settings.stepsPerTurn / 4
+        stepLimit = context.budget.steps(of: .queues) + context.settings.replication.stepsPerTurn / 4
     }
 
     /// Whether the work budget and the log have room for another message.

@@ -1,5 +1,6 @@
 import HoldfastAccess
 import HoldfastAdminCore
+import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastConfiguration

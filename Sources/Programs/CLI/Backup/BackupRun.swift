@@ -1,3 +1,4 @@
+import HoldfastBackup
 import HoldfastBytes
 import HoldfastCLICore
 import HoldfastLogStore

@@ -1,4 +1,5 @@
 import Glibc
+import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastCLICore

@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastAdminAPI
+import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastCLICore

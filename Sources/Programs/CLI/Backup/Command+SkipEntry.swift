@@ -1,3 +1,4 @@
+import HoldfastBackup
 import HoldfastCLICore
 import HoldfastNode
 import HoldfastPorts

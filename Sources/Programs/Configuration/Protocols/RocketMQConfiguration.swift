@@ -226,8 +226,9 @@ struct RocketMQConfiguration: ProtocolConfiguration {
     func makeGateway(_ hub: GatewayHub, _ common: Configuration, _ logger: LineLogger) -> any Gateway {
         var settings = settings
         settings.consumers.cursorCacheBytes = common.memory.scaled(settings.consumers.cursorCacheBytes)
+        settings.isSpool = common.spoolBytes != nil
         // A spool delivers a stored message even after a timeout, so the client's retry would only make a duplicate.
-        if common.spoolBytes != nil { settings.sendTimeout = .hours(1) }
+        if settings.isSpool { settings.sendTimeout = .hours(1) }
         for (port, address) in brokers where settings.ownAddresses[port.listener.name]?.ipv4 == nil {
             logger.warning(
                 "the address for RocketMQ clients has no IPv4 address; C++ and Python push consumers get no messages "

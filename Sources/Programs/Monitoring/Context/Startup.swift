@@ -39,7 +39,7 @@ package final class Startup {
         context.peers.links.onInquiry = joining.onInquiry
         hub.users.areStale = configuration.access.checksClients
         configuration.access.logPolicy(to: context.logger)
-        node.serve(Self.indexRequest) { [unowned self] _, respond in
+        node.router.serve(Self.indexRequest) { [unowned self] _, respond in
             var writer = ByteWriter(capacity: 8)
             writer.uint64(leadersIndex)
             respond(writer.finish())
@@ -76,7 +76,7 @@ package final class Startup {
     /// Asks for the goal. The follower's own commit index would not do: it covers only the entries that have arrived.
     private func askLeader() {
         guard let leader = hub.replica.leaderID else { return }
-        isAsking = hub.node.forward(.empty, to: leader, on: Self.indexRequest, deadline: hub.now + .seconds(5)) {
+        isAsking = hub.node.router.forward(.empty, to: leader, on: Self.indexRequest, deadline: hub.now + .seconds(5)) {
             [self] reply in
             isAsking = false
             if let reply, reply.count >= 8 { goal = reply.uint64(at: 0) }

@@ -1,5 +1,6 @@
 import HoldfastAccess
 import HoldfastAdminCore
+import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -147,7 +148,7 @@ package final class Doctor: AdminHandler {
 
     private func findings(of queue: QueueState, _ number: UInt32, _ manager: QueueManager) -> [Finding] {
         let name = queue.declaration.name
-        if broker.isMuted(name) || name.belongsToSpool { return [] }
+        if broker.isMuted(name) || name.belongsToForwarder { return [] }
         let limits = manager.droppingLimits(of: name)
         let hasDropped = broker.losses.recent.entries(of: .queue(number)).contains {
             [.dropped, .undeliverable].contains($0.kind) && isRecent($0)

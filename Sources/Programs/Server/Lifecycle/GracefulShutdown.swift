@@ -1,3 +1,4 @@
+import HoldfastBackup
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastLeaderProxy
@@ -77,7 +78,7 @@ final class GracefulShutdown {
         logger.info(
             "draining: serving until clients have moved; a second signal stops the node at once",
             ["at-most-ms": drainTime().wholeMilliseconds])
-        node.beginLeaving()
+        node.router.beginLeaving()
     }
 
     /// Stops the node without draining.

@@ -1,3 +1,4 @@
+import HoldfastBackup
 import HoldfastConfiguration
 import HoldfastLogStore
 import HoldfastNode

@@ -203,7 +203,7 @@ final class TopicSender: Sender {
                     break
                 }
                 let time = RecordBatch.storedTime(inEpoch: chunk.epoch, near: batches[batch].source.time) ?? 0
-                RecordBatch.assign(baseOffset: time, leaderEpoch: RecordBatch.spooledEpoch, in: chunk.bytes)
+                RecordBatch.assign(baseOffset: time, leaderEpoch: RecordBatch.forwardedEpoch, in: chunk.bytes)
                 try produce(chunk.bytes, count: chunk.offsets.count, to: destination)
                 inFlight.append((batch, destination))
                 if inFlight.count == Self.window { try receiveResponses(&inFlight, &batches) }

@@ -45,7 +45,7 @@ extension Backlog {
         // Dead letters are accepted even if the spool is full: the deletion that follows frees space for them.
         for batch in letters {
             let key = PartitionKey(topic: deadTopic ?? 0, partition: 0)
-            let outcome = replica.leader?.admit(batch, to: key, staysInSpool: true)
+            let outcome = replica.leader?.admit(batch, to: key, keepsLeaderEpoch: true)
             if case .accepted = outcome { continue }
             let reason = outcome.map { "\($0)" } ?? "the node does not lead"
             return completion(SpoolError("a dead letter cannot be stored: \(reason)", isOutage: false))
@@ -81,7 +81,7 @@ extension Backlog {
         let fifo = SubscriptionSettings.fifoTopic
         var commands: [Command] = []
         for (name, partitions) in topics
-        where !name.hasPrefix(TopicName.spoolPrefix) && TopicName.invalidReason(of: name) == nil {
+        where !name.hasPrefix(TopicName.forwarderPrefix) && TopicName.invalidReason(of: name) == nil {
             if let number = broker.topicNumber(named: name) {
                 let wasFIFO = broker.settings(ofTopic: number).isFIFO
                 let wantsFIFO = isFIFO[name] ?? wasFIFO

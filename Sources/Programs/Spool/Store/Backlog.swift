@@ -115,8 +115,8 @@ package final class Backlog {
             }
             return false
         }
-        let before = replica.callbacks.onApplied
-        replica.callbacks.onApplied = { [unowned self] changes in
+        let before = replica.brokerCallbacks.onApplied
+        replica.brokerCallbacks.onApplied = { [unowned self] changes in
             before?(changes)
             refresh(changes.parts.contains(.topics) ? nil : changes.changedPartitions)
         }

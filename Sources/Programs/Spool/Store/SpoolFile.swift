@@ -1,3 +1,4 @@
+import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
@@ -32,7 +33,7 @@ package final class SpoolFile: Sendable {
         if isFormatted { return }
         try ClusterKey.random().write(to: disk)
         let cluster = ClusterID(high: SystemEntropy().next(), low: SystemEntropy().next())
-        try Node.format(
+        try DataDirectory.format(
             disk, identity: NodeIdentity(cluster: cluster, node: NodeID(1), membership: Membership(voters: [1])),
             settings: LogStoreSettings(segmentBytes: UInt64(segmentBytes)), entropy: SystemEntropy())
     }
@@ -84,7 +85,7 @@ package final class SpoolFile: Sendable {
 
     /// Gives the route a name that the cluster has never seen, and returns it.
     func rename(_ route: Route, random: () -> UInt64) throws -> String {
-        let name = "\(TopicName.spoolPrefix)\(ClusterID(high: random(), low: random()))"
+        let name = "\(TopicName.forwarderPrefix)\(ClusterID(high: random(), low: random()))"
         try set("\(route)", name)
         return name
     }

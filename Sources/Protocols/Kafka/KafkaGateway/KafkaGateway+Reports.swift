@@ -103,7 +103,7 @@ extension KafkaGateway {
     }
 
     private func reportTransactions(to page: inout MetricsPage) {
-        let timedOut = replica.metrics.timedOutTransactions
+        let timedOut = replica.brokerMetrics.timedOutTransactions
         page.gauge("holdfast_open_transactions", "transactions in progress", view.ongoingTransactions.count)
         page.counter(
             "holdfast_committed_transactions_total", "transactions committed by this node as the leader",
@@ -114,6 +114,6 @@ extension KafkaGateway {
         page.counter("holdfast_timed_out_transactions_total", "transactions aborted because of their timeout", timedOut)
         page.counter(
             "holdfast_evicted_transactional_ids_total", "idle transactional ids that expired early at a limit",
-            replica.metrics.evictedTransactionalIDs)
+            replica.brokerMetrics.evictedTransactionalIDs)
     }
 }

@@ -52,7 +52,7 @@ package final class RocketMQGateway: Gateway {
         // The leader serves the consumers of other nodes, even if it has no client itself.
         _ = consumers
         _ = admin
-        if hub.node.settings.isSpool { spool = SpoolRequests(self) }
+        if settings.isSpool { spool = SpoolRequests(self) }
     }
 
     package var descriptor: GatewayDescriptor {

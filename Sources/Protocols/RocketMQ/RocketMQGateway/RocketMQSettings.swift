@@ -45,6 +45,8 @@ package struct RocketMQSettings: Sendable {
         [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200]
         .map { (seconds: Int) in Duration.seconds(seconds) }
     package var halfMessages = HalfMessageSettings()
+    /// Whether the gateway belongs to a spool, which serves only producers. See `SpoolRequests`.
+    package var isSpool = false
 
     package init() { halfMessages.parkedTopic = RocketMQTopic.parked.storedName }
 

@@ -64,7 +64,7 @@ package final class RequestForwarder {
         if request.link.isForwarded { return request.refuse(.noLeader) }
         metrics.forwardedRequests += 1
         let forwarded = ForwardedRequest(client: request.link.client, frame: request.frame)
-        let isSent = node.forward(
+        let isSent = node.router.forward(
             forwarded.bytes, to: leader, on: request.link.protocolID, deadline: request.deadline + Self.forwardingMargin
         ) { reply in
             if let reply { request.respond(relayed: reply) } else { request.refuse(.unanswered) }

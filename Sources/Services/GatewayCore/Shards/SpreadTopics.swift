@@ -148,7 +148,7 @@ package final class SpreadTopics: CommandRules {
                 if let shard = usage.queueShard { throw wrongShard(shard, has: "a queue '\(name)'") }
                 try requireNoSingleShardSetting(name, usage)
                 if !configs.contains(mark) { try requireTrustedSettings(name, usage) }
-            } else if usage.mayBeSpread, !name.hasPrefix(TopicName.spoolPrefix) {
+            } else if usage.mayBeSpread, !name.hasPrefix(TopicName.forwarderPrefix) {
                 try rights?.requireSpreading(name)
             }
             for entry in configs { try check(entry, of: name, usage) }

@@ -33,7 +33,7 @@ final class RelayLink {
 
     /// Sends a message. The refusal of a stream is its first message, and `arrived` needs no position.
     func send(_ message: RelayMessage) {
-        node.send(message, at: stream(of: message)?.takeSendPosition() ?? .first, to: peer)
+        node.router.send(message, at: stream(of: message)?.takeSendPosition() ?? .first, to: peer)
     }
 
     /// Stream of a message; nil if the message concerns the whole link, or if its stream is not open on this side.

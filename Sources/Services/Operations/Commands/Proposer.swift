@@ -25,7 +25,7 @@ extension Replica {
     /// Throws if the command turns `remote.storage.enable` on, and this node has lost its bucket. The replicated state
     /// knows only whether the cluster has ever had one.
     package func requireBucket(for command: Command) throws(BrokerError) {
-        guard continuousBackup == nil else { return }
+        if hasBucket { return }
         let on = ConfigEntry(name: ConfigCatalog.remoteStorageName, value: "true")
         switch command {
         case .topics(.create(_, _, _, let configs, _)):

@@ -90,7 +90,7 @@ package final class SessionServer {
     /// Fresh sessions go first, as new flows do in FQ-CoDel (RFC 8290), so a quiet client does not wait for busy ones.
     /// Fresh sessions get at most half of the work, so that many quiet clients cannot starve the others.
     private func serveSessions(_ manager: QueueManager) {
-        let budget = node.replica.settings.stepsPerTurn
+        let budget = node.replica.settings.replication.stepsPerTurn
         while !manager.isBusy {
             let takesFresh = ready.isEmpty || !fresh.isEmpty && freshLead < budget / 2
             guard let session = takesFresh ? fresh.popFirst() : ready.popFirst() else { return }

@@ -1,3 +1,4 @@
+import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
@@ -55,7 +56,7 @@ final class BackupCheck {
 
     /// Follows the entries that a node applies. Call it after each start.
     func watch(_ replica: Replica, of site: Int) {
-        replica.callbacks.onEntryApplied = { [unowned self, unowned replica] entry in
+        replica.brokerCallbacks.onEntryApplied = { [unowned self, unowned replica] entry in
             if entry.index > sites[site].log.last {
                 onApplied(entry, state: replica.broker, oldest: replica.log.firstIndex, at: site)
             }

@@ -54,7 +54,7 @@ final class BackupWorkload {
 
     func watch(_ replica: Replica) { check.watch(replica, of: 0) }
 
-    func onEvent(_ event: ReplicaEvent) {
+    func onEvent(_ event: BrokerEvent) {
         switch event {
         case .backup(.baseStored): simulation.coverage[.baseStored] += 1
         case .backup(.gap): simulation.coverage[.backupGap] += 1

@@ -193,7 +193,7 @@ final class Workload {
                 let manager = replica.leader?.queues
             else { return "I17: no node leads" }
             let names = manager.reports(host: "/", from: "", limit: 500).map(\.declaration.name).filter { name in
-                MixedWorkload.owns(name) || name.belongsToSpool || name.name == ByteString(Simulation.guestQueue)
+                MixedWorkload.owns(name) || name.belongsToForwarder || name.name == ByteString(Simulation.guestQueue)
                     || name.name.hasPrefix(ByteString(JobWorker.prefix))
             }
             for name in names { manager.delete(queue: name, ifUnused: false, ifEmpty: false, by: 0) { _ in } }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft

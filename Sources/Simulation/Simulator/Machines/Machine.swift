@@ -1,5 +1,6 @@
 import HoldfastAMQPGateway
 import HoldfastAccess
+import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
@@ -83,7 +84,7 @@ package final class Machine {
         _ cluster: ClusterID, founders: Membership = Membership(voters: []), _ settings: LogStoreSettings
     ) throws(NodeError) {
         let identity = NodeIdentity(cluster: cluster, node: id, membership: founders)
-        try Node.format(disk, identity: identity, settings: settings, entropy: entropy)
+        try DataDirectory.format(disk, identity: identity, settings: settings, entropy: entropy)
     }
 
     /// Starts a process. Returns its node, and the damage found on the disk.
@@ -104,7 +105,7 @@ package final class Machine {
         let environment = NodeEnvironment(
             settings: settings, disk: disk, queue: queue, transport: transport, clock: clock, entropy: entropy,
             queueFactory: QueueEnvironment(clock: clock, entropy: entropy, format: AMQPProperties.self),
-            objectStore: store)
+            backupService: NodeBackups.self, objectStore: store)
         let (node, findings) = try Node.open(environment, identity: identity)
         node.replica.callbacks.onFault = { [unowned self] in fault = $0 }
         node.replica.callbacks.onRemoved = { [unowned self] _ in isRemoved = true }

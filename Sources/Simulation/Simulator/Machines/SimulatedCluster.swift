@@ -95,7 +95,7 @@ package final class SimulatedCluster {
 
     /// Lets simulated time pass, tick by tick. After each tick, completes all disk work and delivers all messages.
     package func run(milliseconds: Int) {
-        for _ in 0..<(milliseconds / settings.tickMilliseconds) {
+        for _ in 0..<(milliseconds / settings.replication.tickMilliseconds) {
             tick()
             settle()
             for member in members where member.isRemoved && member.node != nil { crash(member, losesPower: false) }
@@ -104,7 +104,7 @@ package final class SimulatedCluster {
 
     /// Advances the time by one tick. Runs no disk work, and delivers no messages.
     package func tick() {
-        clock.advance(milliseconds: UInt64(settings.tickMilliseconds))
+        clock.advance(milliseconds: UInt64(settings.replication.tickMilliseconds))
         tickNodes()
     }
 
@@ -148,8 +148,8 @@ package final class SimulatedCluster {
         var passed = 0
         while !condition() {
             if passed >= limit { return false }
-            run(milliseconds: settings.tickMilliseconds)
-            passed += settings.tickMilliseconds
+            run(milliseconds: settings.replication.tickMilliseconds)
+            passed += settings.replication.tickMilliseconds
         }
         return true
     }

@@ -1,3 +1,4 @@
+import HoldfastBackup
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastLogStore
@@ -181,6 +182,9 @@ package final class BucketRun: CommitWaiter {
             guard let replica = member.node?.replica else { return }
             check.watch(replica, of: number)
             replica.callbacks.onEvent = { [unowned self, id = member.id] event in
+                log("site \(number + 1), node \(id)", "event", "\(event)")
+            }
+            replica.brokerCallbacks.onEvent = { [unowned self, id = member.id] event in
                 log("site \(number + 1), node \(id)", "event", "\(event)")
                 if case .backup(.missing(let object)) = event { sites[number].alarms.append(object) }
             }

@@ -182,7 +182,7 @@ package final class Simulation {
 
     private func scheduleTick(_ machine: Machine) {
         guard machine.isUp else { return }
-        let tick = UInt64(plan.settings.tickMilliseconds).converted(from: .milliseconds, to: .microseconds)
+        let tick = UInt64(plan.settings.replication.tickMilliseconds).converted(from: .milliseconds, to: .microseconds)
         let interval = machine.clock.simulatedDuration(tick)
         schedule(.tick(machine: machine.number, incarnation: machine.incarnation), after: interval)
     }
@@ -192,7 +192,7 @@ package final class Simulation {
         let work = machine.endTurn()
         if !areClientsStopped { workload.observe(machine) }
         if let replica = machine.node?.replica, let wrong = majorityCheck.check(replica) { fail(wrong) }
-        let budget = plan.settings.stepsPerTurn
+        let budget = plan.settings.replication.stepsPerTurn
         if let wrong = MessageLedger.checkTurn(steps: work.steps, budget: budget) { fail(wrong) }
         if work.isCutShort { takeAnotherTurn(machine) }
         if machine.isLeader, machine.node?.replica.diskShares.isExceeded == true { coverage[.shareExceeded] += 1 }
@@ -292,16 +292,22 @@ package final class Simulation {
             case .writesBlocked: self.coverage[.lowSpace] += 1
             case .otherClusterRefused(let peer): machine.foreignPeers.insert(peer)
             case .rejoined: self.coverage[.rejoined] += 1
-            case .cleaned: self.coverage[.partitionCleaned] += 1
-            case .rewritten: self.coverage[.segmentsRewritten] += 1
-            case .replacementRefused: self.coverage[.replacementRefused] += 1
             case .snapshotReceived(let index, _): self.observer.received(snapshot: index, machine)
             case .statesDiffer(let found, let index):
                 self.fail("I27: the states of nodes \(found.outvoted + found.disputed) differ at entry \(index)")
             default: break
             }
             self.workload.queues?.countCoverage(of: event)
-            self.backup?.onEvent(event)
+            self.logEvent("node \(machine.id)", "event", "\(event)")
+        }
+        node.replica.brokerCallbacks.onEvent = { [unowned self, unowned machine] event in
+            switch event {
+            case .cleaned: self.coverage[.partitionCleaned] += 1
+            case .rewritten: self.coverage[.segmentsRewritten] += 1
+            case .replacementRefused: self.coverage[.replacementRefused] += 1
+            case .backup: self.backup?.onEvent(event)
+            }
+            self.workload.queues?.countCoverage(of: event)
             self.logEvent("node \(machine.id)", "event", "\(event)")
         }
         node.replica.queueEnvironment.onNotice = { [unowned self, unowned machine] notice in

@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastPorts
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 
 @Suite struct BackupLayoutTests {

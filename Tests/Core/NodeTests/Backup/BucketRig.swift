@@ -6,6 +6,7 @@ import HoldfastSimulatedIO
 import HoldfastSimulator
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 
 /// Three nodes with a bucket, small segments and short intervals. The first base is stored, and the topic is empty.

@@ -8,7 +8,9 @@ import HoldfastSimulator
 import HoldfastTestTiers
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 @Suite struct ContinuousBackupTests {
     @Test(.slow) func anIdleClusterIsRestorableAndUploadsNothing() throws {
@@ -150,7 +152,7 @@ import Testing
         try #require(try rig.leader().log.firstIndex > 30 && rig.history().mark < beforeDeletion - 30)
         try rig.cluster.start(late)
         rig.cluster.run(milliseconds: 5_000)
-        try #require(late.node?.replica.snapshotTransfers.count ?? 0 > 0)
+        try #require(late.node?.replica.replication.snapshotTransfers.count ?? 0 > 0)
         try #require(try rig.leader().transferLeadership(to: late.id) == .started)
         try #require(rig.cluster.run(until: { rig.cluster.leader?.id == late.id }))
         rig.bucket.faults.outage = nil
@@ -422,7 +424,7 @@ import Testing
         rig.bucket.remove(BackupObject.part(lost).name(in: id))
         #expect(try rig.catalog().holes.map(\.kind) == [.damage])
         var missing: [String] = []
-        try rig.leader().callbacks.onEvent = { if case .backup(.missing(let text)) = $0 { missing.append(text) } }
+        try rig.leader().brokerCallbacks.onEvent = { if case .backup(.missing(let text)) = $0 { missing.append(text) } }
         rig.cluster.run(milliseconds: 4_000)
         #expect(missing.count == 1 && missing.allSatisfy { $0.hasSuffix("to \(lost.last)") })
         #expect(try rig.history().id != id && rig.history().lastBreak == .damage)

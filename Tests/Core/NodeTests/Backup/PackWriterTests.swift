@@ -9,7 +9,9 @@ import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// Three nodes with a bucket, and a topic all of whose records are due for packs of 4 to 8 KiB.
 private final class PackRig {

@@ -6,6 +6,7 @@ import HoldfastSimulator
 import HoldfastTestTiers
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 
 /// A backup without an alarm can be restored, whatever the store or a node's settings do.

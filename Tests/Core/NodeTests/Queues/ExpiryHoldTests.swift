@@ -5,6 +5,7 @@ import HoldfastSimulator
 import HoldfastTestTiers
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 
 /// A backup with queues is restored a minute after it was made.

@@ -6,6 +6,7 @@ import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 @testable import HoldfastQueues
 

@@ -4,6 +4,7 @@ import HoldfastRecords
 import HoldfastSimulator
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 @testable import HoldfastQueues
 

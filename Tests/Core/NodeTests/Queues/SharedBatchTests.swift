@@ -83,7 +83,7 @@ struct SharedBatchTests {
         try rig.declare("source", ["x-dead-letter-exchange": .text("amq.fanout")])
         try rig.publish([body(3)], to: "source")
         #expect(try written(rig) { try rig.settle([try rig.get("source")], .reject) } < 10_000)
-        #expect(try rig.replica.metrics.sharedBytes > 4 * 7 * 8_000)
+        #expect(try rig.replica.brokerMetrics.sharedBytes > 4 * 7 * 8_000)
         try rig.changeLeader()
         for name in names { #expect(try rig.drain(name) == (0..<4).map { body($0) }) }
     }
@@ -123,7 +123,7 @@ struct SharedBatchTests {
             rig.cluster.run(milliseconds: 400)
         }
         rig.cluster.run(milliseconds: 1_000)
-        #expect(try rig.replica.metrics.rewrittenBytes > total)
+        #expect(try rig.replica.brokerMetrics.rewrittenBytes > total)
         #expect(try storedBytes(rig) < total)
         for member in rig.cluster.members { #expect(member.disk.usedBytes < 1_200_000, "4,500,000 bytes have passed") }
         try rig.changeLeader()
@@ -153,9 +153,9 @@ struct SharedBatchTests {
             }
         }
         rig.cluster.run(milliseconds: 4_000)
-        let moved = try rig.replica.metrics.rewrittenBytes
+        let moved = try rig.replica.brokerMetrics.rewrittenBytes
         rig.cluster.run(milliseconds: 2_000)
-        #expect(try moved > 0 && rig.replica.metrics.rewrittenBytes == moved)
+        #expect(try moved > 0 && rig.replica.brokerMetrics.rewrittenBytes == moved)
         #expect(rig.cluster.members[0].disk.usedBytes < 1_400_000, "320,000 of 2,560,000 bytes are needed")
     }
 
@@ -164,7 +164,7 @@ struct SharedBatchTests {
         for number in 0..<30 { try publish([body(number)], rig) }
         for name in names.dropFirst() { _ = try rig.drain(name) }
         rig.cluster.run(milliseconds: 1_000)
-        #expect(try rig.replica.metrics.rewrittenBytes < 20_000)
+        #expect(try rig.replica.brokerMetrics.rewrittenBytes < 20_000)
         #expect(try rig.drain(names[0]) == (0..<30).map { body($0) })
     }
 }

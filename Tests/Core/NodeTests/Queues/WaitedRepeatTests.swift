@@ -25,7 +25,7 @@ struct WaitedRepeatTests {
             let header = RecordHeader(name: "message-id", value: ByteSlice(utf8: "id"))
             builder.append(key: nil, value: ByteSlice(utf8: "\(age)"), headers: [header], timestamp: now)
             let batch = builder.finish()
-            RecordBatch.assign(baseOffset: now - age, leaderEpoch: RecordBatch.spooledEpoch, in: batch)
+            RecordBatch.assign(baseOffset: now - age, leaderEpoch: RecordBatch.forwardedEpoch, in: batch)
             var ids = ProducedIDs(try #require(leader.idHasher(ofTopic: 0)))
             try ids.add(batch, try RecordBatchHeader(batch), body: batch.dropFirst(RecordBatchHeader.size))
             _ = leader.admit(batch, to: PartitionKey(queue: 0), ids: ids)

@@ -7,7 +7,9 @@ import HoldfastSimulatedIO
 import HoldfastSimulator
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// An AMQP transaction writes a debit and a credit to two queues, and a recovery loses a message.
 @Suite struct BrokenAMQPTransactionTests {

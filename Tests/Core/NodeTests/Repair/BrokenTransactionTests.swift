@@ -8,7 +8,9 @@ import HoldfastSimulatedIO
 import HoldfastSimulator
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// A transaction writes a debit and a credit to two topics, and a recovery loses a part of it.
 @Suite struct BrokenTransactionTests {

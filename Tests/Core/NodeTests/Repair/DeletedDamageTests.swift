@@ -9,6 +9,7 @@ import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastRaft
+@testable import HoldfastReplication
 
 /// Damage to entries that the others have deleted: no copy is left, and none is needed.
 @Suite struct DeletedDamageTests {
@@ -206,7 +207,7 @@ import Testing
         try damage(member, 12)
         try cluster.restart(member)
         if isNextLate {
-            #expect(cluster.run(until: { member.node?.replica.repair.recovery.awaited != nil }))
+            #expect(cluster.run(until: { member.node?.replica.replication.repair.recovery.awaited != nil }))
             #expect(leader.log.newestSnapshot?.index == snapshot)
         }
         #expect(try mend(member, scene) == 1)
@@ -262,7 +263,7 @@ import Testing
         }
         try #require(replica.storage.restart.isInProgress && member.fault == nil)
         let applied = replica.appliedIndex
-        replica.applier.applyCommitted()
+        replica.replication.applier.applyCommitted()
         #expect(replica.appliedIndex == applied && replica.raft.commitIndex > applied)
         cluster.settle()
         guard case .damageSkipped = member.fault else {

@@ -8,6 +8,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// Nodes whose only snapshot is damaged, and whose log does not begin with the first entry any more.
 @Suite struct MissingStateTests {

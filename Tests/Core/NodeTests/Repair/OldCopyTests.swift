@@ -9,6 +9,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// Nodes that are restored from an older copy of their data.
 @Suite struct OldCopyTests {
@@ -169,7 +170,7 @@ import Testing
         let replica = try #require(leader.node?.replica)
         try #require(
             cluster.run(until: {
-                for _ in 0..<20 { replica.leader?.appendNoop() }
+                for _ in 0..<20 { replica.replication.leader?.appendNoop() }
                 if replica.snapshots.canTake { replica.snapshots.take() }
                 return replica.log.firstIndex > index + 1
             }))
@@ -247,10 +248,10 @@ import Testing
         cluster.settings.startupWait = .seconds(2)
         try rollBackUnnoticed()
         cluster.run(milliseconds: 1_500)
-        leader.node?.replica.isStopping = true
+        leader.node?.replica.replication.isStopping = true
         cluster.network.setLink(leader.id, third.id, up: true)
         cluster.run(milliseconds: 3_000)
-        leader.node?.replica.isStopping = false
+        leader.node?.replica.replication.isStopping = false
         cluster.network.setLink(leader.id, restored.id, up: true)
         try expectEverywhere(["a", "b"])
     }
@@ -323,7 +324,7 @@ import Testing
         let node = try #require(restored.node)
         let before = node.replica.term
         var refused: [UInt64] = []
-        node.onPeerEvent = { if case .refusedTerm(_, let term) = $0 { refused.append(term) } }
+        node.router.onPeerEvent = { if case .refusedTerm(_, let term) = $0 { refused.append(term) } }
         let beat = PeerFrame.raft(.heartbeat(Heartbeat(term: term, commit: 0, round: 0)), entries: [])
         for _ in 0..<3 { leader.node?.replica.consensus.send(beat, to: restored.id) }
         cluster.settle()

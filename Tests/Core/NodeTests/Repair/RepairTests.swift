@@ -9,6 +9,7 @@ import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// Damage to durable entries, on stopped and on running nodes. It is named, and repaired with copies from other nodes,
 /// while the cluster serves.
@@ -165,7 +166,7 @@ import Testing
         }
         let (path, location) = try alone.place(of: 40)
         alone.disk.flip(path, byte: Int(location.payloadOffset) + 3, mask: 1)
-        replica.repair.suspect(40)
+        replica.replication.repair.suspect(40)
         #expect(cluster.run(until: { !replica.log.damagedRanges.isEmpty }, limit: 1_000))
         cluster.run(milliseconds: 2_500)
         #expect(!replica.log.damagedRanges.isEmpty)
@@ -464,13 +465,13 @@ import Testing
         let replica = try #require(member.node?.replica)
         let index = replica.appliedIndex
         let own = try #require(replica.chain(at: index))
-        replica.onFrame(.chain(index: index, chain: own ^ 1), from: NodeID(2))
+        replica.replication.onFrame(.chain(index: index, chain: own ^ 1), from: NodeID(2))
         #expect(member.fault == nil)
-        replica.onFrame(.chain(index: index, chain: own), from: NodeID(2))
-        replica.onFrame(.chain(index: index, chain: own ^ 1), from: NodeID(3))
-        replica.onFrame(.chain(index: index + 100, chain: own ^ 1), from: NodeID(2))
+        replica.replication.onFrame(.chain(index: index, chain: own), from: NodeID(2))
+        replica.replication.onFrame(.chain(index: index, chain: own ^ 1), from: NodeID(3))
+        replica.replication.onFrame(.chain(index: index + 100, chain: own ^ 1), from: NodeID(2))
         #expect(member.fault == nil, "uncommitted entries are not compared")
-        replica.onFrame(.chain(index: index, chain: own ^ 1), from: NodeID(2))
+        replica.replication.onFrame(.chain(index: index, chain: own ^ 1), from: NodeID(2))
         guard case .divergence(index, _, _) = member.fault else {
             Issue.record("\(String(describing: member.fault))")
             return

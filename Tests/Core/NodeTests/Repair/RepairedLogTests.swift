@@ -11,7 +11,9 @@ import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// A node without peers has damage, and becomes a new cluster.
 @Suite struct MendedLogTests {

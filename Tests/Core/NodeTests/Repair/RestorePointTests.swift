@@ -8,6 +8,7 @@ import HoldfastSimulator
 import HoldfastTestTiers
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 
 /// The store has two bases. Four records lie between them, each in a part of its own.

@@ -5,6 +5,7 @@ import HoldfastSimulator
 import HoldfastTestTiers
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 
 /// One backup is restored twice: for a drill, and for real. Node 3 still has the data of the drill.

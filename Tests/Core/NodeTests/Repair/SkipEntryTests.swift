@@ -10,8 +10,10 @@ import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 @testable import HoldfastQueues
+@testable import HoldfastReplication
 
 /// An entry cannot be applied, and a new cluster is made without it.
 @Suite struct SkipEntryTests {
@@ -30,8 +32,8 @@ import Testing
     private func entry(of body: () throws -> Void) throws -> Position {
         let replica = try rig.replica
         var applied: [Position] = []
-        replica.callbacks.onApplying = { index, term, _ in applied.append(Position(index: index, term: term)) }
-        defer { replica.callbacks.onApplying = nil }
+        replica.brokerCallbacks.onApplying = { index, term, _ in applied.append(Position(index: index, term: term)) }
+        defer { replica.brokerCallbacks.onApplying = nil }
         try body()
         cluster.settle()
         return try #require(applied.first)
@@ -93,7 +95,9 @@ import Testing
     func theObserverGetsEachCommandWithItsKind(author: Principal) throws {
         let replica = try rig.replica
         var calls: [String] = []
-        replica.callbacks.onApplying = { calls.append($0 == 0 ? "done" : "\($0):\($1) \(Command.name(ofKind: $2))") }
+        replica.brokerCallbacks.onApplying = {
+            calls.append($0 == 0 ? "done" : "\($0):\($1) \(Command.name(ofKind: $2))")
+        }
         let (index, term) = (replica.log.lastIndex + 1, replica.log.lastTerm)
         _ = replica.leader?.propose(.topics(.addPartitions(topic: 0, total: 2)), by: author, waiter: writer, ticket: 0)
         cluster.settle()
@@ -206,7 +210,7 @@ import Testing
         var crash: (entry: Position, disk: SimulatedDisk)?
         for member in cluster.members {
             let replica = try #require(member.node?.replica)
-            replica.callbacks.onApplying = { [unowned replica, disk = member.disk] index, term, kind in
+            replica.brokerCallbacks.onApplying = { [unowned replica, disk = member.disk] index, term, kind in
                 guard crash == nil, Command.name(ofKind: kind) == "queues.declare", replica.raft.flushedIndex >= index
                 else { return }
                 crash = (Position(index: index, term: term), disk.duplicate(seed: 2))
@@ -267,7 +271,7 @@ import Testing
         var crash: (entry: Position, disk: SimulatedDisk)?
         for member in cluster.members {
             let replica = try #require(member.node?.replica)
-            replica.callbacks.onApplying = { [unowned replica, disk = member.disk] index, term, kind in
+            replica.brokerCallbacks.onApplying = { [unowned replica, disk = member.disk] index, term, kind in
                 guard crash == nil, kind == moveKind, replica.raft.flushedIndex >= index else { return }
                 crash = (Position(index: index, term: term), disk.duplicate(seed: 2))
             }

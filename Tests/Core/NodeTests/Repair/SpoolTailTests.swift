@@ -3,13 +3,14 @@ import HoldfastSimulatedIO
 import HoldfastSimulator
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 
 @Suite struct SpoolTailTests {
     @Test(arguments: [1, 2] as [UInt64]) func aSpoolCutsAtMostOneCommittedEntryByItself(lost: UInt64) throws {
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 * 1024
-        settings.isSpool = true
+        settings.isStandalone = true
         let cluster = try SimulatedCluster(count: 1, seed: 1, settings: settings)
         let member = cluster.member(1)
         try Writer(cluster).produce(["a", "b", "c"])

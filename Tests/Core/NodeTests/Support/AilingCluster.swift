@@ -6,6 +6,7 @@ import HoldfastSimulator
 import Testing
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 /// A cluster whose nodes may fail without closing their connections. A producer writes five records a second.
 final class AilingCluster {

@@ -7,6 +7,7 @@ import HoldfastSimulatedIO
 import HoldfastSimulator
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 
 /// A node with twelve records, and a store into which `copy` backs it up as `holdfast backup` does.

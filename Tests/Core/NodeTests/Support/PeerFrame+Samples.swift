@@ -5,6 +5,7 @@ import HoldfastPorts
 import HoldfastRaft
 
 @testable import HoldfastNode
+@testable import HoldfastReplication
 
 extension PeerFrame {
     /// At least one frame of each kind.

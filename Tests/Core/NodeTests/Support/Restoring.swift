@@ -5,6 +5,7 @@ import HoldfastSimulatedIO
 import HoldfastSimulator
 import Testing
 
+@testable import HoldfastBackup
 @testable import HoldfastNode
 
 extension SimulatedCluster {

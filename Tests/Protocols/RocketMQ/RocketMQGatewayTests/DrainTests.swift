@@ -19,7 +19,7 @@ struct DrainTests {
             return route.brokers.contains { $0.address.hasPrefix("node\(leaving.id):") }
         }
         #expect(try namesIt(leaving))
-        leaving.node?.beginLeaving()
+        leaving.node?.router.beginLeaving()
         cluster.settle()
         #expect(try client.code(.send("m")) == .success)
         for machine in cluster.nodes.members {
@@ -44,7 +44,7 @@ struct DrainTests {
         let (java, paced, idle, waiting) = (clients[0], clients[1], clients[2], clients[3])
         var modern = RemotingCommand.send("java").speaking(.java)
         modern.version = 479
-        leaving.node?.beginLeaving()
+        leaving.node?.router.beginLeaving()
         cluster.run(milliseconds: 500)
         #expect(try java.code(modern) == .success)
         for client in [paced, idle, waiting] { try client.call(.send("m")) }
@@ -81,10 +81,10 @@ struct DrainTests {
         client.disconnect()
         #expect(hub.drainTime == .zero)
         try other.call(.send("m"))
-        cluster.leader.node?.beginLeaving()
+        cluster.leader.node?.router.beginLeaving()
         cluster.settle()
         #expect(hub.drainTime == .seconds(35))
-        cluster.followers[1].node?.beginLeaving()
+        cluster.followers[1].node?.router.beginLeaving()
         cluster.settle()
         #expect(hub.drainTime == .zero)
     }

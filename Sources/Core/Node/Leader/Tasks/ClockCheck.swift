@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastReplication
 
 /// Confirms the timestamps of a new leader, once its cluster time is precise. Until then they may be too early, and
 /// nothing expires by them (see `ClockCommand`).

@@ -40,7 +40,7 @@ final class LeaderTasks: CommitWaiter {
     private unowned let replica: Replica
     private let schedule: TaskSchedule
     private let rewriter: Rewriter
-    private let backup: BackupTask?
+    private let backup: (any LeaderBackupTask)?
     private var clockCheck = ClockCheck()
     private var retention = RetentionScanner()
     private var expiry = Expiry()
@@ -58,7 +58,7 @@ final class LeaderTasks: CommitWaiter {
         self.replica = replica
         self.schedule = schedule
         rewriter = Rewriter(leader: leader, replica: replica, schedule: schedule)
-        backup = replica.continuousBackup.map { BackupTask($0, leader: leader, replica: replica) }
+        backup = replica.backupService.makeTask(replica, leader)
     }
 
     func stop() {
@@ -76,18 +76,24 @@ final class LeaderTasks: CommitWaiter {
             clockCheck.isProposing = true
             propose([command], .clockCheck)
         }
-        if !replica.settings.isSpool { propose(retention.commands(replica, schedule, now: now)) }
+        if replica.settings.appliesCleanupPolicies { propose(retention.commands(replica, schedule, now: now)) }
         for end in timeouts.due(replica.broker, leader, now: now) {
             _ = leader.endTransaction(end, waiter: self, ticket: Ticket.transactionEnd.rawValue)
         }
         propose(expiry.commands(replica, schedule, now: now))
-        if replica.membership.owesTestMark { propose([.testMark]) }
+        if owesTestMark { propose([.testMark]) }
         // The records of this turn must get their time first, so that the times in the log ascend.
         if !isExpiringIDs, leader.dedupClock.isExpiryDue(replica.broker) {
             isExpiringIDs = true
             leader.flushOpenEntry()
             propose([.records(.expireIDs(leader.dedupClock.stamp))], .idExpiry)
         }
+    }
+
+    /// Whether a leader that supports `ClusterLevel.test` has yet to write `Command.testMark`. It tries at every level,
+    /// so that a test of upgrades fails if a lower level does not refuse the command.
+    private var owesTestMark: Bool {
+        replica.settings.replication.levels.contains(.test) && replica.broker.testMark == nil
     }
 
     private func propose(_ commands: [Command], _ ticket: Ticket = .other) {

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastPorts
+import HoldfastReplication
 
 /// Whether the batch at an offset can be read without the bucket.
 package enum PackState: Sendable {
@@ -69,11 +70,11 @@ package final class PackReader {
     private var fault: (download: Download, error: ObjectStoreError, since: Instant)?
 
     private let store: (any ObjectStore)?
-    private let context: ReplicaContext
+    private let context: NodeContext
     private let storage: Storage
-    private let machine: StateMachine
+    private let machine: BrokerMachine
 
-    init(_ store: (any ObjectStore)?, _ context: ReplicaContext, _ storage: Storage, _ machine: StateMachine) {
+    init(_ store: (any ObjectStore)?, _ context: NodeContext, _ storage: Storage, _ machine: BrokerMachine) {
         self.store = store
         self.context = context
         self.storage = storage
@@ -310,7 +311,7 @@ package final class PackReader {
         let start = findHead(of: download)
         let count = piece.extent.upperBound - start
         store.get(piece.pack.id.name, offset: UInt64(start), count: count) { [weak self] result in
-            guard let self, context.fault == nil, downloads[piece] === download else { return }
+            guard let self, context.replication.fault == nil, downloads[piece] === download else { return }
             metrics.downloadedBytes += UInt64(result.value?.count ?? 0)
             download.body = result
             let successors = download.successors
@@ -418,7 +419,7 @@ package final class PackReader {
     // MARK: Events
 
     func tick() {
-        if context.isDue(every: .seconds(1)) {
+        if context.replication.isDue(every: .seconds(1)) {
             if !cache.isEmpty { cache.removeUnused(now: context.clock.now) }
             streams.removeIdle(now: context.clock.now)
         }

@@ -67,7 +67,7 @@ package enum Outbox {
     /// Whether this is a progress message whose `outcomeHeader` must be filled in.
     static func asksForOutcome(_ message: QueueMessage, _ properties: MessageProperties) -> Bool {
         properties.headers?[outcomeHeader] == .void && message.exchange.isEmpty
-            && message.routingKey.hasPrefix(TopicName.spoolPrefix)
+            && message.routingKey.hasPrefix(TopicName.forwarderPrefix)
     }
 
     /// Makes the outbox's record for a message.

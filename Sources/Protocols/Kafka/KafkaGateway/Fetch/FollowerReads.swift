@@ -55,7 +55,7 @@ final class FollowerReads {
     init(gateway: KafkaGateway) { self.gateway = gateway }
 
     private var replica: Replica { gateway.replica }
-    private var rack: ByteString { ByteString(replica.settings.advertisement.rack) }
+    private var rack: ByteString { ByteString(replica.settings.replication.advertisement.rack) }
     var hasReaders: Bool { gateway.hub.now < hasReadersUntil }
 
     func serveCalls() {

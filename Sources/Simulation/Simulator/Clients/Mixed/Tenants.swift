@@ -81,7 +81,9 @@ final class Tenants {
         guard let broker = machine.node?.replica.broker, let limits = machine.node?.replica.ledger.limits else {
             return
         }
-        if machine.node?.replica.metrics.evictedTransactionalIDs != 0 { simulation.coverage[.transactionEvicted] += 1 }
+        if machine.node?.replica.brokerMetrics.evictedTransactionalIDs != 0 {
+            simulation.coverage[.transactionEvicted] += 1
+        }
         for (resource, piece) in Self.pieces {
             let wrong = LedgerCheck.shares(
                 of: resource, broker.usage(of: resource), limits, intruder: .user(Self.intruder),

@@ -110,16 +110,28 @@ final class SimulatedQueues {
         return path.map { ($0, Int(location.payloadOffset) + location.payloadLength - 1) }
     }
 
-    /// Counts the events that meet the batches of `archive`, which shares them with other queues.
-    func countCoverage(of event: ReplicaEvent) {
+    /// The leader's state of the queue `archive`, if that has batches and shares them with other queues.
+    private var sharedArchive: (broker: Broker, topic: UInt32, partition: PartitionState, oldest: UInt64)? {
         guard plan.fanOut.contains(.archive), let broker = leader?.broker,
             let topic = broker.topicNumber(named: ByteString(plan[.archive].name)),
             let partition = broker.partition(PartitionKey(queue: topic)), let oldest = partition.lowestLiveIndex
+        else { return nil }
+        return (broker, topic, partition, oldest)
+    }
+
+    /// Counts the moves of the batches of `sharedArchive`.
+    func countCoverage(of event: BrokerEvent) {
+        guard case .rewritten = event, let partition = sharedArchive?.partition,
+            partition.generation > archiveGeneration
         else { return }
+        archiveGeneration = partition.generation
+        simulation.coverage[.sharedMoved] += 1
+    }
+
+    /// Counts the snapshots and repairs that meet the batches of `sharedArchive`.
+    func countCoverage(of event: ReplicaEvent) {
+        guard let (broker, topic, _, oldest) = sharedArchive else { return }
         switch event {
-        case .rewritten where partition.generation > archiveGeneration:
-            archiveGeneration = partition.generation
-            simulation.coverage[.sharedMoved] += 1
         case .snapshotReceived(let index, _) where oldest <= index: simulation.coverage[.sharedInSnapshot] += 1
         case .repaired(let first, let last, _):
             let stored = broker.records(near: Array(first...last))

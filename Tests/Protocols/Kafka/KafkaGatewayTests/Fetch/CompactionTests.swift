@@ -98,9 +98,10 @@ struct CompactionTests {
         _ = try client.produce(.batch(keyed: [("b", nil)]), to: "t")
         cluster.run(milliseconds: 12_000)
         #expect(texts(try read(client, "t")) == ["3 c 1", "4 b -"])
-        let written = cluster.gateways[0].node.replica.metrics.rewrittenBytes
+        let written = cluster.gateways[0].node.replica.brokerMetrics.rewrittenBytes
         cluster.run(milliseconds: 12_000)
-        #expect(cluster.gateways[0].node.replica.metrics.rewrittenBytes == written, "a clean partition is left alone")
+        #expect(
+            cluster.gateways[0].node.replica.brokerMetrics.rewrittenBytes == written, "a clean partition is left alone")
         _ = try client.produce(.batch(keyed: [("d", "1")]), to: "t")
         cluster.run(milliseconds: 12_000)
         #expect(texts(try read(client, "t")) == ["3 c 1", "5 d 1"])

@@ -57,7 +57,7 @@ struct SealedFetchTests {
             #expect(found == stride(from: Int(partition), to: 240, by: 2).map(value))
             #expect(fetches < 40)
         }
-        #expect(try replica(cluster).metrics.indexLookUps > 10)
+        #expect(try replica(cluster).brokerMetrics.indexLookUps > 10)
     }
 
     /// `minBytes` is more than the topic has. A fetch that must read an index is answered without a wait for more.

@@ -135,7 +135,7 @@ struct TransactionTests {
         }
         let gateway = one.cluster.gateways[0]
         #expect(gateway.metrics.committedTransactions == 1 && gateway.metrics.abortedTransactions == 1)
-        #expect(gateway.node.replica.metrics.timedOutTransactions == 1)
+        #expect(gateway.node.replica.brokerMetrics.timedOutTransactions == 1)
     }
 
     @Test func aTransactionThatTakesTooLongIsAborted() throws {

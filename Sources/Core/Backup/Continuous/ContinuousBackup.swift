@@ -1,0 +1,178 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastNode
+import HoldfastPorts
+import HoldfastReplication
+
+/// The continuous backup, as each node with a bucket has it. The node knows how far the backup is behind, and tests its
+/// access while it follows. A leader's `BackupTask` does the uploads.
+package final class ContinuousBackup {
+    /// Error that has ended this leader's last sweep early; nil if the sweep was complete.
+    package internal(set) var sweepFailure: ObjectStoreError?
+    /// The first object that this leader's last sweep has missed; nil if it has missed none.
+    package internal(set) var missing: String?
+    package let tiering: Tiering
+    package let finalUpload = FinalUpload()
+
+    let cluster: ClusterID
+    let requests: BackupRequests
+    /// Tick of the next sweep. It is kept across terms, so that repeated elections do not cause repeated sweeps.
+    var sweepTick = 0
+    /// Time of the last `RestoreCheck` that this node has passed as the leader.
+    var verifiedAt: Instant?
+    private var counter: UInt64 = 0
+    private var isLeading = false
+    /// Tick of the next test of access; nil while one runs.
+    private var probeTick: Int? = 0
+    /// The history that this follower has last looked for, and the tick of the next search; nil while one runs.
+    private var search: (history: HistoryID?, tick: Int)? = (nil, 0)
+    /// The history of this follower's last witness, and the tick of the next one; nil while one is being stored.
+    private var witness: (history: HistoryID?, tick: Int)? = (nil, 0)
+    /// Set while this follower's bucket lacks the cluster's history.
+    private var searchFailure: ObjectStoreError?
+    /// The last entry whose time was read from the disk, because it was the oldest one that the bucket lacks.
+    private var oldest: (index: UInt64, timeMs: Int64?) = (0, nil)
+    private var isReadingTime = false
+
+    private let context: NodeContext
+    private let storage: Storage
+    private let machine: BrokerMachine
+    private let reader: LogReader
+    private let clock: ClusterClock
+
+    init(
+        _ store: any ObjectStore, _ cluster: ClusterID, _ context: NodeContext, _ storage: Storage,
+        _ machine: BrokerMachine, _ reader: LogReader, _ clock: ClusterClock
+    ) {
+        self.cluster = cluster
+        requests = BackupRequests(store, context)
+        tiering = Tiering(store, context)
+        self.context = context
+        self.storage = storage
+        self.machine = machine
+        self.reader = reader
+        self.clock = clock
+    }
+
+    /// Last error of this node's uploads or of its test of access; nil while they succeed.
+    package var failure: ObjectStoreError? { requests.failure ?? searchFailure }
+
+    /// An error that needs an operator: a refusal, a failure that has lasted for `alarmAge`, or a failed sweep.
+    package var lastingFailure: ObjectStoreError? {
+        let isOld =
+            context.ticks - requests.failingSince
+            >= context.settings.replication.ticks(in: context.settings.backup.alarmAge)
+        return (failure?.kind == .refused || isOld ? failure : nil) ?? sweepFailure
+    }
+
+    /// Age of the oldest change that cannot be restored; zero if all can. Nil until a leader has begun a history.
+    package var age: Duration? {
+        guard let history = machine.broker.backups.history else { return nil }
+        if history.exposedSinceMs == nil, history.savedThrough >= machine.appliedIndex { return .zero }
+        let since =
+            history.exposedSinceMs ?? storage.cache.entry(history.savedThrough + 1)?.timestamp
+            ?? max(oldest.timeMs ?? 0, history.markTimeMs)
+        return .milliseconds(max(clock.agreedMilliseconds - max(since, 0), 0))
+    }
+
+    /// Whether changes wait for a leader that has uploaded nothing yet. It needs a majority to begin, and can make no
+    /// `FinalUpload` before that.
+    package var awaitsFirstUpload: Bool {
+        guard let history = machine.broker.backups.history else { return false }
+        return history.mark < history.writer.index && history.savedThrough < machine.appliedIndex
+    }
+
+    /// Time since this node has listed the backup, and has read its newest base and sample parts; nil if it never has.
+    package var verificationAge: Duration? { verifiedAt.map { context.clock.now - $0 } }
+
+    /// A number that no other object of this process has in its name.
+    func nextCounter() -> UInt64 {
+        counter += 1
+        return counter
+    }
+
+    /// Ends all requests of the old role.
+    func setLeading(_ isLeading: Bool) {
+        self.isLeading = isLeading
+        requests.cancelAll()
+        probeTick = 0
+        search = (nil, 0)
+        witness = (nil, 0)
+        searchFailure = nil
+        sweepFailure = nil
+        missing = nil
+        tiering.reset()
+    }
+
+    func tick() {
+        requests.sendDue()
+        guard let history = machine.broker.backups.history else { return }
+        readTime(of: history.savedThrough + 1)
+        if !isLeading, let tick = probeTick, tick <= context.ticks { probe(history.id) }
+        if !isLeading, let newest = history.bases.last, let search,
+            search.history != history.id || search.tick <= context.ticks
+        {
+            look(for: history.id, newest: newest.base)
+        }
+        if !isLeading, let witness, witness.history != history.id || witness.tick <= context.ticks {
+            storeWitness(of: history.id)
+        }
+    }
+
+    private func readTime(of index: UInt64) {
+        guard index != oldest.index, !isReadingTime, index <= machine.appliedIndex, !reader.isInMemory(index),
+            index >= storage.log.firstIndex
+        else { return }
+        isReadingTime = true
+        reader.readTime(ofEntry: index) { [unowned self] time in
+            isReadingTime = false
+            oldest = (index, time)
+        }
+    }
+
+    /// Reads from the newest base, or lists any other. A follower with another bucket than the leader's finds none.
+    private func look(for history: HistoryID, newest: BackupBase) {
+        search = nil
+        let finish = { [unowned self] (isFound: Bool) in
+            let settings = context.settings.backup
+            let text = "it lacks the cluster's history \(history.text); give all nodes the same object-store settings"
+            let error = isFound ? nil : ObjectStoreError(.refused, text)
+            if let error, error != searchFailure { context.report(.backup(.failing(error))) }
+            searchFailure = error
+            search = (history, context.tick(in: isFound ? settings.baseInterval : settings.alarmAge))
+        }
+        requests.get(BackupObject.manifest(newest).name(in: history), count: 1) { [unowned self] bytes in
+            if bytes != nil { return finish(true) }
+            requests.list(history.basesPrefix) { finish(!$0.objects.isEmpty) }
+        }
+    }
+
+    /// Shows the leaders that this follower has their bucket, if a topic may get packs.
+    private func storeWitness(of history: HistoryID) {
+        let pause = { [unowned self] (time: Duration) in witness = (history, context.tick(in: time)) }
+        let soon = context.settings.tiering.checkInterval
+        guard machine.broker.remoteUsage.topics > 0 else { return pause(soon) }
+        witness = nil
+        requests.list(history.writersPrefix) { [unowned self] page in
+            if page.objects.isEmpty { return pause(soon) }
+            let name = BackupObject.witness(node: UInt64(context.node.rawValue)).name(in: history)
+            requests.put(name, [BackupObject.placeholder]) { [unowned self] in
+                pause(context.settings.backup.baseInterval)
+            }
+        }
+    }
+
+    /// Stores, lists and deletes an object. A wrong key on a follower would otherwise show only when it leads.
+    private func probe(_ history: HistoryID) {
+        probeTick = nil
+        let name = BackupObject.probe(context.entropy.next()).name(in: history)
+        requests.put(name, [BackupObject.placeholder]) { [unowned self] in
+            requests.list(name) { [unowned self] _ in
+                requests.delete(name) { [unowned self] in
+                    probeTick = context.tick(in: context.settings.backup.baseInterval)
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,182 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastPorts
+
+/// A *part*: an object with the log entries `first ... last`, as a `BackupPart`.
+package struct PartName: Hashable, Sendable {
+    package let first: UInt64
+    package let last: UInt64
+    /// Timestamp of entry `last`, in milliseconds since 1970.
+    package let timeMs: Int64
+    /// Entries that were stored before this part was named: from the history's `start` through its mark. A reader tells
+    /// a lost object from a gap by it.
+    package let stored: Range<UInt64>
+    package let writer: WriterID
+    package let counter: UInt64
+    /// Size of the object in bytes, so that a list shows a truncated one. Nil if its writer reads it back instead.
+    package var size: UInt64?
+
+    package init(first: UInt64, last: UInt64, timeMs: Int64, stored: Range<UInt64>, writer: WriterID, counter: UInt64) {
+        self.first = first
+        self.last = last
+        self.timeMs = timeMs
+        self.stored = stored
+        self.writer = writer
+        self.counter = counter
+    }
+}
+
+/// An object of a history. Its name says all that a reader needs to choose it:
+///
+///     HISTORY/bases/LAST-FIRST-TIME-LENGTH-WRITER-COUNTER/manifest
+///     HISTORY/bases/LAST-FIRST-TIME-LENGTH-WRITER-COUNTER/state-OFFSET
+///     HISTORY/claims/OTHER-INDEX-TOKEN-COUNTER
+///     HISTORY/packs/INDEX-TOKEN-COUNTER
+///     HISTORY/parts/FIRST-LAST-TIME-STORED-STORED-WRITER-COUNTER[-SIZE]
+///     HISTORY/probes/TOKEN
+///     HISTORY/removals/(as for a part)
+///     HISTORY/witnesses/NODE
+///     HISTORY/writers/AFTER-WRITER
+///
+/// A writer is INDEX-TOKEN. Numbers are decimal. The first one has 20 digits, so that a list is sorted by it.
+package enum BackupObject: Hashable, Sendable {
+    /// A `BackupManifest`. It is stored after the state and the entries of its base, and deleted before them.
+    case manifest(BackupBase)
+    /// The bytes of a base's state from `offset` on.
+    case state(BackupBase, offset: UInt64)
+    /// The history needs this pack of another history, and may need the earlier ones. See `PackClaims`.
+    case claim(PackID)
+    /// A `Pack`. It is no part of the backup: it has the only copy of its records.
+    case pack(WriterID, counter: UInt64)
+    case part(PartName)
+    /// A follower's test of its access. It means nothing.
+    case probe(UInt64)
+    /// The `RemovalList` of a part's entries. Most parts have none.
+    case removals(PartName)
+    /// A follower has found the history in its own bucket. See `BucketCheck`.
+    case witness(node: UInt64)
+    /// A leader stores it before anything else. The leader continues the history after the entry `after`.
+    case writer(WriterID, after: UInt64)
+
+    /// Content of the objects that have only a name.
+    package static let placeholder = ByteSlice(utf8: "holdfast\n")
+
+    package func name(in history: HistoryID) -> String {
+        switch self {
+        case .manifest(let base): history.prefix + "bases/" + Self.text(base) + "/manifest"
+        case .state(let base, let offset):
+            history.prefix + "bases/" + Self.text(base) + "/state-" + ObjectName.text([offset])
+        case .claim(let pack):
+            history.claimsPrefix(on: pack.history) + "-\(pack.writer.index)-\(pack.writer.token)-\(pack.counter)"
+        case .pack(let writer, let counter): PackID(history: history, writer: writer, counter: counter).name
+        case .part(let part): history.partsPrefix + Self.text(part)
+        case .probe(let token): history.prefix + "probes/" + ObjectName.text([token])
+        case .removals(let part): history.prefix + "removals/" + Self.text(part)
+        case .witness(let node): history.prefix + "witnesses/" + ObjectName.text([node])
+        case .writer(let writer, let after):
+            history.writersPrefix + ObjectName.text([after, writer.index, writer.token])
+        }
+    }
+
+    /// Parses a name; nil if no object of `history` can have it.
+    package init?(name: String, in history: HistoryID) {
+        let path = name.utf8.split(separator: UInt8(ascii: "/"), maxSplits: 4).map { Substring($0) }
+        guard path.count >= 3, let object = Self.parse(path), object.name(in: history) == name else { return nil }
+        self = object
+    }
+
+    private static func parse(_ path: [Substring]) -> BackupObject? {
+        let numbers = path[2].utf8.split(separator: UInt8(ascii: "-"), maxSplits: 8).compactMap {
+            UInt64(Substring($0))
+        }
+        switch (path[1], numbers.count, path.count) {
+        case ("bases", 7, 4):
+            guard numbers[..<5].allSatisfy({ $0 < 1 << 62 }), numbers[1] <= numbers[0] + 1 else { return nil }
+            let base = BackupBase(
+                first: numbers[1], last: numbers[0], timeMs: Int64(numbers[2]), stateLength: numbers[3],
+                writer: WriterID(index: numbers[4], token: numbers[5]), counter: numbers[6])
+            return UInt64(path[3].dropFirst("state-".count)).map { .state(base, offset: $0) } ?? .manifest(base)
+        case ("parts", 8...9, 3), ("removals", 8...9, 3):
+            guard numbers[..<6].allSatisfy({ $0 < 1 << 62 }), numbers[0] <= numbers[1], numbers[3] <= numbers[4]
+            else { return nil }
+            var part = PartName(
+                first: numbers[0], last: numbers[1], timeMs: Int64(numbers[2]), stored: numbers[3]..<numbers[4],
+                writer: WriterID(index: numbers[5], token: numbers[6]), counter: numbers[7])
+            part.size = numbers.dropFirst(8).first
+            return path[1] == "parts" ? .part(part) : .removals(part)
+        case ("claims", 4, 3):
+            let writer = WriterID(index: numbers[1], token: numbers[2])
+            return .claim(PackID(history: HistoryID(numbers[0]), writer: writer, counter: numbers[3]))
+        case ("packs", 3, 3): return .pack(WriterID(index: numbers[0], token: numbers[1]), counter: numbers[2])
+        case ("probes", 1, 3): return .probe(numbers[0])
+        case ("witnesses", 1, 3): return .witness(node: numbers[0])
+        case ("writers", 3, 3):
+            return numbers[0] < 1 << 62
+                ? .writer(WriterID(index: numbers[1], token: numbers[2]), after: numbers[0]) : nil
+        default: return nil
+        }
+    }
+
+    private static func text(_ base: BackupBase) -> String {
+        let time = UInt64(clamping: base.timeMs)
+        return ObjectName.text([
+            base.last, base.first, time, base.stateLength, base.writer.index, base.writer.token, base.counter,
+        ])
+    }
+
+    private static func text(_ part: PartName) -> String {
+        let numbers = [
+            part.first, part.last, UInt64(clamping: part.timeMs), part.stored.lowerBound, part.stored.upperBound,
+            part.writer.index, part.writer.token, part.counter,
+        ]
+        return ObjectName.text(numbers) + (part.size.map { "-\($0)" } ?? "")
+    }
+}
+
+extension HistoryID {
+    package init?(text: some StringProtocol) {
+        guard let value = UInt64(text, radix: 16), HistoryID(value).text == text else { return nil }
+        self.init(value)
+    }
+
+    /// The history that an object belongs to; nil if its name has none.
+    package init?(ofObject name: String) { self.init(text: name.prefix { $0 != "/" }) }
+
+    /// A list that continues after this name leaves out the rest of the history.
+    package var endOfNames: String { prefix + "~" }
+    var basesPrefix: String { prefix + "bases/" }
+    var partsPrefix: String { prefix + "parts/" }
+    var writersPrefix: String { prefix + "writers/" }
+
+    func claimsPrefix(on other: HistoryID) -> String { prefix + "claims/" + ObjectName.text([other.rawValue]) }
+
+    /// A list from this position begins with the parts whose first entry is `first` or later.
+    func parts(from first: UInt64) -> ListPosition { ListPosition(partsPrefix + ObjectName.text([first])) }
+}
+
+/// Content of a `BackupObject.removals`: magic "HFRM", version u32, the removals, CRC-32C of all before it.
+package enum RemovalList {
+    private static let magic: UInt32 = 0x4846_524D
+    private static let version: UInt32 = 1
+
+    package static func encode(_ removals: [Removal]) -> ByteSlice {
+        var writer = ByteWriter()
+        writer.write(magic, version, removals)
+        writer.uint32(writer.withWrittenBytes { CRC32C.checksum($0) })
+        return writer.finish()
+    }
+
+    package static func decode(_ bytes: ByteSlice) throws(DecodeError) -> [Removal] {
+        let end = bytes.count - 4
+        guard end >= 8, bytes.uint32(at: 0) == magic, CRC32C.checksum(bytes.slice(0, end)) == bytes.uint32(at: end)
+        else { throw .badValue("checksum of a list of removals", 0) }
+        guard bytes.uint32(at: 4) == version else {
+            throw .badValue("version of a list of removals", Int64(bytes.uint32(at: 4)))
+        }
+        var reader = ByteReader(bytes.slice(8, end - 8))
+        let removals: [Removal] = try reader.read()
+        try reader.requireEnd()
+        return removals
+    }
+}

@@ -1,0 +1,131 @@
+import HoldfastBytes
+import HoldfastPorts
+import HoldfastRaft
+
+/// Compares this node's state with the states of the other members. It writes no log entries.
+///
+/// Nodes choose the same entries for their samples without a message. Under load, they take the first entry of each
+/// period of the log's clock. When idle, they take the last applied entry. Each node sends its samples to all members
+/// and judges by itself, so a new leader already knows the result.
+package final class StateComparison {
+    /// Bytes of state that a node hashes for each millisecond of its period, at most. A large state is sampled rarely:
+    /// the next entry copies the tables that it changes, as it does while a snapshot is written.
+    private static let bytesPerMillisecond = 16
+
+    package private(set) var difference = StateDifference()
+
+    /// Newest samples of this node and of each connected peer, oldest first.
+    private var samples: [NodeID: [StateSample]] = [:]
+    /// Times at which this node took its samples, by log index.
+    private var sampleTimes: [UInt64: Instant] = [:]
+    private var verdicts = StateVerdicts()
+    private var lastAgreement: Instant?
+    /// Length of a period: `comparisonInterval` times a power of two. So a longer period always begins
+    /// together with a shorter one, and nodes with different periods still have samples in common.
+    private var period: Duration
+    /// `StateMachine.clock` before the entry that is applied next.
+    private var logClock: Int64
+    /// Applied index at the last check for idleness, and the tick of the next check.
+    private var idleCheck: (index: UInt64, nextTick: Int) = (0, 0)
+    /// Earliest tick for the next sample. A node that catches up passes many periods of the log in a short time.
+    private var nextSampleTick = 0
+    private var isHashing = false
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+    private let machine: any StateMachine
+
+    init(context: ReplicaContext, storage: Storage, consensus: Consensus, machine: any StateMachine) {
+        self.context = context
+        self.storage = storage
+        self.consensus = consensus
+        self.machine = machine
+        period = Self.period(forBytes: 0, context.settings)
+        logClock = machine.clock
+    }
+
+    /// Age of this node's newest state that a majority of the voters had, too; nil if there was none since the start.
+    package var agreementAge: Duration? { lastAgreement.map { context.clock.now - $0 } }
+
+    static func period(forBytes byteCount: Int, _ settings: ReplicationSettings) -> Duration {
+        var milliseconds = max(Int(settings.comparisonInterval.wholeMilliseconds), 1)
+        while milliseconds < byteCount / bytesPerMillisecond { milliseconds *= 2 }
+        return .milliseconds(milliseconds)
+    }
+
+    // MARK: Taking samples
+
+    /// Called after each applied entry.
+    func onApplied() {
+        let before = logClock
+        logClock = machine.clock
+        guard logClock != before else { return }
+        if logClock / period.wholeMilliseconds != before / period.wholeMilliseconds { takeSample() }
+    }
+
+    func tick() {
+        // A change of the members can end a difference.
+        if !difference.isEmpty, context.isDue(every: .milliseconds(100)) { compare() }
+        guard context.ticks >= idleCheck.nextTick else { return }
+        if machine.appliedIndex == idleCheck.index { takeSample() }
+        idleCheck = (machine.appliedIndex, context.tick(in: period))
+    }
+
+    private func takeSample() {
+        guard !isHashing, context.ticks >= nextSampleTick, machine.appliedIndex > 0, !consensus.raft.lacksState,
+            !storage.restart.isInProgress, !consensus.otherMembers.isEmpty
+        else { return }
+        let state = machine.state
+        let point = StateSample.Point(index: machine.appliedIndex, format: state.digestFormat)
+        let time = context.clock.now
+        isHashing = true
+        // The thread for long jobs does this work, because consumers wait for the thread for computations.
+        storage.run({ _ in state.measuredDigest() }, as: .comparison) { [unowned self] result in
+            isHashing = false
+            guard let checksum = result.value else { return }
+            period = Self.period(forBytes: checksum.byteCount, context.settings)
+            nextSampleTick = context.tick(in: period / 2)
+            add(StateSample(point: point, digest: checksum.digest), takenAt: time)
+        }
+    }
+
+    private func add(_ sample: StateSample, takenAt time: Instant) {
+        let earlier = samples[context.node, default: []].filter { $0.point != sample.point }
+        let own = Array((earlier + [sample]).suffix(StateSample.maximumCount))
+        samples[context.node] = own
+        sampleTimes[sample.point.index] = time
+        sampleTimes = sampleTimes.filter { known in own.contains { $0.point.index == known.key } }
+        for member in consensus.otherMembers { report(to: member) }
+        compare()
+    }
+
+    // MARK: Comparing
+
+    func report(to peer: NodeID) {
+        if let own = samples[context.node] { consensus.send(.stateSamples(own), to: peer) }
+    }
+
+    func onSamples(_ received: [StateSample], from peer: NodeID) {
+        guard !consensus.members.isUnknownPeer(peer), consensus.otherMembers.contains(peer) else { return }
+        samples[peer] = received
+        compare()
+    }
+
+    /// Forgets the peer's samples, because the peer may return with another state. Its verdict stays.
+    func onDisconnected(_ peer: NodeID) { samples[peer] = nil }
+
+    private func compare() {
+        let voters = Set(consensus.raft.membership.voters.map { NodeID($0) })
+        let members = voters.union(consensus.raft.membership.learners.map { NodeID($0) })
+        let agreed = verdicts.compare(samples, members: members, voters: voters)
+        if let index = agreed[context.node], let time = sampleTimes[index] {
+            // The newest agreement may be with a peer whose samples are forgotten.
+            lastAgreement = max(lastAgreement ?? time, time)
+        }
+        let found = verdicts.difference
+        guard found != difference else { return }
+        difference = found
+        context.report(found.isEmpty ? .statesAgree : .statesDiffer(found, index: verdicts.newestIndex))
+    }
+}

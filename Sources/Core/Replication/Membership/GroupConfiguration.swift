@@ -1,0 +1,90 @@
+import HoldfastBytes
+import HoldfastRaft
+
+/// The contents of a configuration entry: the members, a record of each, and the cluster level.
+/// Payload: membership (see `Membership.encode`), record count u16. Each record: member u32, incarnation u64, then 0,
+/// or 1 and the endpoint for peers, then the advertisement (see `Advertisement.encode`). Last: level u16, or 0.
+package struct GroupConfiguration: Hashable, Sendable {
+    package let membership: Membership
+    /// Details of the members, ascending by id. A member without any details is left out.
+    package let records: [MemberRecord]
+    /// Cluster level (feature version) that applies to all later entries; nil until the first leader has set it.
+    package let level: ClusterLevel?
+
+    package init(membership: Membership, records: [MemberRecord] = [], level: ClusterLevel? = nil) {
+        self.level = level
+        self.membership = membership
+        self.records = records.filter { membership.contains($0.id) }.sorted { $0.id < $1.id }
+    }
+
+    /// Details of `member`; an empty record if there are none.
+    package func record(of member: MemberID) -> MemberRecord {
+        records.first { $0.id == member } ?? MemberRecord(id: member)
+    }
+
+    /// Members that `later` no longer has. A member also counts as gone if `later` has another machine with its id.
+    func members(goneBy later: GroupConfiguration) -> [MemberID] {
+        (membership.voters + membership.learners).filter { member in
+            let known = record(of: member).incarnation
+            if known != 0 { return known != later.record(of: member).incarnation }
+            // A voter becomes a learner only by leaving and joining again.
+            let isDemoted = membership.voters.contains(member) && later.membership.learners.contains(member)
+            return isDemoted || !later.membership.contains(member)
+        }
+    }
+
+    func records(with record: MemberRecord) -> [MemberRecord] {
+        records.filter { $0.id != record.id } + [record]
+    }
+}
+
+extension GroupConfiguration {
+    package init(reading reader: inout ByteReader) throws(DecodeError) {
+        let membership = try Membership(reading: &reader)
+        let count = Int(try reader.uint16())
+        try reader.requireElements(count, minimumSize: 15)
+        var records: [MemberRecord] = []
+        for _ in 0..<count {
+            let record = try Self.record(&reader)
+            guard membership.contains(record.id), records.last.map({ $0.id < record.id }) ?? true else {
+                throw .badValue("member record of", Int64(record.id))
+            }
+            records.append(record)
+        }
+        let level = try reader.uint16()
+        self.init(membership: membership, records: records, level: level == 0 ? nil : ClusterLevel(rawValue: level))
+    }
+
+    package init(decoding payload: [ByteSlice]) throws(DecodeError) {
+        guard payload.count == 1 else { throw .badValue("configuration pieces", Int64(payload.count)) }
+        var reader = ByteReader(payload[0])
+        try self.init(reading: &reader)
+        try reader.requireEnd()
+    }
+
+    private static func record(_ reader: inout ByteReader) throws(DecodeError) -> MemberRecord {
+        var record = MemberRecord(id: try reader.uint32(), incarnation: try reader.uint64())
+        if try reader.flag() { record.peer = try Endpoint(reading: &reader) }
+        record.advertisement = try Advertisement(reading: &reader)
+        return record
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        membership.encode(into: &writer)
+        writer.uint16(UInt16(records.count))
+        for record in records {
+            writer.uint32(record.id)
+            writer.uint64(record.incarnation)
+            writer.uint8(record.peer == nil ? 0 : 1)
+            record.peer?.encode(into: &writer)
+            record.advertisement.encode(into: &writer)
+        }
+        writer.uint16(level?.rawValue ?? 0)
+    }
+
+    func encoded() -> ByteSlice {
+        var writer = ByteWriter()
+        encode(into: &writer)
+        return writer.finish()
+    }
+}

@@ -1,0 +1,208 @@
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+package enum ChangeOutcome: Equatable, Sendable {
+    case committed(index: UInt64)
+    case refused(ChangeRefusalReason)
+    /// Leadership was lost before the change was committed. The next leader's configuration shows whether the change
+    /// took effect.
+    case unknown
+}
+
+/// Reports the cluster's members to clients and operators, and proposes membership changes.
+package final class MembershipManager {
+    /// A change of the voters that waits until the new voters have stored a no-op entry, the probe. A node that has
+    /// hung only just now, or whose disk hangs beside an idle log, still counts as caught up. Only the probe shows it.
+    private struct ProbedChange {
+        let change: MembershipChange
+        let probe: LogIndex
+        let deadline: Instant
+        let propose: (RaftLeader) -> Void
+        let respond: (ChangeOutcome) -> Void
+    }
+
+    var voterMonitor = VoterMonitor()
+    private var probed: ProbedChange?
+    /// Changes that are in the log and not applied yet, in log order.
+    private var proposed = Deque<(index: UInt64, respond: (ChangeOutcome) -> Void)>()
+
+    let context: ReplicaContext
+    let consensus: Consensus
+    let machine: any StateMachine
+    private let transfer: LeadershipTransfer
+
+    init(context: ReplicaContext, consensus: Consensus, machine: any StateMachine, transfer: LeadershipTransfer) {
+        self.context = context
+        self.consensus = consensus
+        self.machine = machine
+        self.transfer = transfer
+    }
+
+    package var configurations: ConfigurationLog { consensus.members.configurations }
+    /// The newest configuration in the log, committed or not.
+    package var configuration: GroupConfiguration { consensus.members.newest }
+    /// Log index of the configuration that removed this node from the cluster; nil if it was not removed.
+    package var removedAt: UInt64? { consensus.members.removedAt }
+    package var awaitsMembership: Bool { consensus.members.awaitsMembership }
+
+    /// Configuration whose members are reported to clients: the newest applied one, so that all nodes report the same
+    /// members. Configurations that were in the log at startup count as applied, because clients may know them already.
+    package var announcedConfiguration: GroupConfiguration {
+        configurations.entry(at: max(machine.appliedIndex, consensus.members.recoveredIndex)).configuration
+    }
+
+    /// Voters of `announcedConfiguration`, in order of their ids.
+    package var announcedVoters: [NodeID] { announcedConfiguration.membership.voters.map { NodeID($0) }.sorted() }
+
+    /// Addresses and rack of `member`: from the log, or from its `Hello` if the log has none yet or this node has
+    /// moved.
+    package func advertisement(of member: NodeID) -> Advertisement {
+        if member == context.node { return consensus.members.peerIdentities.own.advertisement }
+        let logged = announcedConfiguration.record(of: member.rawValue).advertisement
+        let isMoved = consensus.members.peerIdentities.hasMoved(
+            since: announcedConfiguration, self: context.node.rawValue)
+        if logged != Advertisement(), !isMoved { return logged }
+        return consensus.members.peerIdentities.hello(of: member.rawValue)?.advertisement ?? Advertisement()
+    }
+
+    /// Whether the log has this node's current addresses, so that the other nodes can tell them to clients.
+    var isAdvertised: Bool {
+        announcedConfiguration.record(of: context.node.rawValue).advertisement
+            == consensus.members.peerIdentities.own.advertisement
+    }
+
+    /// This node and its connected peers, ascending by id. A node that is not a member yet knows no others.
+    package var identifiedNodes: [NodeID] {
+        (consensus.members.peerIdentities.peers + [context.node.rawValue]).sorted().map { NodeID($0) }
+    }
+
+    // MARK: Changes
+
+    /// Proposes a membership change. `record` has new details of a member, and `level` is a new cluster level. If
+    /// `leader` is nil, the change is refused with Raft's reason.
+    package func change(
+        _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, by leader: RaftLeader?,
+        _ respond: @escaping (ChangeOutcome) -> Void
+    ) {
+        guard let leader else { return respond(.refused(consensus.raft.refusal(of: change) ?? .notReady)) }
+        if let probed { return respond(.refused(.pending(index: probed.probe))) }
+        leader.flushOpenEntry()
+        // A voter needs a recorded data directory. Otherwise another machine with the same id could vote in its place.
+        if case .promote(let member) = change, consensus.raft.refusal(of: change) == nil,
+            let progress = consensus.raft.progress(of: member), configuration.record(of: member).incarnation == 0
+        {
+            let last = consensus.raft.lastPosition.index
+            return respond(.refused(.notCaughtUp(matched: progress.matched, last: last, answers: true)))
+        }
+        let propose = { [unowned self] (leader: RaftLeader) in
+            make(change, record: record, level: level, by: leader, respond)
+        }
+        let members = consensus.raft.membership
+        guard consensus.raft.refusal(of: change) == nil, members.applying(change).voters != members.voters else {
+            return propose(leader)
+        }
+        let limit = Duration.milliseconds(context.settings.raft.maximumLagTicks * context.settings.tickMilliseconds)
+        probed = ProbedChange(
+            change: change, probe: consensus.raft.lastPosition.index + 1, deadline: context.clock.now + limit,
+            propose: propose,
+            respond: respond)
+        leader.appendNoop()
+    }
+
+    /// Whether a change of the voters waits for its probe.
+    package var isProbing: Bool { probed != nil }
+
+    /// Proposes or refuses the change that waits for its probe. A node that does not store the probe soon counts as
+    /// silent or behind, and Raft's refusal then names it.
+    func endTurn(_ leader: RaftLeader) {
+        guard let waiting = probed else { return }
+        let isLate = context.clock.now > waiting.deadline
+        if let refusal = consensus.raft.refusal(of: waiting.change) ?? (isLate ? .notReady : nil) {
+            probed = nil
+            return waiting.respond(.refused(refusal))
+        }
+        guard consensus.raft.isStored(waiting.probe, forVotersAfter: waiting.change) else { return }
+        probed = nil
+        leader.flushOpenEntry()
+        waiting.propose(leader)
+    }
+
+    /// Reports the outcome of the change in the applied entry `index`, if this leader has proposed it.
+    func acknowledge(_ index: UInt64) {
+        if proposed.first?.index == index { proposed.removeFirst().respond(.committed(index: index)) }
+    }
+
+    func onLeadershipEnded(notifiesWaiters: Bool) {
+        while let change = proposed.popFirst() { if notifiesWaiters { change.respond(.unknown) } }
+        guard let waiting = probed.take(), notifiesWaiters else { return }
+        waiting.respond(.refused(.notLeader(leader: nil)))
+    }
+
+    private func make(
+        _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, by leader: RaftLeader,
+        _ respond: @escaping (ChangeOutcome) -> Void
+    ) {
+        let records = record.map(configuration.records(with:)) ?? configuration.records
+        switch propose(change, records: records, level: level, by: leader) {
+        case .refused(.alreadyMember): confirm(.alreadyMember, by: leader, respond)
+        case .refused(.unknownMember): confirm(.unknownMember, by: leader, respond)
+        case .refused(let refusal): respond(.refused(refusal))
+        case .accepted(let position, _):
+            proposed.append((position.index, respond))
+            consensus.drain()
+        }
+    }
+
+    /// Reports `refusal` only after a read barrier has confirmed leadership: a deposed leader's member list may be
+    /// stale.
+    private func confirm(
+        _ refusal: ChangeRefusalReason, by leader: RaftLeader, _ respond: @escaping (ChangeOutcome) -> Void
+    ) {
+        leader.readBarrier { [unowned self] isCurrent in
+            respond(.refused(isCurrent ? refusal : .notLeader(leader: consensus.raft.leader)))
+        }
+    }
+
+    private func propose(
+        _ change: MembershipChange, records: [MemberRecord], level: ClusterLevel? = nil, by leader: RaftLeader
+    ) -> ChangeResult {
+        let result = consensus.raft.change(change)
+        guard case .accepted(let position, let membership) = result else { return result }
+        let configuration = GroupConfiguration(membership: membership, records: records, level: level ?? self.level)
+        leader.append(configuration, at: position)
+        return result
+    }
+
+    /// Leader: writes into the log which data directory each member has, and at which addresses clients find it.
+    func recordPeerIdentities(_ leader: RaftLeader) {
+        guard consensus.raft.isReady, !isProbing, let records = consensus.members.takeRecordUpdate() else { return }
+        leader.flushOpenEntry()
+        if case .refused = propose(.restate, records: records, by: leader) { consensus.members.retryRecordUpdate() }
+        consensus.drain()
+    }
+
+    // MARK: Following the log
+
+    func onApplied(configuration index: UInt64) {
+        if let level = configurations.entry(at: index).configuration.level { machine.level = level }
+        consensus.perform(consensus.members.onApplied(index))
+        guard consensus.isLeader, !configuration.membership.contains(context.node.rawValue) else { return }
+        // This leader was removed, and Raft has told another member to take over.
+        transfer.onRemoved()
+        consensus.perform(consensus.members.leave(at: index))
+    }
+
+    /// Time for which each other connected voter keeps backups, in milliseconds; nil for a voter without a bucket.
+    package var backupKeepMsOfPeers: [Int64?] { consensus.members.backupKeepMsOfPeers }
+    /// Whether a connected voter has the setting `object-store`.
+    package var hasPeerWithBucket: Bool { backupKeepMsOfPeers.contains { $0 != nil } }
+
+    func onHello(_ hello: Hello, from peer: NodeID) {
+        consensus.perform(consensus.members.rejectOtherClusters(after: hello, of: peer))
+        if consensus.isForeign(peer) { return }
+        sendLevel(to: peer, supporting: hello.levels)
+        consensus.perform(consensus.members.onHello(hello, of: peer, applied: machine.appliedIndex))
+    }
+}

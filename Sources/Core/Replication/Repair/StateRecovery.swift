@@ -1,0 +1,303 @@
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastPorts
+import HoldfastRaft
+
+/// Recovery from damage that copies of entries cannot repair. There are two cases.
+///
+/// - The other members have deleted the damaged entries, so no partition needs them. The log then begins after the
+///   damaged segment, or right after the damage if the rest of the segment is needed.
+/// - The only snapshot was damaged when the node started, so it lacks the state before the log's first entry. Until a
+///   peer has sent its state, the node votes and acknowledges, but applies nothing, does not lead and serves no client.
+///   Any peer may send the state, because a snapshot holds committed entries only.
+final class StateRecovery {
+    private static let fetchBackoff = Duration.seconds(5)
+    private static let missingStateBackoff = Duration.milliseconds(200)
+
+    /// A fetched snapshot. It is adopted when the sender has proved that it has this log's last entry.
+    private struct Candidate {
+        /// The damaged entries after which the log is to begin; nil if only the state was lost.
+        let range: DamagedRange?
+        /// Last entry of the damaged segment; nil if entries of the segment may still be needed.
+        let segmentEnd: UInt64?
+        let snapshot: SnapshotMetadata
+        let peer: NodeID
+    }
+
+    private var candidate: Candidate?
+    /// Earliest tick at which another snapshot may be fetched.
+    private var nextFetch = 0
+    /// The damaged entries that the leader's next snapshot should cover; nil if this node does not wait for one.
+    private(set) var awaited: DamagedRange?
+
+    private let context: ReplicaContext
+    private let storage: Storage
+    private let consensus: Consensus
+    private let machine: any StateMachine
+    private let transfer: LeadershipTransfer
+    private let snapshots: Snapshotter
+    private let transfers: SnapshotTransfers
+
+    init(
+        context: ReplicaContext, storage: Storage, consensus: Consensus, machine: any StateMachine,
+        transfer: LeadershipTransfer, snapshots: Snapshotter, transfers: SnapshotTransfers
+    ) {
+        self.context = context
+        self.storage = storage
+        self.consensus = consensus
+        self.machine = machine
+        self.transfer = transfer
+        self.snapshots = snapshots
+        self.transfers = transfers
+    }
+
+    /// Tries to leave out the damaged `range`. Called when the members were asked for copies, and too few have come.
+    func skipDeletedDamage(_ range: DamagedRange, _ repair: Repair) {
+        let segmentEnd = storage.log.sealedEnd(of: range.first)
+        let point = storage.log.pointAfter(range)
+        let facts = DamageState(
+            isLeader: consensus.isLeader,
+            copies: consensus.isLeader ? copiesForLeader(repair) : copiesForFollower(repair),
+            obsoleteSegmentEnd: segmentEnd.flatMap { isAppliedAndObsolete(through: $0) ? $0 : nil },
+            sharedBase: consensus.isLeader ? nil : sharedBase(after: range, repair),
+            obsoletePoint: point.flatMap { isAppliedAndObsolete(through: $0.index) ? $0 : nil },
+            end: [point?.index, segmentEnd].compactMap { $0 }.min())
+        switch RepairTable.decide(facts) {
+        case .retry: break
+        case .resignLeadership: resignLeadership(because: range)
+        case .deleteSegment(let end): deleteApplied(through: end)
+        case .beginLog(let point): beginApplied(after: point)
+        case .fetchState(let end, let peer, let base):
+            guard context.ticks >= nextFetch, !transfers.isReplacingLog, !transfers.isActive else { return }
+            transfers.fetch(.skipDamage(through: end, base: base), from: peer)
+        }
+    }
+
+    // MARK: Inputs of the decision
+
+    /// For a leader: `.deleted` if all members that have answered lack the entries. A leader does not wait for members
+    /// that are down: until it can apply its log, it serves nobody.
+    private func copiesForLeader(_ repair: Repair) -> DamageState.Copies {
+        let replies = consensus.otherMembers.compactMap { member in repair.reply(of: member).map { (member, $0) } }
+        guard case .absent(let base)? = replies.first?.1, replies.allSatisfy({ repair.isAbsent(at: $0.0) }) else {
+            return .possible
+        }
+        return .deleted(peer: replies[0].0, base: base)
+    }
+
+    /// For a follower: `.deleted` if its leader lacks the entries. If there is no leader, any member that lacks them is
+    /// enough: this log may be the longest one left, and then no other node can be elected.
+    private func copiesForFollower(_ repair: Repair) -> DamageState.Copies {
+        guard let peer = consensus.leaderID ?? nextSource(of: consensus.otherMembers.filter(repair.isAbsent)),
+            case .absent(let base) = repair.reply(of: peer)
+        else { return .possible }
+        return .deleted(peer: peer, base: base)
+    }
+
+    private func isAppliedAndObsolete(through index: UInt64) -> Bool {
+        machine.appliedIndex >= index && isObsolete(through: index, in: machine.state)
+    }
+
+    private func isObsolete(through index: UInt64, in state: any ReplicatedState) -> Bool {
+        state.lowestLiveIndex.map { $0 > index } ?? true
+    }
+
+    /// Finds `DamageState.sharedBase`. If a peer has deleted the damaged entries, no partition needs them, even if this
+    /// node's own state does not show that yet.
+    private func sharedBase(after range: DamagedRange, _ repair: Repair) -> LogPoint? {
+        for member in consensus.otherMembers {
+            guard case .absent(let base) = repair.reply(of: member), base.index >= range.last,
+                base.index <= machine.appliedIndex, base.index < storage.log.lastIndex, isInLocalLog(base)
+            else { continue }
+            return base
+        }
+        return nil
+    }
+
+    /// Whether this log has entry `base`. If the local chain checksum is unavailable, the index is enough: the entry is
+    /// committed, so it is the same on all nodes.
+    private func isInLocalLog(_ base: LogPoint) -> Bool {
+        if let chain = storage.log.chain(at: base.index) { return chain == base.chain }
+        return storage.log.releasedSegment(of: base.index) != nil
+            || storage.log.damagedRanges.contains { $0.last == base.index }
+    }
+
+    // MARK: With this node's own state
+
+    /// Deletes the log through `end`, the last entry of the damaged segment. A snapshot must cover that entry first.
+    private func deleteApplied(through end: UInt64) {
+        if let snapshot = storage.log.newestSnapshot, snapshot.index >= end {
+            return snapshots.deleteObsoleteSegments(damaged: end)
+        }
+        if snapshots.canTake { snapshots.take() }
+    }
+
+    private func beginApplied(after point: LogPoint) {
+        if transfers.isReplacingLog { return }
+        if let snapshot = storage.log.newestSnapshot, snapshot.index >= point.index {
+            storage.restartProcess(
+                .damageSkipped(through: point.index),
+                after: storage.log.begin(insideSegmentAfter: point, with: snapshot))
+        } else if snapshots.canTake {
+            snapshots.take()
+        }
+    }
+
+    /// Transfers leadership to a voter that has the damaged entries. This node could never complete the log of any
+    /// other voter. If all voters lack the entries, this node only steps down, and they elect a leader.
+    private func resignLeadership(because range: DamagedRange) {
+        let voters = consensus.raft.membership.voters.filter { $0 != context.node.rawValue }
+        let hasEntries = { (member: MemberID) in self.consensus.raft.progress(of: member)?.matched ?? 0 >= range.last }
+        if let successor = consensus.raft.successor(where: hasEntries) {
+            transfer.begin(to: NodeID(successor))
+        } else if !voters.isEmpty, !voters.contains(where: hasEntries) {
+            transfer.stepDown()
+        }
+    }
+
+    // MARK: With the state of a peer
+
+    func onFetched(_ fetched: FetchedSnapshot, isRepairWriting: Bool) {
+        guard case .skipDamage(let end, let base) = fetched.purpose else {
+            return replaceState(with: fetched.metadata, from: fetched.peer)
+        }
+        use(fetched, through: end, base: base, mayReplaceLog: !isRepairWriting)
+    }
+
+    /// Decides what to do with a peer's snapshot, which was fetched to drop the damaged entries through `end`. The
+    /// peer's log begins after `base`.
+    private func use(_ fetched: FetchedSnapshot, through end: UInt64, base: LogPoint, mayReplaceLog: Bool) {
+        let snapshot = fetched.metadata
+        let state = fetched.state
+        let peer = fetched.peer
+        let range = storage.log.damagedRanges.first
+        let coversDamage = range != nil && snapshot.index >= end && isObsolete(through: end, in: state)
+        if !coversDamage { nextFetch = context.tick(in: Self.fetchBackoff) }
+        guard let range else {
+            awaited = nil
+            return
+        }
+        let facts = FetchedSnapshotState(
+            coversDamage: coversDamage, isFromLeader: peer == consensus.leaderID, isAllDeleted: base.index >= end,
+            hasWaited: awaited == range,
+            history: history(before: snapshot) ?? (range.last < storage.log.lastIndex ? .provable : .unprovable))
+        switch RepairTable.decide(facts) {
+        case .ignore: break
+        case .adopt: beginLog(makeCandidate(snapshot, state, from: peer, after: range))
+        case .requestProof: requestProof(of: makeCandidate(snapshot, state, from: peer, after: range))
+        case .awaitNext: awaited = range
+        case .resetLog: if mayReplaceLog { replaceLog(after: base, with: snapshot) }
+        }
+    }
+
+    private func makeCandidate(
+        _ snapshot: SnapshotMetadata, _ state: any ReplicatedState, from peer: NodeID, after range: DamagedRange
+    ) -> Candidate {
+        let end = storage.log.sealedEnd(of: range.first)
+        let isSegmentObsolete = end.map { snapshot.index >= $0 && isObsolete(through: $0, in: state) } ?? false
+        return Candidate(
+            range: range, segmentEnd: isSegmentObsolete ? end : nil, snapshot: snapshot, peer: peer)
+    }
+
+    /// Compares the last entry of `snapshot` with this log. Nil if that entry is damaged or missing here.
+    private func history(before snapshot: SnapshotMetadata) -> FetchedSnapshotState.History? {
+        guard snapshot.index <= storage.log.lastIndex else { return nil }
+        // A released segment has no chain checksums in memory. But its entries are committed, so they match any
+        // snapshot.
+        if storage.log.releasedSegment(of: snapshot.index) != nil { return .same }
+        return storage.log.chain(at: snapshot.index).map { $0 == snapshot.chain ? .same : .other }
+    }
+
+    /// Asks the sender of the snapshot for this log's last entry. If the sender has the same entry, both logs are equal
+    /// up to that entry. The entries that the snapshot covers are then committed in this log, too.
+    private func requestProof(of candidate: Candidate) {
+        self.candidate = candidate
+        consensus.send(.repairRead(first: storage.log.lastIndex, last: storage.log.lastIndex), to: candidate.peer)
+    }
+
+    /// Handles a peer's reply to `requestProof`: adopts the snapshot if the peer has the same last entry as this log.
+    /// Returns false if `reply` belongs to another request.
+    func isProof(_ reply: PeerFrame.RepairReply, first: UInt64, from peer: NodeID) -> Bool {
+        guard case .entries(let entries) = reply, let candidate, candidate.peer == peer,
+            first == storage.log.lastIndex, let entry = entries.first
+        else { return false }
+        self.candidate = nil
+        if entry.chain == storage.log.lastChainChecksum { beginLog(candidate) }
+        return true
+    }
+
+    private func beginLog(_ candidate: Candidate) {
+        let snapshot = candidate.snapshot
+        if transfers.isReplacingLog { return }
+        guard let range = candidate.range else { return adoptState(snapshot) }
+        guard storage.log.damagedRanges.first == range, snapshot.index > machine.appliedIndex else { return }
+        if let end = candidate.segmentEnd {
+            guard storage.log.sealedEnd(of: range.first) == end else { return }
+            let operations = storage.log.begin(after: end, with: snapshot)
+            if !operations.isEmpty { storage.restartProcess(.damageSkipped(through: end), after: operations) }
+        } else if let point = storage.log.pointAfter(range), point.index <= snapshot.index {
+            storage.restartProcess(
+                .damageSkipped(through: point.index),
+                after: storage.log.begin(insideSegmentAfter: point, with: snapshot))
+        }
+    }
+
+    // MARK: Replacing the log
+
+    /// Deletes the log, and begins a new one where the leader's log begins. This node then lacks entries that it has
+    /// acknowledged. Until the leader has sent them again, this node's vote is marked
+    /// (`Raft+Rejoin.swift`).
+    private func replaceLog(after base: LogPoint, with snapshot: SnapshotMetadata) {
+        guard !transfers.isReplacingLog, case .notNeeded = storage.restart, base.index <= snapshot.index,
+            isNeeded(base)
+        else { return }
+        storage.restart = .waiting(base: base, snapshot: snapshot)
+        replaceLogIfPossible()
+    }
+
+    private func isNeeded(_ base: LogPoint) -> Bool {
+        storage.log.damagedRanges.first.map { $0.first <= base.index } ?? false
+    }
+
+    /// Replaces the log, unless a write is in progress. If there is no free file for a new log, the old one stays.
+    func replaceLogIfPossible() {
+        guard case .waiting(let base, let snapshot) = storage.restart, storage.isIdle else { return }
+        storage.restart = .notNeeded
+        guard isNeeded(base), let operations = storage.log.reset(to: snapshot, base: base) else { return }
+        storage.restartProcess(.damageSkipped(through: base.index), after: operations, replacesLog: true)
+    }
+
+    // MARK: Missing state
+
+    func fetchMissingState() {
+        // If no other member is known, ask the leader: this node's list of members may be outdated.
+        guard consensus.raft.lacksState, context.ticks >= nextFetch, !transfers.isReplacingLog, !transfers.isActive,
+            let peer = nextSource(of: consensus.otherMembers) ?? consensus.leaderID
+        else { return }
+        nextFetch = context.tick(in: Self.missingStateBackoff)
+        transfers.fetch(.replaceState(asOf: storage.log.firstIndex - 1), from: peer)
+    }
+
+    /// Member whose snapshot is fetched next. Members take turns, because some may be down or have damage, too.
+    private func nextSource(of peers: [NodeID]) -> NodeID? {
+        peers.isEmpty ? nil : peers[Int(transfers.count % UInt64(peers.count))]
+    }
+
+    /// Adopts a peer's snapshot in place of the lost state, if the snapshot matches this log. If that cannot be checked
+    /// locally, requests a proof from the peer first.
+    private func replaceState(with snapshot: SnapshotMetadata, from peer: NodeID) {
+        guard consensus.raft.lacksState else { return }
+        switch history(before: snapshot) {
+        case .same: adoptState(snapshot)
+        case nil where storage.log.lastIndex >= storage.log.firstIndex:
+            requestProof(of: .init(range: nil, segmentEnd: nil, snapshot: snapshot, peer: peer))
+        case nil: adoptState(snapshot)
+        default: break
+        }
+    }
+
+    private func adoptState(_ snapshot: SnapshotMetadata) {
+        guard consensus.raft.lacksState, storage.log.newestSnapshot == nil else { return }
+        storage.restartProcess(.stateFetched(index: snapshot.index), after: storage.log.adopt(snapshot))
+    }
+}
