@@ -37,7 +37,9 @@ package final class KafkaSession: ClientSession {
     /// Last group whose offsets this connection has set without being a member, and when that was logged.
     var auditedCommit = (group: ByteString(), time: Instant.zero)
     /// Identity of the client in `ConsumerStarts`. Read it only after the login.
-    lazy var fingerprint = ConsumerStarts.fingerprint(link.client.user, link.client.host, link.summary.name ?? "")
+    lazy var fingerprint = ConsumerStarts.Client(
+        user: ConsumerStarts.fingerprint(link.client.user),
+        instance: ConsumerStarts.fingerprint(link.client.host, link.summary.name ?? ""))
     /// Parts of the state that a held request needs, and that earlier requests may still change. Empty if none is held.
     private var heldFor: StateParts = []
     private var changes = PendingChanges()

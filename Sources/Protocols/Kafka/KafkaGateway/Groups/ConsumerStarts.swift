@@ -9,10 +9,16 @@ import HoldfastOperations
 /// Fetch and ListOffsets name no group, and use another connection than commits. So the table matches requests by user,
 /// host and client id. Consumers that share those cannot be told apart, so their gap is only unverified.
 struct ConsumerStarts {
+    /// Fingerprints of a client's user, and of its host and client id.
+    struct Client: Equatable {
+        let user: UInt64
+        let instance: UInt64
+    }
+
     struct Start {
         /// Fingerprint of the group; nil if the observation began with a fetch below the log start.
         fileprivate let group: UInt64?
-        fileprivate let client: UInt64
+        fileprivate let client: Client
         /// Value that changes when the consumer may have chosen its start again.
         fileprivate var round: Int64 = 0
         /// Whether the client has read records in an earlier round. It may continue there.
@@ -27,11 +33,13 @@ struct ConsumerStarts {
         var hasJumped: Bool { !hasRead && fetchedEnd != nil && fetchedEnd == lowestFetch }
     }
 
-    private static let maximumCount = 50_000
     private static let maximumPerPartition = 64
 
+    private let maximumCount: Int
     private var starts: [PartitionKey: [Start]] = [:]
     private var count = 0
+
+    init(maximumCount: Int = 50_000) { self.maximumCount = maximumCount }
 
     var isEmpty: Bool { count == 0 }
 
@@ -44,7 +52,7 @@ struct ConsumerStarts {
     }
 
     /// Begins an observation, because OffsetFetch has found no valid offset. A repeated query in one round is ignored.
-    mutating func onNoOffset(in key: PartitionKey, group: UInt64, client: UInt64, round: Int64) {
+    mutating func onNoOffset(in key: PartitionKey, group: UInt64, client: Client, round: Int64) {
         let old = starts[key]?.last { $0.group == group && $0.client == client }
         if old?.round == round { return }
         let hasRead = old.map { $0.hasRead || $0.lowestFetch != nil && !$0.hasJumped } ?? false
@@ -52,13 +60,13 @@ struct ConsumerStarts {
         add(Start(group: group, client: client, round: round, hasRead: hasRead), in: key)
     }
 
-    mutating func onListed(end: Int64, in key: PartitionKey, client: UInt64) {
+    mutating func onListed(end: Int64, in key: PartitionKey, client: Client) {
         update(in: key, of: client) { $0.listedEnd = end }
     }
 
     /// `records` reaches from the log start to the end of the last committed record. Only markers and records of open
     /// or aborted transactions follow it.
-    mutating func onFetch(at offset: Int64, in key: PartitionKey, records: (start: Int64, end: Int64), client: UInt64) {
+    mutating func onFetch(at offset: Int64, in key: PartitionKey, records: (start: Int64, end: Int64), client: Client) {
         guard offset >= records.start else {
             remove(in: key) { $0.client == client && $0.lowestFetch ?? .max < records.start }
             return add(Start(group: nil, client: client), in: key)
@@ -71,7 +79,7 @@ struct ConsumerStarts {
     }
 
     /// Ends the observation that explains a commit, and returns it. A nil `client` matches all clients of the group.
-    mutating func take(for commit: CommittedOffset, group: UInt64, client: UInt64?, mayBeOvertaken: Bool) -> Start? {
+    mutating func take(for commit: CommittedOffset, group: UInt64, client: Client?, mayBeOvertaken: Bool) -> Start? {
         let fitting = (starts[commit.key] ?? []).filter {
             $0.client == client ?? $0.client && $0.lowestFetch ?? .max <= commit.offset
         }
@@ -85,12 +93,33 @@ struct ConsumerStarts {
 
     private mutating func add(_ start: Start, in key: PartitionKey) {
         if starts[key]?.contains(where: { $0.group == start.group && $0.client == start.client }) == true { return }
-        if count >= Self.maximumCount { self = ConsumerStarts() }
-        if starts[key]?.count == Self.maximumPerPartition { starts[key]?.removeFirst() } else { count += 1 }
         starts[key, default: []].append(start)
+        count += 1
+        if let all = starts[key], all.count > Self.maximumPerPartition {
+            let users = Self.largestUsers(in: all, holding: 1)
+            let oldest = all.first { users.contains($0.client.user) }
+            remove(in: key) { $0.group == oldest?.group && $0.client == oldest?.client }
+        }
+        guard count > maximumCount else { return }
+        // Freeing an eighth of the table keeps this scan rare.
+        let users = Self.largestUsers(in: starts.values.joined(), holding: maximumCount / 8)
+        for key in Array(starts.keys) { remove(in: key) { users.contains($0.client.user) } }
     }
 
-    private mutating func update(in key: PartitionKey, of client: UInt64, _ change: (inout Start) -> Void) {
+    /// The fewest users that have `minimum` observations together. Evicting theirs protects the smaller users.
+    private static func largestUsers(in starts: some Collection<Start>, holding minimum: Int) -> Set<UInt64> {
+        var counts: [UInt64: Int] = [:]
+        for start in starts { counts[start.client.user, default: 0] += 1 }
+        var users: Set<UInt64> = []
+        var held = 0
+        for (user, count) in counts.sorted(by: { ($0.value, $0.key) > ($1.value, $1.key) }) where held < minimum {
+            users.insert(user)
+            held += count
+        }
+        return users
+    }
+
+    private mutating func update(in key: PartitionKey, of client: Client, _ change: (inout Start) -> Void) {
         for index in 0..<(starts[key]?.count ?? 0) where starts[key]?[index].client == client {
             change(&starts[key, default: []][index])
         }
