@@ -21,6 +21,18 @@ struct SessionHistoryTests {
         expect(sequence.receive(numbers[numbers.count - 1]), "S1")
     }
 
+    /// Connection 1 has sent the messages 0 to 2, and its node has read two of them. Connection 2 has sent message 3.
+    @Test(arguments: [
+        ([3, 0, 1], true), ([0, 2, 3], false), ([0, 1, 1], false), ([1, 0], false), ([0, 1, 4], false),
+    ])
+    func keptPublishesArriveOnceAndInOrder(_ numbers: [Int], isValid: Bool) {
+        var kept = UnconfirmedHistory()
+        for (connection, end) in [(1, 10), (1, 20), (1, 30), (2, 10)] { _ = kept.add(on: connection, end: end) }
+        kept.require(bytes: 25, of: 1)
+        let violation = numbers.compactMap { kept.receive($0, isRedelivered: false) }.first ?? kept.audit()
+        if isValid { #expect(violation == nil) } else { expect(violation, "S12") }
+    }
+
     @Test(arguments: [true, false]) func twoLiveSessionsHoldNothingTogether(isMessage: Bool) {
         let early = history.nextTimestamp()
         for number in 1...2 { history.take(isMessage ? .message(copy) : .consumer(queue: 0), on: number, of: number) }

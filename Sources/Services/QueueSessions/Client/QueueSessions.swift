@@ -23,6 +23,9 @@ final class UserUsage {
 
 /// All `QueueSession`s of a node. They share one `SessionPipe` to the leader, and the memory for pending messages.
 package final class QueueSessions {
+    /// Reason that clients get when `onEntriesLost` ends their sessions.
+    package static let acceptedLossReason = "an operator has accepted the loss of recent messages"
+
     unowned let host: any SessionHost
     private let entropy: any Entropy
     private let timeouts: SessionTimeouts
@@ -200,7 +203,7 @@ package final class QueueSessions {
     /// delivery's ack could settle a message that nobody has received.
     package func onEntriesLost() {
         for session in detached where session.isDetached && !session.isNew {
-            session.lose("an operator has accepted the loss of recent messages")
+            session.lose(Self.acceptedLossReason)
         }
     }
 

@@ -63,6 +63,9 @@ class AMQPClient {
     /// Machine of the current connection.
     var machine: Int { socket?.machine ?? 0 }
 
+    /// Number of bytes that the client has written to the current connection, including the buffered ones.
+    var writtenBytes: Int { (socket?.requestBytes ?? 0) + writer.count }
+
     func check(_ wrong: String?) {
         if let wrong { simulation.fail("\(wrong) (\(name))") }
     }
@@ -262,7 +265,8 @@ class AMQPClient {
         }
         if tolerates(reply.code) { return }
         if session != nil { simulation.coverage[.sessionLost] += 1 }
-        if let acceptance = simulation.clusterOperator.lossAcceptedAt, connectedAt <= acceptance { return }
+        let predatesLoss = simulation.clusterOperator.lossAcceptedAt.map { connectedAt <= $0 } ?? false
+        if predatesLoss, "\(reply.text)".contains(QueueSessions.acceptedLossReason) { return }
         let limit = session.map { min($0.hasClaims ? timeouts.claims : timeouts.publisher, timeouts.close) }
         // The first tick after a pause counts up to 250 ms, also for a connection that has just begun.
         let life = connectedAt - min(connectedAt, 250_000)...simulation.now
@@ -307,6 +311,7 @@ class AMQPClient {
         guard let socket else { return }
         let bytes = writer.finishJoined()
         guard !bytes.isEmpty else { return }
+        socket.requestBytes += bytes.count
         simulation.nemesis.onRequest(of: self, in: simulation)
         let cut = random.chance(perMille: 100) ? random.below(bytes.count) : 0
         if cut > 0 { simulation.transmitRequest(bytes.slice(0, cut), over: socket) }

@@ -22,6 +22,8 @@ final class ClientSocket: ClientConnection {
     /// Number of requests that have arrived while the process was paused, and that it has not handled yet.
     var frozenRequests = 0
     private var isReading = true
+    /// Number of bytes that the node has read before it closed the connection.
+    private(set) var readBytes = 0
     private(set) var hasSessionEnded = false
     /// Whether the broker's process has ended while the connection was open and intact.
     private(set) var hasDiedWithProcess = false
@@ -33,6 +35,8 @@ final class ClientSocket: ClientConnection {
     private var assembler = FrameAssembler(maximumFrame: 16 << 20, bufferSize: 2048)
     private var calls: [PendingCall] = []
     private(set) var isClosed = false
+    /// Number of bytes that an `AMQPClient` has sent.
+    var requestBytes = 0
     var lastRequestArrival: UInt64 = 0
     var lastResponseArrival: UInt64 = 0
 
@@ -99,6 +103,7 @@ final class ClientSocket: ClientConnection {
 
     private func pass(_ request: ByteSlice, to link: ClientLink) {
         receiver?.onRead?()
+        if link.isOpen { readBytes += request.count }
         link.receive(request)
     }
 

@@ -37,6 +37,7 @@ final class Workload {
     private(set) var mixed: MixedWorkload?
     private(set) var upgrade: RollingUpgrade?
     private var jobs: JobWorkload?
+    private var shipper: LogShipper?
     let sessions: SessionWorkload
     private unowned let simulation: Simulation
     private var random: SimulationRandom
@@ -92,6 +93,11 @@ final class Workload {
         // With tenants, a share of the disk may refuse a result without a nack.
         if plan.sessions.hasWorker, plan.mixed.has(.amqp), !plan.mixed.has(.tenants) {
             jobs = JobWorkload(simulation: simulation)
+        }
+        if plan.sessions.hasShipper, plan.mixed.has(.amqp) || plan.queues != nil, !plan.mixed.has(.tenants) {
+            let random = SimulationRandom(seed: plan.sessions.seed &+ 1)
+            shipper = LogShipper(name: "log shipper", simulation: simulation, random: random)
+            shipper?.begin()
         }
         subscriptions?.admin.begin()
         upgrade = plan.upgradeTime.map { RollingUpgrade(simulation: simulation, at: $0) }
@@ -177,7 +183,7 @@ final class Workload {
     /// Empties the queues and checks the histories of all but the Kafka clients.
     func auditOtherProtocols() {
         let steps: [(() -> Void)?] = [
-            simulation.backup?.tiering?.audit,
+            simulation.backup?.tiering?.audit, shipper?.audit,
             jobs?.audit, mixed?.audit, subscriptions?.audit, deleteSharedQueues, rocketMQ?.audit, dedup?.audit,
             queues?.audit, jobs?.auditLowDisks,
             { [unowned self] in _ = simulation.wait(for: sessions.audit) },

@@ -1,4 +1,6 @@
+import HoldfastBytes
 import HoldfastPorts
+import HoldfastQueueSessions
 import HoldfastSimulatedIO
 
 /// Points at which a client of a queue relies on a log entry that may be only a few milliseconds old.
@@ -55,6 +57,22 @@ extension Nemesis {
         for other in stalled { other.stalledUntil = max(other.stalledUntil, simulation.now + duration / 3) }
         // `Weather` knows only the faults that have a duration.
         scheduleHeal(after: duration, in: simulation) {}
+    }
+
+    /// Isolates a node until its sessions are lost, if the run's faults include network partitions.
+    func isolateBeyondSessionTimeout(_ machine: Int, in simulation: Simulation) {
+        let partitions: [FaultClass] = [
+            .isolateLeader, .isolateFollower, .isolateLeaderAndClients, .cutLink, .cutOneWay, .flapping, .leaderRelay,
+            .leaderFrozen, .cutAtRequest,
+        ]
+        guard isActive, plan.faults.contains(where: partitions.contains) else { return }
+        let timeouts = plan.sessions.timeouts
+        // The leader needs up to 1.5 s to notice the silence, and may have to be elected first.
+        let timeout = min(timeouts.close, timeouts.publisher + .milliseconds(1_500)) + .seconds(1)
+        let duration = UInt64(timeout.wholeMilliseconds).converted(from: .milliseconds, to: .microseconds)
+        let fault: FaultClass = simulation.machines[machine].isLeader ? .isolateLeader : .isolateFollower
+        recordFault(fault, in: simulation, "node \(machine + 1)")
+        isolate(machine, withClients: false, for: duration, in: simulation)
     }
 
     /// Pauses the leader until it is deposed, and then lets a client ask it. For three nodes, with leader 1:

@@ -13,6 +13,8 @@ struct SessionPlan: Sendable {
     let patientPerMille: Int
     /// Whether a run with the feature `amqp` has a `JobWorker`.
     let hasWorker: Bool
+    /// Whether a run with AMQP clients has a `LogShipper`.
+    let hasShipper: Bool
     // Only runs with a `QueuePlan` have these clients.
     let hasEchoClient: Bool
     let hasOutcomeClient: Bool
@@ -33,6 +35,7 @@ struct SessionPlan: Sendable {
         channelLifetime = choices.pick("sessions.channel-lifetime", [200_000, 1_000_000, 4_000_000])
         patientPerMille = choices.pick("sessions.patient-per-mille", [300, 800, 1_000])
         hasWorker = choices.flag("sessions.worker", perMille: 400)
+        hasShipper = choices.flag("sessions.shipper", perMille: 800)
         hasEchoClient = choices.flag("sessions.echo-client", perMille: 500)
         hasOutcomeClient = choices.flag("sessions.outcome-client", perMille: 300)
         hasPromptClient = choices.flag("sessions.prompt-client", perMille: 400)
