@@ -53,7 +53,7 @@ package final class GatewayConnection: ConnectionHandler, ClientConnection, Rece
 
     package func connection(_ connection: Connection, received bytes: ByteSlice) {
         hasReceived = true
-        link?.receive(bytes)
+        if connection.isOpen { link?.receive(bytes) } else { link?.receiveAfterClose(bytes) }
     }
 
     package func connectionClosed(_ connection: Connection, reason: CloseReason) {
@@ -98,17 +98,17 @@ package final class GatewayConnection: ConnectionHandler, ClientConnection, Rece
         } else {
             logger.warning("closing client connection", ["peer": connection.peer, "reason": reason])
         }
-        connection.closeAfterFlush()
+        connection.closeAfterFlush(deliversInput: link?.mustLogIn == false)
     }
 
-    package func limitUnsent() { connection.limitUnsent(to: 16 << 10) }
+    package func limitUnsent() { connection.limitUnsent(to: 256 << 10) }
 
     package func takeBufferedFrames() -> [ByteSlice] { connection.takeBufferedFrames() }
 
     package func abort(reason: String) { connection.close(.closedLocally(reason)) }
 
     package var queuedBytes: Int { connection.queuedBytes }
-    package var writtenBytes: Int? { Int(connection.bytesSent) }
+    package var writtenBytes: Int? { connection.transmittedBytes() }
     package var hasUnreadInput: Bool { connection.hasUnreadInput }
     package var hasClientClosed: Bool { connection.isOpen && connection.hasPeerClosed }
 

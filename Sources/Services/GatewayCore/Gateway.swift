@@ -85,10 +85,13 @@ package protocol ClientSession: AnyObject {
     var isDraining: Bool { get }
     /// Called for each frame that was read, but that `receive` will not get because the link closes.
     func onDropped(_ frame: ByteSlice)
+    /// Called for a frame that was read after the link's `close`. Its messages are counted, and never stored.
+    func onReadAfterClose(_ frame: ByteSlice)
 }
 
 extension ClientSession {
     package func onDismissed(reason: String) {}
     package var isDraining: Bool { false }
     package func onDropped(_ frame: ByteSlice) {}
+    package func onReadAfterClose(_ frame: ByteSlice) { onDropped(frame) }
 }

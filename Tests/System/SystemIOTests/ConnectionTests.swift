@@ -251,12 +251,12 @@ import Testing
         #expect(server.recorders[0].connection?.queuedBytes == 0)
     }
 
-    @Test func closeAfterFlushDeliversTheLastBytesDespiteUnreadInput() throws {
+    @Test(arguments: [false, true]) func closeAfterFlushDeliversTheLastBytesDespiteUnreadInput(isWanted: Bool) throws {
         let loop = try EventLoop()
         let last = randomBytes(3 << 20, seed: 3)
         let server = try TestServer(loop: loop, frames(64)) { connection, _ in
             connection.send(ByteSlice(last))
-            connection.closeAfterFlush()
+            connection.closeAfterFlush(deliversInput: isWanted)
             connection.send(ByteSlice([0xff]))
         }
         defer { server.close() }
@@ -270,6 +270,41 @@ import Testing
         #expect(client.received == last)
         client.close()
         #expect(turn(loop) { server.recorders[0].closed != nil })
+    }
+
+    @Test func aLingeringConnectionDeliversItsInput() throws {
+        let loop = try EventLoop()
+        let server = try TestServer(loop: loop, frames(1 << 20)) { connection, _ in
+            connection.pauseReading()
+            connection.closeAfterFlush(deliversInput: true)
+        }
+        defer { server.close() }
+        let client = try RawClient(port: server.port)
+        let sent: [[UInt8]] = [[1], [UInt8](repeating: 2, count: 200_000), [3]]
+        client.send(sent.flatMap { framed($0) }, loop)
+        client.close()
+        #expect(turn(loop) { server.recorders.first?.closed != nil })
+        #expect(server.recorders[0].frames == sent)
+    }
+
+    @Test func aClientGetsExactlyTheTransmittedBytes() throws {
+        let loop = try EventLoop()
+        let server = try TestServer(loop: loop, frames(64)) { connection, _ in
+            connection.limitUnsent(to: 16 << 10)
+            connection.send(ByteSlice([UInt8](repeating: 7, count: 4 << 20)))
+        }
+        defer { server.close() }
+        let client = try RawClient(port: server.port)
+        client.send(framed([1]), loop)
+        #expect(turn(loop) { server.recorders.first?.connection?.isBlocked == true })
+        let connection = try #require(server.recorders[0].connection)
+        connection.close()
+        #expect(
+            turn(loop) {
+                client.poll()
+                return client.isAtEnd
+            })
+        #expect(client.received.count == connection.transmittedBytes())
     }
 
     @Test func aClientThatDoesNotReadIsGivenUpInTime() throws {

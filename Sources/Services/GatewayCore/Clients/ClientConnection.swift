@@ -12,7 +12,7 @@ package protocol ClientConnection: AnyObject {
     func close(reason: String)
     /// Closes the connection now, and drops the queued bytes.
     func abort(reason: String)
-    /// Keeps little unsent output in the operating system, which discards it when a closed connection is reset.
+    /// Keeps little unsent output in the operating system, and leaves it out of `writtenBytes`. A reset discards it.
     func limitUnsent()
     /// Takes the frames that are read from the socket, but that the link has not got yet.
     func takeBufferedFrames() -> [ByteSlice]

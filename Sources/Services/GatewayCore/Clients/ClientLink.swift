@@ -88,7 +88,7 @@ package final class ClientLink {
     package var mustLogIn: Bool { login != nil }
     package var isMuted: Bool { mutedUntil > .zero }
     package var queuedBytes: Int { connection?.queuedBytes ?? 0 }
-    /// Part of `summary.sentBytes` that the operating system has taken.
+    /// Part of `summary.sentBytes` that an abort would not drop.
     package var writtenBytes: Int { connection.map { $0.writtenBytes ?? summary.sentBytes - $0.queuedBytes } ?? 0 }
     var isDraining: Bool { session?.isDraining == true }
     package var clientAddress: String? { connection?.clientAddress }
@@ -206,6 +206,9 @@ package final class ClientLink {
         session?.receive(frame)
         pauseIfFull()
     }
+
+    /// Takes a frame that the connection has read after `close`.
+    package func receiveAfterClose(_ frame: ByteSlice) { session?.onReadAfterClose(frame) }
 
     /// Closes the connection instead of handling `frame`.
     package func refuse(_ frame: ByteSlice, _ reason: String) {

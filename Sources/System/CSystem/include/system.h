@@ -84,6 +84,10 @@ int holdfast_set_buffers(int fd, int send_bytes, int receive_bytes);
 int holdfast_set_dead_peer_detection(int fd, int idle_seconds, int user_timeout_milliseconds);
 /// Makes the socket refuse further bytes while it has `bytes` that are not sent yet (TCP_NOTSENT_LOWAT).
 int holdfast_set_unsent_limit(int fd, int bytes);
+/// Returns the number of written bytes that the kernel has not sent yet.
+int holdfast_unsent_bytes(int fd);
+/// Makes a close discard the unsent bytes, and reset the connection.
+int holdfast_reset_on_close(int fd);
 /// Makes the kernel repeat a lost packet after `microseconds` instead of 200 ms, and without backoff while few packets
 /// are in flight. Linux before 6.15 does only the latter, and the result is then -ENOPROTOOPT.
 int holdfast_set_fast_retransmission(int fd, int microseconds);

@@ -9,7 +9,8 @@ extension Connection {
         case .frames: readFrames()
         case .raw: readRaw()
         }
-        guard let tls, state == .open else { return }
+        if let lateInputEnd, bytesReceived > lateInputEnd { return close() }
+        guard let tls, deliversInput else { return }
         let error = tls.expect((assembler.largeFrame ?? 0) - assembler.bufferedBytes)
         if error != 0 { return close(.failed(SystemError("configuring the socket", peer, errno: error))) }
         queueBufferedRead()
@@ -17,7 +18,7 @@ extension Connection {
 
     /// Continues reading soon if TLS has taken more input from the socket than it has delivered.
     func queueBufferedRead() {
-        guard let tls, tls.hasBufferedInput, state == .open, interest.contains(.readable), !tls.isReadQueued
+        guard let tls, tls.hasBufferedInput, deliversInput, interest.contains(.readable), !tls.isReadQueued
         else { return }
         tls.isReadQueued = true
         loop.soon {
@@ -30,18 +31,18 @@ extension Connection {
         // First deliver the frames that arrived before a pause. If the other side has disconnected since, reading would
         // close the connection and drop them.
         if assembler.bufferedBytes > 0 { deliverFrames() }
-        guard state == .open, !isReadingPaused, !isPostponed else { return }
+        guard deliversInput, !isReadingPaused, !isPostponed else { return }
         var budget = settings.readBudget
         while budget > 0, mayReceiveFrame() {
             let (count, isFull) = fillAssembler()
             guard count > 0 else { return }
             deliverFrames()
-            if settings.isPeer, state == .open, assembler.bufferedBytes > 0 { handler?.connectionReceivedPart(self) }
+            if settings.isPeer, deliversInput, assembler.bufferedBytes > 0 { handler?.connectionReceivedPart(self) }
             budget -= count
             // One buffer of a client's requests is enough for a turn. The disks write them while the next are read.
             if settings.yieldsWhenBusy, assembler.bufferedBytes == 0 || assembler.largeFrame == nil { return }
             // A short read means that the socket is empty, so another call is unnecessary.
-            if state != .open || isReadingPaused || isPostponed || !isFull { return }
+            if !deliversInput || isReadingPaused || isPostponed || !isFull { return }
         }
     }
 
@@ -76,7 +77,7 @@ extension Connection {
             guard let input = receiveShared(after: .empty) else { return }
             handler?.connection(self, received: input)
             budget -= input.count
-            if state != .open || isReadingPaused || input.count < sharedReadBytes { return }
+            if !deliversInput || isReadingPaused || input.count < sharedReadBytes { return }
             if settings.yieldsWhenBusy, loop.isTurnOverBudget { return postpone() }
         }
     }
@@ -106,13 +107,14 @@ extension Connection {
             if assembler.bufferedBytes == 0, !settings.isPeer { assembler.dropStorage() }
         }
         do throws(FrameError) {
-            while state == .open, !isReadingPaused, let frame = try assembler.next() {
+            while deliversInput, !isReadingPaused, let frame = try assembler.next() {
                 handler?.connection(self, received: frame)
                 if largeFrame != .none { endLargeFrame() }
                 if settings.yieldsWhenBusy, loop.isTurnOverBudget { return postpone() }
             }
         } catch {
-            close(.badFrame(error))
+            // A lingering connection discards the rest, so that its last response still arrives.
+            if state == .lingering { lateInputEnd = nil } else { close(.badFrame(error)) }
         }
     }
 
@@ -143,7 +145,7 @@ extension Connection {
 
     func takeTurn() {
         isPostponed = false
-        if state == .open, !isInputBlocked { readSocket() }
+        if deliversInput, !isInputBlocked { readSocket() }
         updateInterest()
     }
 

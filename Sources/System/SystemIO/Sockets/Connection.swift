@@ -42,6 +42,10 @@ package final class Connection {
     var isBlocked = false
     var readerOwnsSocket = false
     var silenceTimer: TimerID?
+    /// Last result of `transmittedBytes`; nil without `limitUnsent`.
+    private var transmitted: Int?
+    /// Value of `bytesReceived` up to which the handler gets input after `closeAfterFlush`; nil if it gets none.
+    var lateInputEnd: UInt64?
     private var closing = Closing()
 
     private struct Closing {
@@ -61,6 +65,8 @@ package final class Connection {
     }
 
     private static let lingerTime = Duration.seconds(1)
+    /// Maximum input that is delivered after `closeAfterFlush`, in bytes: about the size of both sockets' buffers.
+    private static let lateInputBytes: UInt64 = 10 << 20
 
     /// Takes over `descriptor`, a connected non-blocking socket. If this fails, the descriptor is closed.
     init(
@@ -134,6 +140,7 @@ package final class Connection {
 extension Connection {
     /// Stops reading and delivering frames. A paused connection does not notice that the other side has closed.
     package func pauseReading() {
+        guard isOpen else { return }
         isReadingPaused = true
         updateInterest()
     }
@@ -147,15 +154,33 @@ extension Connection {
         loop.soon { if self.claimTurn() { self.deliverFrames() } }
     }
 
-    /// Keeps output in the queue while the kernel has `bytes` that it has not sent yet.
+    /// Keeps output in the queue while the kernel has `bytes` that it has not sent yet. From now on, `close`
+    /// also drops the kernel's unsent bytes, so that the other side gets only `transmittedBytes`.
     package func limitUnsent(to bytes: Int32) {
-        guard isOpen, case let result = holdfast_set_unsent_limit(descriptor, bytes), result < 0 else { return }
+        guard isOpen, transmitted == nil else { return }
+        transmitted = 0
+        guard case let result = holdfast_set_unsent_limit(descriptor, bytes), result < 0 else { return }
         close(.failed(SystemError("configuring the socket", peer, errno: -result)))
+    }
+
+    /// Part of `bytesSent` that has left this machine. It may be too low with TLS. Without `limitUnsent`, it is all.
+    package func transmittedBytes() -> Int {
+        let taken = Int(bytesSent)
+        guard let known = transmitted, known < taken, state != .closed else { return transmitted ?? taken }
+        // If the kernel cannot tell, all bytes count as transmitted.
+        var unsent = max(Int(holdfast_unsent_bytes(descriptor)), 0)
+        // The other side cannot decrypt a part of a record.
+        if unsent > 0, tls != nil { unsent += TLSStream.recordBytes }
+        let count = max(known, taken - unsent)
+        transmitted = count
+        return count
     }
 
     /// Closes the connection now and drops its output. The handler is called later, from the loop.
     package func close(_ reason: CloseReason = .closedLocally("closed")) {
         guard state != .closed else { return }
+        // Ignore an error: the kernel then still sends the bytes, which can only cause duplicates.
+        if transmittedBytes() < bytesSent, state == .open { _ = holdfast_reset_on_close(descriptor) }
         if state != .lingering, !readerOwnsSocket { tls?.sendCloseNotify() }
         state = .closed
         if let timer = closing.timer { loop.cancel(timer) }
@@ -179,19 +204,20 @@ extension Connection {
         }
     }
 
-    /// Sends the queued output and then closes, or closes after `timeout`. Further output and input are ignored.
-    package func closeAfterFlush(within timeout: Duration = .seconds(5)) {
+    /// Sends the queued output and then closes, or closes after `timeout`. Further output is ignored. So is further
+    /// input, unless `deliversInput` is set: the handler then gets what is read while the connection lingers.
+    package func closeAfterFlush(within timeout: Duration = .seconds(5), deliversInput: Bool = false) {
         guard state == .open else { return }
         state = .flushing
-        // A large frame no longer counts for its user, so its memory must not stay until the socket closes.
-        assembler.dropStorage()
-        endLargeFrame()
+        isReadingPaused = false
+        if deliversInput { lateInputEnd = bytesReceived + Self.lateInputBytes } else { assembler.dropStorage() }
+        if assembler.largeFrame == nil { endLargeFrame() }
         closeLater(timeout)
         updateInterest()
         queueFlush()
     }
 
-    /// Shuts down the sending side, and discards input until the other side closes. Closing with unread input would
+    /// Shuts down the sending side, and reads input until the other side closes. Closing with unread input would
     /// make the kernel send a reset, and the client could lose the last response.
     func linger() {
         guard state == .flushing else { return }
@@ -219,12 +245,14 @@ extension Connection {
         }
     }
 
+    /// Whether the handler gets the input.
+    var deliversInput: Bool { state == .open || state == .lingering && lateInputEnd != nil }
     var isInputBlocked: Bool { isReadingPaused || largeFrame == .waiting }
 
     func updateInterest() {
         guard state != .closed else { return }
         var wanted: Readiness = []
-        if state == .lingering || (state == .open && !isInputBlocked && !isPostponed) { wanted.insert(.readable) }
+        if deliversInput ? !isInputBlocked && !isPostponed : state == .lingering { wanted.insert(.readable) }
         if isBlocked { wanted.insert(.writable) }
         // A reset is reported whatever the interest is. With edges it is reported only once.
         if closing.isReset, wanted.isEmpty { wanted = .edges }
@@ -239,8 +267,11 @@ extension Connection {
 
 extension Connection: EventHandler {
     package func ready(_ events: Readiness) {
-        if state == .lingering { return drainLingering() }
-        if state == .open && !isInputBlocked && !events.isDisjoint(with: [.readable, .broken]) && claimTurn() {
+        if state == .lingering {
+            if !deliversInput { return drainLingering() }
+            if isInputBlocked, events.contains(.broken) { return close(.closedByPeer) }
+        }
+        if deliversInput && !isInputBlocked && !events.isDisjoint(with: [.readable, .broken]) && claimTurn() {
             readSocket()
         }
         guard state == .open || state == .flushing else { return }

@@ -9,7 +9,7 @@ import Synchronization
 /// The event loop may receive while the disk reader sends. `lock` protects the state that both use.
 package final class TLSStream: @unchecked Sendable {
     /// Maximum plaintext of one record, in bytes (RFC 8446, §5.1).
-    private static let recordBytes = 16 << 10
+    static let recordBytes = 16 << 10
     /// Maximum plaintext that is encrypted for one system call, in bytes. It fits into the processor's cache.
     static let batchBytes = 11 * recordBytes
     private static let maximumRecordsPerRead = 256

@@ -99,6 +99,41 @@ struct UnconfirmedTests {
         #expect(try rig.heal() == ["a", "b"] && rig.hub.metrics.discardedUnconfirmed == 1)
     }
 
+    @Test func publishesAfterTheCloseAreCounted() throws {
+        let cluster = try AMQPCluster()
+        let client = try cluster.connect(declaring: "q")
+        let link = try #require(client.socket.link)
+        var writer = FrameWriter()
+        for _ in 0..<3 {
+            writer.method(.publish(exchange: "", key: "q"), channel: 1)
+            writer.content(properties: MessageProperties().encode(), body: ByteSlice(utf8: "late"), channel: 1)
+        }
+        let bytes = writer.finishJoined()
+        link.receive(bytes.slice(0, 25))
+        link.close(reason: "test")
+        for offset in 25..<bytes.count { link.receiveAfterClose(bytes.slice(offset, 1)) }
+        #expect(try cluster.connect().drain().isEmpty && link.hub.metrics.discardedUnconfirmed == 3)
+    }
+
+    @Test func aClosingConnectionReadsWhatWaitsInItsSocket() throws {
+        let rig = try Rig(memory: 100_000)
+        rig.cut()
+        for _ in 0..<30 { rig.client.send(.publish(String(repeating: "x", count: 70_000))) }
+        #expect(!rig.client.socket.isReading)
+        rig.cluster.nodes.run(milliseconds: 300)
+        rig.client.disconnect()
+        #expect(try rig.heal().count + Int(rig.hub.metrics.discardedUnconfirmed) == 30)
+    }
+
+    @Test func aFloodEndsAClosingConnection() throws {
+        let rig = try Rig(memory: 100_000)
+        let link = try #require(rig.client.socket.link)
+        rig.cut()
+        for _ in 0..<200 { rig.client.send(.publish(String(repeating: "x", count: 100_000))) }
+        rig.cluster.nodes.run(milliseconds: 300)
+        #expect(link.isClosed && rig.hub.metrics.discardedUnconfirmed > 0)
+    }
+
     @Test func publishingOnAClosedChannelEndsTheConnection() throws {
         let cluster = try AMQPCluster()
         let client = try cluster.connect(declaring: "q")

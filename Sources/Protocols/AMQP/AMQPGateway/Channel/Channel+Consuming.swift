@@ -38,10 +38,7 @@ extension Channel {
             }
             consumerOptions.priority = priority
         }
-        if !consumerOptions.acknowledges {
-            session.link.note(.autoAck, at: .queue(queue))
-            session.link.limitUnsent()
-        }
+        if !consumerOptions.acknowledges { session.link.note(.autoAck, at: .queue(queue)) }
         subscribe(to: queue, tag, consumerOptions, noWait: noWait)
     }
 
@@ -151,6 +148,7 @@ extension Channel {
         let properties = gateway.deliver(message, failures: failures, limit: session.maximumPropertyBytes)
         session.output.content(properties: properties, body: message.body, channel: number)
         if delivery.content.receipt.needsAck { return }
+        if session.unwritten.isEmpty { session.link.limitUnsent() }
         session.unwritten.add(tag: delivery.tag, of: queues, end: session.link.summary.sentBytes + session.output.count)
     }
 

@@ -236,7 +236,7 @@ final class Channel {
         state = .closed
         queues.close()
         consumers = [:]
-        if dropIncoming() != nil, session.link.isOpen { onDiscarded(1) }
+        if dropIncoming() != nil, !session.link.isClosed { onDiscarded(1) }
         restartTransaction()
         updateConsumerBytes()
     }

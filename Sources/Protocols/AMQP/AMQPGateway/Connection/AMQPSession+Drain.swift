@@ -7,10 +7,15 @@ import HoldfastQueueSessions
 
 /// A closing connection *drains*: it stores the publishes that no client will send again, and ignores other methods.
 extension AMQPSession {
+    /// Input that a closing connection reads beyond its window, in bytes. It exceeds the size of both sockets' buffers,
+    /// whose messages the client regards as sent.
+    private static let drainBytes = 16 << 20
+
     var isDraining: Bool { phase == .closing && queueSession != nil }
 
     /// Silences the channels, and drains the deferred frames.
     func beginDrain(keepsPublishes: Bool) {
+        drainEnd = link.summary.receivedBytes + Self.drainBytes
         unconfirmedChannels = Set(channels.values.filter(\.isUnconfirmed).map(\.number))
         for channel in channels.values { channel.beginDrain(keepsPublishes: keepsPublishes) }
         var abandoned = 0
@@ -23,14 +28,15 @@ extension AMQPSession {
         gateway.onSessionLost?(link.client.host, "the connection has ended while its publishes were blocked", abandoned)
     }
 
-    /// Drains the frames that are not parsed yet, and ends the input.
+    /// Drains the frames that are not parsed yet. Once the channels have ended, that only counts their publishes.
     func drainInput() {
         do {
             while !unconfirmedChannels.isEmpty, let frame = try input.next() { drain(frame) }
         } catch {
             // No frame can be found behind a malformed one, and the connection has ended already.
+            unconfirmedChannels = []
         }
-        input = FrameSplitter(maximumFrame: 0)
+        if unconfirmedChannels.isEmpty { input = FrameSplitter(maximumFrame: 0) }
     }
 
     func drain(_ frame: AMQPFrame) {

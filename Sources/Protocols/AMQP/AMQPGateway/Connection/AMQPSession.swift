@@ -13,7 +13,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
         case open
         /// Only `connection.close`, `connection.close-ok` and publishes without confirms are still handled.
         case closing
-        /// Input is dropped. The client has a moment to read the last frames and to close its socket.
+        /// Input is only counted. The client has a moment to read the last frames and to close its socket.
         case closed
     }
 
@@ -43,6 +43,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     var unconfirmedChannels: Set<UInt16> = []
     /// Whether a publish without a confirm has arrived after the connection began to close.
     var hasLatePublishes = false
+    /// Value of `ClientSummary.receivedBytes` up to which a closing connection may exceed its window.
+    var drainEnd = 0
     var heartbeats = Heartbeats()
     /// Time until the link is closed, in milliseconds; nil while the connection is open.
     var timeLeft: Int?
@@ -68,7 +70,12 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
 
     func receive(_ chunk: ByteSlice) {
         heartbeats.hasReceived = true
-        guard phase != .closed else { return }
+        guard phase != .closed else { return onDropped(chunk) }
+        if hasLatePublishes, link.summary.receivedBytes > drainEnd, queueSession?.hasCapacity != true {
+            // Backpressure would only fill the sockets' buffers with messages that the close then loses.
+            onReadAfterClose(chunk)
+            return link.abort(reason: closeReason)
+        }
         if link.isAbandoned, repeatsPublishes {
             link.hub.countLateRequest()
             transition(to: .closed, reason: "the client has hung up while its frames waited; they are dropped")
@@ -79,7 +86,15 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
         proceed()
     }
 
-    func onDropped(_ chunk: ByteSlice) { if phase != .closed { input.append(chunk) } }
+    func onDropped(_ chunk: ByteSlice) {
+        input.append(chunk)
+        if phase == .closed { drainInput() }
+    }
+
+    func onReadAfterClose(_ chunk: ByteSlice) {
+        if phase != .closed { transition(to: .closed, reason: closeReason) }
+        onDropped(chunk)
+    }
 
     /// Whether the client learns the outcome of each publish, and so repeats the open ones on its next connection.
     /// Dropping only some channels' frames is not safe: an ack could outlive the publish before it.
@@ -102,8 +117,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     }
 
     var backlog: SessionBacklog {
-        var isFull = (inputState.isWaiting || inputState.isStalled) && hasEnoughInput
-        if phase == .closing, queueSession?.hasCapacity == false { isFull = true }
+        let isFull = (inputState.isWaiting || inputState.isStalled) && hasEnoughInput
         return SessionBacklog(isEmpty: !inputState.isWaiting, isFull: isFull, bytes: output.count)
     }
 

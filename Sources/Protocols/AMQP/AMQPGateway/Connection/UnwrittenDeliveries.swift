@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastQueueSessions
 
-/// Deliveries without acks that wait in a connection's output. Each stays in its queue until the socket takes it.
+/// Deliveries without acks that wait in a connection's output. Each stays in its queue until the socket sends it.
 struct UnwrittenDeliveries {
     private struct Entry {
         /// Position after the delivery's last byte, in all output of the connection.
@@ -19,7 +19,7 @@ struct UnwrittenDeliveries {
         entries.append(Entry(end: end, tag: tag, channel: channel))
     }
 
-    /// Settles the deliveries that the socket has taken completely.
+    /// Settles the deliveries that the socket has sent completely.
     mutating func settle(on link: ClientLink) {
         if entries.isEmpty { return }
         let written = link.writtenBytes
