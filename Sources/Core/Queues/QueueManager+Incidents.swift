@@ -4,13 +4,13 @@ import HoldfastNode
 import HoldfastRecords
 
 extension QueueManager {
-    /// At most `limit` incidents of each kind, without the muted ones.
-    package func incidents(limit: Int) -> [Incident] {
+    /// At most `limit` incidents of each kind, without the muted ones. `dropAge` leaves out older drops.
+    package func incidents(limit: Int, dropAge: Duration? = nil) -> [Incident] {
         func reported(_ queues: [LeaderQueue], as incident: (QueueName, Int64) -> Incident) -> [Incident] {
             let shown = context.settings.reportsQueueNotices ? queues.filter { !context.broker.isMuted($0.name) } : []
             return shown.prefix(limit).map { incident($0.name, $0.messages.ready.count) }
         }
-        return monitor.incidents.incidents(limit: limit, context)
+        return monitor.incidents.incidents(limit: limit, dropAge: dropAge, context)
             + reported(monitor.sampler.growingQueues, as: Incident.growingQueue)
             + reported(monitor.sampler.outgrownQueues, as: Incident.slowConsumers)
     }

@@ -21,7 +21,7 @@ import Testing
 
     @Test func theAlarmsOfEachNodeCountButOnlyTheLeadersAlarmsAboutTheCluster() {
         let full = Alarm(code: .shareUsedUp, node: NodeID(2), text: "Full.", advice: "Look.")
-        let leader: Document = ["clusterAlarms": [alarm(.unroutable), alarm(.intakeStopped, .red)]]
+        let leader: Document = ["clusterAlarms": [alarm(.queueGrows), alarm(.intakeStopped, .red)]]
         let follower: Document = ["nodeAlarms": [full], "clusterAlarms": [alarm(.backupOverdue)]]
         let health = ClusterHealth(reports([leader, follower], leader: NodeID(1)).alarms, nodeCount: 2)
             .document.jsonValue
@@ -36,6 +36,13 @@ import Testing
         let health = ClusterHealth([alarm(.hungConsumer)], nodeCount: 3).document.jsonValue
         #expect(health["health"]?.text == "green")
         #expect(health["summary"]?.text == "1 problem needs attention, although all 3 nodes are up.")
+    }
+
+    @Test func aRiskIsGreenAndALossIsYellow() {
+        let colours = [AlarmCode.retentionNearsGroup, .unroutable, .queueDrops].map {
+            ClusterHealth([alarm($0)], nodeCount: 3).document.jsonValue["health"]?.text
+        }
+        #expect(colours == ["green", "yellow", "yellow"])
     }
 
     @Test func writesThatWaitLongForACommitAreRed() {

@@ -1,5 +1,6 @@
 """holdfast doctor, skipped records, backlogs and the recent past, with real clients."""
 
+import itertools
 import json
 import re
 from contextlib import ExitStack, closing
@@ -17,7 +18,7 @@ from holdfast_cluster.keys import admin_token
 from holdfast_cluster.nodes import ephemeral_cluster
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import delete_checked, follower, kafka_ports
+from holdfast_cluster.testing.clusters import delete_checked, follower, kafka_ports, metric
 from holdfast_cluster.testing.commands import allow, holdfast, tool
 from holdfast_cluster.testing.page_tab import Tab
 from holdfast_cluster.testing.port_blocks import next_offset
@@ -185,13 +186,17 @@ def test_doctor_names_each_unsafe_example_and_no_safe_one(new_cluster, rocketmq,
         assert (found["queue-drops", "unsafe-length"]["lost"], found["unroutable", "unsafe-exchange"]["lost"]) == (2, 1)
         assert {"client": "worker", "autoAcked": 3}.items() <= found["auto-ack", "unsafe-jobs"].items()
         assert {"done": 0, "autoAcked": 3, "stored": 3}.items() <= api("/queue", name="unsafe-jobs")["account"].items()
-        assert [alarm["code"] for alarm in api("/overview")["alarms"]] == ["retention-nears-group"]
+        alarms = {(alarm["code"], alarm["subject"]["name"]) for alarm in api("/overview")["alarms"]}
+        assert alarms == {("queue-drops", "unsafe-length"), ("unroutable", "unsafe-exchange")}
         assert ["acks-0"] in [row["risks"] for row in api("/connections")["connections"]]
-        assert "auto-commit" in holdfast(cluster, "doctor", "--admin", cluster.admin, code=1)
+        text = holdfast(cluster, "doctor", "--admin", cluster.admin, code=1)
+        assert "auto-commit" in text and "C++ and Python" in text
         with chromium() as browser:
             tab = Tab(browser)
             tab.open(api.node, "doctor")
             tab.sees(".finding", "unsafe-length", "2 lost")
+            tab.page.set_viewport_size({"width": 360, "height": 740})
+            assert tab.page.evaluate("document.documentElement.scrollWidth") <= 360
             tab.open(api.node, "events")
             tab.sees("tr", "became leader")
             assert not tab.problems
@@ -210,11 +215,44 @@ def test_a_single_node_is_a_risk_and_a_user_sees_only_its_topics(new_cluster):
     assert [one["subject"]["name"] for one in findings if one["subject"]] == ["own"]
 
 
+@pytest.mark.long
+def test_the_events_name_only_what_the_user_may_see(new_cluster):
+    cluster = new_cluster(nodes=1, serve_options=("--authorization", "true", "--super-users", "User:ANONYMOUS"))
+    node = cluster.node(1)
+    tool(cluster, "user", "set", "eve", stdin="secret\n")
+    for resource in (["--cluster"], ["--group", "shown"]):
+        allow(cluster, "--user", "eve", "--operation", "describe", *resource)
+    create(cluster, "secret", "retention.bytes=10000")
+    for _ in range(8):
+        produce(cluster, "secret", 10)
+    for group in ("shown", "hidden"):
+        with consumer(cluster, group) as client:
+            client.commit(offsets=[TopicPartition("secret", 0, 0)], asynchronous=False)
+
+    def names(events):
+        return set(re.findall("shown|hidden|secret", str(events)))
+
+    Api(node, admin_token(cluster)).until(lambda events: len(names(events)) == 3, "/events")
+    assert names(Api(node, login="eve:secret")("/events")) == {"shown"}
+
+
 def test_a_discarded_publish_is_a_loss_and_an_alarm(api):
     with connect(api.node, "shipper") as shipper:
         shipper.channel().basic_publish("missing", "", b"x")
         api.until(lambda overview: "messages-discarded" in [one["code"] for one in overview["alarms"]], "/overview")
     assert [one["lost"] for one in api("/doctor")["findings"] if one["code"] == "discarded"] == [1]
+
+
+def test_sends_that_cross_the_close_of_their_connection_are_counted(new_cluster):
+    """A malformed first request closes each connection. The sends behind it exceed one read."""
+    node, malformed, body = new_cluster(nodes=1).node(1), b"\0\0\0\1x", bytes(100_000)
+    with wire.Connection(node.kafka_port) as kafka, remoting.Connection(node.rocketmq_port) as rocketmq:
+        request = kafka.frame(wire.PRODUCE, 3, wire.produce_body("late", 0, wire.batch([body]), acks=0))
+        kafka.send(malformed + request * 20)
+        _, request = rocketmq.frame(remoting.SEND, remoting.send_fields("late"), body, remoting.ONEWAY)
+        rocketmq.socket.sendall(malformed + request * 20)
+        names = [f'holdfast_discarded_messages_total{{kind="{kind}"}}' for kind in ("acks-0", "oneway")]
+        wait_until(lambda: [metric(node, name) for name in names] == [20, 20], SECONDS, "the counts")
 
 
 def read_to_end(client, partitions):
@@ -307,6 +345,28 @@ def test_an_auto_ack_consumer_that_does_not_read_takes_few_messages(cluster, api
         api.until(lambda queue: queue["account"]["autoAcked"] > 0, "/queue", name="unread")
         create(cluster, "barrier")  # This commit follows those of the deliveries so far.
         assert api("/queue", name="unread")["account"]["autoAcked"] < 20
+
+
+@pytest.mark.long
+def test_a_slow_group_is_not_advised_more_consumers_than_partitions(cluster, api, topic):
+    narrow, wide, second = topic(1), topic(3), topic(2)
+    groups = {"narrow": [narrow], "wide": [wide], "both": [wide, second]}
+    advice, offsets = {}, itertools.count()
+    with ExitStack() as stack:
+        clients = {group: stack.enter_context(consumer(cluster, group)) for group in groups}
+
+        def are_reported(overview):
+            offset = next(offsets)
+            for group, names in groups.items():
+                for name in names:
+                    produce(cluster, name, 20)
+                clients[group].commit(offsets=[TopicPartition(name, 0, offset) for name in names], asynchronous=False)
+            advice.update({one["name"]: one["advice"] for one in overview["incidents"]})
+            return groups.keys() <= advice.keys()
+
+        api.until(are_reported, "/overview")
+    assert "share group" in advice["narrow"] and "run up to" not in advice["narrow"]
+    assert "run up to 3," in advice["wide"] and "run up to 3," in advice["both"]
 
 
 @pytest.mark.long

@@ -37,7 +37,8 @@ def move(cluster, group, name, place):
 
 
 def alarm_texts(overview, code):
-    return {alarm["subject"]["name"]: alarm["text"] for alarm in overview["alarms"] if alarm["code"] == code}
+    listed = overview["incidents" if code == "retention-nears-group" else "alarms"]
+    return {alarm["subject"]["name"]: alarm["text"] for alarm in listed if alarm["code"] == code}
 
 
 def wait_for_alarms(api, code, *subjects):

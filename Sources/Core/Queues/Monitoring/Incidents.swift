@@ -65,7 +65,7 @@ struct IncidentTracker {
     }
 
     /// At most `limit` incidents of each kind, without the muted ones.
-    func incidents(limit: Int, _ context: QueueContext) -> [Incident] {
+    func incidents(limit: Int, dropAge: Duration?, _ context: QueueContext) -> [Incident] {
         let now = context.now
         let broker = context.broker
         let patience = context.settings.hungConsumerTime
@@ -74,7 +74,9 @@ struct IncidentTracker {
             guard queue.alarm.hold.progress != nil, !queue.isDeleted, !broker.isMuted(queue.name) else { continue }
             found.append(.hungConsumer(queue.name, now - queue.alarm.hold.since))
         }
-        let exchanges = unroutable.keys.sorted().filter {
+        let age = dropAge ?? Self.quietTime
+        let recent = unroutable.keys.sorted().filter { now - (unroutable[$0]?.lastAt ?? now) < age }
+        let exchanges = recent.filter {
             ($0.name.isEmpty || broker.routing[$0] != nil) && context.replica.hasVirtualHost($0.host)
                 && !broker.isMuted($0, isExchange: true)
         }

@@ -87,7 +87,8 @@ final class HistoryResource: AdminHandler {
     private func remedy(for name: ByteString, at positions: [GroupPosition]) -> String {
         if positions.contains(where: { $0.subscription != nil }) { return "Repair them, or start more of them." }
         let topics = Set(positions.map(\.key.topic)).filter { !broker.isRetryTopic($0, ofGroup: name) }
-        let partitions = topics.reduce(0) { $0 + (broker.partitionCount(ofTopic: $1) ?? 0) }
+        // The default assignors divide each topic separately, so the largest topic limits the number of busy members.
+        let partitions = topics.compactMap { broker.partitionCount(ofTopic: $0) }.max() ?? 0
         guard max(group(named: name)?.memberCount ?? 0, 1) < partitions else {
             return "Each partition has a consumer, so further ones would be idle. "
                 + "Speed them up, or drain the backlog with a share group."

@@ -92,8 +92,10 @@ final class IncidentResource: AdminHandler {
     func listEvents(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
         let nodes = nodes
+        let caller = parameters.caller
         context.forwarder.gather("/node/events", [:], from: nodes) { [self] documents in
-            let events = RecentEvents.merge(documents.flatMap { $0?["events"]?.elements ?? [] })
+            let all = documents.flatMap { $0?["events"]?.elements ?? [] }
+            let events = RecentEvents.merge(all.compactMap { RecentEvents.redact($0, for: caller) })
             send(["missing": zip(nodes, documents).filter { $0.1 == nil }.map(\.0), "events": events], respond)
         }
     }

@@ -9,13 +9,18 @@ extension AdminHandler {
     /// Maximum number of queues and groups that are named for each kind of loss.
     private static var namedLosses: Int { 5 }
 
-    /// Whether a loss is notable and recent, and its queue is not muted.
+    /// Whether a loss is notable and recent, and its queue is not muted. Each drop by a queue's limit is notable.
     func raisesAlarm(_ loss: RecentLosses.Entry) -> Bool {
         let duration = context.configuration.lossAlarmTime.wholeMilliseconds
-        guard loss.isNotable, duration > 0, loss.lastAt > hub.agreedMilliseconds - duration else { return false }
+        guard duration > 0, loss.lastAt > hub.agreedMilliseconds - duration else { return false }
         switch loss.subject {
         case .queue(let number):
-            return broker.queue(ofTopic: number).map { !broker.isMuted($0.declaration.name) } ?? false
+            guard let queue = broker.queue(ofTopic: number), !broker.isMuted(queue.declaration.name) else {
+                return false
+            }
+            let drops = queue.losses.dropped
+            return loss.isNotable || loss.kind == .dropped && (drops[.expired] != nil || drops[.maximumLength] != nil)
+        case .group where !loss.isNotable: return false
         case .group(let name) where loss.kind == .skipped: return !broker.record(ofGroup: name).skips.isEmpty
         case .group(let name): return broker.subscriptions.has(group: name) || broker.group(named: name) != nil
         }
@@ -111,7 +116,7 @@ extension RecentLosses.Kind {
             )
         case .dropped:
             (
-                .queueDrops, "drops most of its messages: they expire, exceed its length limit or are rejected",
+                .queueDrops, "drops messages: they expire, exceed its length limit or are rejected",
                 "Start or repair its consumers, or give it a dead-letter exchange."
             )
         case .failed:

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastConfiguration
 import HoldfastNode
 import HoldfastQueues
 
@@ -26,9 +27,10 @@ extension AdminHandler {
         return alarms + [rest]
     }
 
-    /// At most five incidents of each kind.
+    /// At most five incidents of each kind, and five alarms about unroutable messages.
     var queueIncidents: [Alarm] {
-        (replica.leader?.queues?.incidents(limit: 5) ?? []).map { incident in
+        let incidents = replica.leader?.queues?.incidents(limit: 5, dropAge: context.configuration.lossAlarmTime)
+        return (incidents ?? []).map { incident in
             switch incident {
             case .hungConsumer(let queue, let time):
                 return Alarm(

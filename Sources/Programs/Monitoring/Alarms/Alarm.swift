@@ -1,3 +1,4 @@
+import HoldfastAccess
 import HoldfastAdminCore
 import HoldfastBroker
 import HoldfastBytes
@@ -87,6 +88,16 @@ extension Alarm.Subject {
     var label: String {
         (kind == .exchange && name.isEmpty ? "default exchange" : "\(kind.rawValue) '\(name.abbreviated.escaped)'")
             + (queueName.host == "/" ? "" : " in vhost '\(queueName.host.escaped)'")
+    }
+
+    func isVisible(to caller: AdminCaller) -> Bool {
+        switch kind {
+        case .queue: caller.sees(queueName)
+        case .exchange: caller.may { $0.allow(.inspect, on: queueName, isExchange: true) }
+        case .group: caller.sees(.group, name)
+        case .topic: caller.sees(.topic, name)
+        case .transaction: caller.sees(.transactionalID, name)
+        }
     }
 
     init?(decoding value: JSONValue) {

@@ -3,15 +3,25 @@ import HoldfastBytes
 extension AlarmCode {
     private static let incidents: Set<AlarmCode> = [
         .hungConsumer,
-        .unroutable,
+        .retentionNearsGroup,
         .queueGrows,
         .groupFallsBehind,
         .retriesUnread,
     ]
 
-    /// Whether the alarm is an incident: behaviour of an application that may be intended. An incident does not change
-    /// the cluster's colour, and an operator can mute it for a queue or an exchange.
+    /// Whether the alarm is an incident: behaviour of an application that has lost no message yet. An incident does
+    /// not change the cluster's colour, and an operator can mute it for a queue.
     var isIncident: Bool { Self.incidents.contains(self) }
+
+    /// Whether the alarm's text may name a topic, queue, exchange or group that is not its subject.
+    var namesOtherResources: Bool {
+        switch self {
+        case .retentionNearsGroup, .groupHoldsRecords, .transactionBlocksReaders: true
+        case .groupAtLimit, .groupDeadLettersBlocked, .deadLettersWait: true
+        case .waitingMessageRefused, .delayedMessageWaits, .tooFewCopies: true
+        default: false
+        }
+    }
 
     /// Time that a new leader may need to find the condition itself. It shows its predecessor's alarm meanwhile.
     /// The time is zero for a condition that every node knows, such as a loss or an open transaction.

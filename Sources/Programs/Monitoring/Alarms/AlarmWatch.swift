@@ -133,7 +133,8 @@ package final class AlarmWatch: AdminHandler {
     private func isObsolete(_ alarm: Alarm) -> Bool {
         guard let subject = alarm.subject else { return false }
         let name = subject.queueName
-        let isMuted = alarm.code.isIncident && broker.isMuted(name, isExchange: subject.kind == .exchange)
+        let canMute = alarm.code.isIncident || alarm.code == .unroutable
+        let isMuted = canMute && broker.isMuted(name, isExchange: subject.kind == .exchange)
         return switch subject.kind {
         case .queue: isMuted || broker.topicNumber(named: name.topicName) == nil
         case .exchange: isMuted || !name.name.isEmpty && broker.routing[name] == nil

@@ -39,7 +39,10 @@ package struct RecentEvents {
 
     package var documents: [Document] {
         let alarms = (past + active).map { one -> Document in
-            ["time": one.began, "ended": one.ended, "code": one.alarm.code.rawValue, "text": one.alarm.text]
+            [
+                "time": one.began, "ended": one.ended, "code": one.alarm.code.rawValue, "text": one.alarm.text,
+                "subject": one.alarm.subject?.document,
+            ]
         }
         return alarms
             + elections.map { term, leader, time -> Document in
@@ -48,6 +51,20 @@ package struct RecentEvents {
                     "text": "Node \(leader) became leader in term \(term).",
                 ]
             }
+    }
+
+    /// Returns an event without the names that the caller may not see; nil if its subject is one of them.
+    package static func redact(_ event: JSONValue, for caller: AdminCaller) -> JSONValue? {
+        let subject = event["subject"].flatMap(Alarm.Subject.init(decoding:))
+        if subject?.isVisible(to: caller) == false { return nil }
+        guard caller.isLimited, event["code"]?.text.flatMap(AlarmCode.init)?.namesOtherResources == true else {
+            return event
+        }
+        let redacted: Document = [
+            "time": event["time"], "ended": event["ended"], "code": event["code"], "subject": event["subject"],
+            "text": "The \(subject?.label ?? "cluster") had this alarm. Only a super user can see its details.",
+        ]
+        return redacted.jsonValue
     }
 
     /// Merges the events of all nodes, newest first. An election has the time at which the first node saw it.

@@ -20,7 +20,7 @@ package final class Doctor: AdminHandler {
         let nodes = nodes
         var list = FindingList()
         let add = { [self] (finding: Finding) in
-            if finding.subject.map({ shows($0, to: caller) }) ?? true { list.add(completed(finding)) }
+            if finding.subject?.isVisible(to: caller) ?? true { list.add(completed(finding)) }
         }
         try readQueues(parameters, respond) { [self] manager in
             context.forwarder.gather(Self.nodePath, [:], from: nodes, timeout: .seconds(3)) { [self] reports in
@@ -59,16 +59,6 @@ package final class Doctor: AdminHandler {
             list.add(Finding($0))
         } then: { [self] in
             send(["cut": list.isCut, "findings": list.all], respond)
-        }
-    }
-
-    private func shows(_ subject: Alarm.Subject, to caller: AdminCaller) -> Bool {
-        switch subject.kind {
-        case .queue: caller.sees(subject.queueName)
-        case .exchange: caller.may { $0.allow(.inspect, on: subject.queueName, isExchange: true) }
-        case .group: caller.sees(.group, subject.name)
-        case .topic: caller.sees(.topic, subject.name)
-        case .transaction: caller.sees(.transactionalID, subject.name)
         }
     }
 

@@ -85,6 +85,9 @@ export function subjectLink(subject) {
   return address && h("a", { href: address }, `Show the ${kind}`);
 }
 
+/** Alarms about drops that may be intended. */
+const DROPS = ["unroutable", "queue-drops"];
+
 const muteButton = (subject) => ["queue", "exchange"].includes(subject?.kind) && button("Mute", () => mute(subject),
   { look: "small", "aria-label": `Mute: ${subject.kind === "queue" ? "Queue" : "Exchange"} ${subject.name}` });
 
@@ -96,7 +99,7 @@ function verdict(overview) {
       h("strong", summary.startsWith(text) ? "What to do" : printable(text)),
       h("div", h("p", withCommands(advice)),
         h("p.row", subject && subjectLink(subject), h("a", { href: link("trouble", { name: code }) }, `About ${code}`),
-          isIncident && muteButton(subject))));
+          (isIncident || DROPS.includes(code)) && muteButton(subject))));
   return h("section.notice.verdict", { class: toneOf(overview) },
     h("header", icon(toneOf(overview)),
       h("div", h("h1", { "aria-live": "polite" }, summary),
