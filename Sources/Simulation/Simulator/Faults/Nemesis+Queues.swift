@@ -68,7 +68,7 @@ extension Nemesis {
         guard isActive, plan.faults.contains(where: partitions.contains) else { return }
         let timeouts = plan.sessions.timeouts
         // The leader needs up to 1.5 s to notice the silence, and may have to be elected first.
-        let timeout = min(timeouts.close, timeouts.publisher + .milliseconds(1_500)) + .seconds(1)
+        let timeout = min(timeouts.close, timeouts.publisher + .seconds(2)) + .milliseconds(700)
         let duration = UInt64(timeout.wholeMilliseconds).converted(from: .milliseconds, to: .microseconds)
         let fault: FaultClass = simulation.machines[machine].isLeader ? .isolateLeader : .isolateFollower
         recordFault(fault, in: simulation, "node \(machine + 1)")

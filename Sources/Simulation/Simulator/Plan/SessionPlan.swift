@@ -36,6 +36,11 @@ struct SessionPlan: Sendable {
         patientPerMille = choices.pick("sessions.patient-per-mille", [300, 800, 1_000])
         hasWorker = choices.flag("sessions.worker", perMille: 400)
         hasShipper = choices.flag("sessions.shipper", perMille: 800)
+        // In most runs, a node crashes before a longer timeout has ended the shipper's session.
+        if choices.flag("sessions.early-close", perMille: 500), hasShipper {
+            timeouts.block = .milliseconds(500)
+            timeouts.close = .milliseconds(800)
+        }
         hasEchoClient = choices.flag("sessions.echo-client", perMille: 500)
         hasOutcomeClient = choices.flag("sessions.outcome-client", perMille: 300)
         hasPromptClient = choices.flag("sessions.prompt-client", perMille: 400)
