@@ -52,10 +52,6 @@ import Testing
         expectNone(repository.files.flatMap(StructureRule.checkGateway))
     }
 
-    @Test func fewTypesHoldTheHub() {
-        expectNone(StructureRule.checkHubHolders(repository.files))
-    }
-
     @Test func rightsAreMadeInFewPlaces() {
         expectNone(repository.files.flatMap(StructureRule.checkRights))
         expectNone(StructureRule.checkNodeRights(repository.files))

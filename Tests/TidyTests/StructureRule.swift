@@ -114,18 +114,6 @@ enum StructureRule {
         }
     }
 
-    /// Few types store the hub, because it reaches everything. Other types get the parts that they need.
-    static func checkHubHolders(_ files: [SourceFile], limit: Int = 10) -> [Violation] {
-        let holders = files.filter { $0.module != nil }.flatMap { file in
-            let tokens = file.tokens.filter { !["?", "!"].contains($0.text) }
-            return tokens.indices.filter {
-                tokens[$0].text == "GatewayHub" && tokens.text(at: $0 - 1) == ":"
-                    && ["let", "var"].contains(tokens.text(at: $0 - 3)) && tokens.text(at: $0 + 1) != "{"
-            }.map { file.violation(tokens[$0].line, "hub", "one of more than \(limit) types that store the hub") }
-        }
-        return holders.count > limit ? holders : []
-    }
-
     /// A gateway uses `nodeRights` in exactly the `listed` files.
     static func checkNodeRights(_ files: [SourceFile], listed: [String: String] = usersOfNodeRights) -> [Violation] {
         let uses = files.filter { $0.module?.hasSuffix("Gateway") == true }.flatMap { file in

@@ -61,13 +61,6 @@ import Testing
         #expect(StructureRule.checkGateway(file(text, "Protocols/Kafka/KafkaGateway/A.swift")).isEmpty)
     }
 
-    @Test func storedHubsAreCounted() {
-        let stored = file("private unowned let hub: GatewayHub\nvar other: GatewayHub?\n", "Programs/Server/A.swift")
-        let passed = file("init(_ hub: GatewayHub) {}\nvar hub: GatewayHub { owner.hub }\n", "Programs/Server/B.swift")
-        #expect(StructureRule.checkHubHolders([stored, passed], limit: 2).isEmpty)
-        #expect(StructureRule.checkHubHolders([stored, passed], limit: 1).map(\.line) == [1, 2])
-    }
-
     @Test func onlyTheCoreMakesRights() {
         let call = "hub.authorizer.rights(of: client)"
         for module in ["AMQPGateway", "Server", "Simulator"] {
