@@ -52,6 +52,10 @@ import Testing
         expectNone(repository.files.flatMap(StructureRule.checkGateway))
     }
 
+    @Test func parsersWriteOnlyCheckedMemory() {
+        expectNone(repository.files.flatMap(StructureRule.checkMemoryWrites))
+    }
+
     @Test func rightsAreMadeInFewPlaces() {
         expectNone(repository.files.flatMap(StructureRule.checkRights))
         expectNone(StructureRule.checkNodeRights(repository.files))

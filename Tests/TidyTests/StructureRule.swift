@@ -23,6 +23,15 @@ enum StructureRule {
         "hub.broker", "replica.broker", "gateway.broker", "replica.leader", "replica.reader", "subscriptions.manager",
         "leader.admit", "users.rights",
     ]
+    /// Parts of the paths of the parsers outside codecs, gateways and services.
+    private static let otherParsers = [
+        "/Records/", "/Core/Queues/", "/SystemIO/HTTP/", "/JSONParser", "/ByteReader", "/Admin", "/ManagementAPI/",
+        "/Definitions/",
+    ]
+    private static let uncheckedWrites: Set<String> = [
+        "storeBytes", "copyMemory", "initializeMemory", "assumingMemoryBound", "unsafeUninitializedCapacity",
+        "withUnsafeTemporaryAllocation", "storage.bytes", "memcpy",
+    ]
     /// Files of gateways that may use `nodeRights`, each with the work that no client has requested.
     static let usersOfNodeRights: [String: String] = [
         "Sources/Protocols/Kafka/KafkaGateway/Groups/GroupCoordinator.swift":
@@ -112,6 +121,18 @@ enum StructureRule {
         return members(in: file).filter { $0.text == "authorizer.rights" }.map {
             file.violation($0.line, "rights", "only the services below the gateways may call `authorizer.rights`")
         }
+    }
+
+    /// Code that handles client input writes memory only through arrays, `ByteWriter` and `OutputRawSpan`.
+    static func checkMemoryWrites(_ file: SourceFile) -> [Violation] {
+        guard let module = file.module,
+            module.hasSuffix("Wire") || module.hasSuffix("Gateway") || Layers.services.contains(module)
+                || otherParsers.contains(where: file.path.contains)
+        else { return [] }
+        let found =
+            file.tokens.filter { $0.text.contains("UnsafeMutable") || uncheckedWrites.contains($0.text) }
+            + members(in: file).filter { uncheckedWrites.contains($0.text) }
+        return found.map { file.violation($0.line, "memory", "`\($0.text)` is unchecked: use `ByteWriter`") }
     }
 
     /// A gateway uses `nodeRights` in exactly the `listed` files.

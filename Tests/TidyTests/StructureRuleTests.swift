@@ -61,6 +61,12 @@ import Testing
         #expect(StructureRule.checkGateway(file(text, "Protocols/Kafka/KafkaGateway/A.swift")).isEmpty)
     }
 
+    @Test(arguments: ["var next: UnsafeMutableRawPointer", "next.storeBytes(of: 1)", "slice.storage.bytes[0] = 1"])
+    func parsersWriteOnlyCheckedMemory(text: String) {
+        #expect(StructureRule.checkMemoryWrites(file(text, "RocketMQWire/A.swift")).count == 1)
+        #expect(StructureRule.checkMemoryWrites(file(text, "Base/Bytes/ByteWriter.swift")).isEmpty)
+    }
+
     @Test func onlyTheCoreMakesRights() {
         let call = "hub.authorizer.rights(of: client)"
         for module in ["AMQPGateway", "Server", "Simulator"] {

@@ -94,6 +94,13 @@
         guard offset >= 0 && offset <= count - width else { Self.outOfBounds(offset, width, of: count) }
         return Integer(bigEndian: (storage.base + lower + offset).loadUnaligned(as: Integer.self))
     }
+
+    /// Overwrites a big-endian integer, which must lie inside the slice. No other thread may be reading the bytes.
+    @inlinable package func patch<Integer: FixedWidthInteger>(_ value: Integer, at offset: Int) {
+        let width = MemoryLayout<Integer>.size
+        guard offset >= 0 && offset <= count - width else { Self.outOfBounds(offset, width, of: count) }
+        (storage.base + lower + offset).storeBytes(of: value.bigEndian, as: Integer.self)
+    }
 }
 
 extension ByteSlice: Equatable {

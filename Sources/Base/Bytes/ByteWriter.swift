@@ -64,6 +64,17 @@
         extend(by: length).initializeMemory(as: UInt8.self, repeating: 0, count: length)
     }
 
+    /// Reserves `limit` bytes, and appends those that `fill` writes. This is faster than many small writes.
+    @inlinable @inline(__always) package mutating func write<Failure>(
+        atMost limit: Int, _ fill: (inout OutputRawSpan) throws(Failure) -> Void
+    ) throws(Failure) {
+        reserve(limit)
+        let free = UnsafeMutableRawBufferPointer(start: storage.base + count, count: limit)
+        var output = OutputRawSpan(buffer: free, initializedCount: 0)
+        try fill(&output)
+        count &+= output.finalize(for: free)
+    }
+
     /// Overwrites an integer at `position`, such as a length or a checksum that is known only at the end.
     @inlinable package mutating func patch<Integer: FixedWidthInteger>(_ value: Integer, at position: Int) {
         guard position >= 0 && position + MemoryLayout<Integer>.size <= count else {

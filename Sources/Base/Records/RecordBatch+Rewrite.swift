@@ -5,8 +5,8 @@ import HoldfastBytes
 extension RecordBatch {
     /// Sets the offset and the leader epoch of the batch. The checksum does not cover them, so it stays valid.
     package static func assign(baseOffset: Int64, leaderEpoch: Int32, in batch: ByteSlice) {
-        store(baseOffset, at: FieldPosition.baseOffset, in: batch)
-        store(leaderEpoch, at: FieldPosition.partitionLeaderEpoch, in: batch)
+        batch.patch(baseOffset, at: FieldPosition.baseOffset)
+        batch.patch(leaderEpoch, at: FieldPosition.partitionLeaderEpoch)
     }
 
     /// Leader epoch with which a spool marks the batches that it delivers. Producers send -1, and brokers replace it.
@@ -27,27 +27,27 @@ extension RecordBatch {
     }
 
     package static func assign(baseOffset: Int64, in batch: ByteSlice) {
-        store(baseOffset, at: FieldPosition.baseOffset, in: batch)
+        batch.patch(baseOffset, at: FieldPosition.baseOffset)
     }
 
     /// Sets log-append time (KIP-32): attribute bit 3 and the maximum timestamp, which then applies to every record.
     /// `isFromClient` also sets `clientBit`.
     package static func stampAppendTime(_ milliseconds: Int64, in batch: ByteSlice, isFromClient: Bool = false) {
         let bits = logAppendTimeBit | (isFromClient ? clientBit : 0)
-        store(RecordBatchFields(batch).attributes | bits, at: FieldPosition.attributes, in: batch)
-        store(milliseconds, at: FieldPosition.maxTimestamp, in: batch)
+        batch.patch(RecordBatchFields(batch).attributes | bits, at: FieldPosition.attributes)
+        batch.patch(milliseconds, at: FieldPosition.maxTimestamp)
         updateChecksum(in: batch)
     }
 
     /// Sets the largest timestamp of the batch's records, which some producers leave at -1.
     package static func stamp(maxTimestamp: Int64, in batch: ByteSlice) {
-        store(maxTimestamp, at: FieldPosition.maxTimestamp, in: batch)
+        batch.patch(maxTimestamp, at: FieldPosition.maxTimestamp)
         updateChecksum(in: batch)
     }
 
     /// Clears attribute bit 3 (log-append time), which producers must not set on a topic with create time.
     package static func clearAppendTime(in batch: ByteSlice) {
-        store(RecordBatchFields(batch).attributes & ~logAppendTimeBit, at: FieldPosition.attributes, in: batch)
+        batch.patch(RecordBatchFields(batch).attributes & ~logAppendTimeBit, at: FieldPosition.attributes)
         updateChecksum(in: batch)
     }
 
@@ -55,23 +55,17 @@ extension RecordBatch {
     package static func stamp(
         producer id: Int64, epoch: Int16, baseSequence: Int32, isTransactional: Bool = false, in batch: ByteSlice
     ) {
-        store(id, at: FieldPosition.producerId, in: batch)
-        store(epoch, at: FieldPosition.producerEpoch, in: batch)
-        store(baseSequence, at: FieldPosition.baseSequence, in: batch)
+        batch.patch(id, at: FieldPosition.producerId)
+        batch.patch(epoch, at: FieldPosition.producerEpoch)
+        batch.patch(baseSequence, at: FieldPosition.baseSequence)
         if isTransactional {
-            store(RecordBatchFields(batch).attributes | transactionalBit, at: FieldPosition.attributes, in: batch)
+            batch.patch(RecordBatchFields(batch).attributes | transactionalBit, at: FieldPosition.attributes)
         }
         updateChecksum(in: batch)
     }
 
     private static func updateChecksum(in batch: ByteSlice) {
-        store(CRC32C.checksum(batch.dropFirst(RecordBatchHeader.checksummedFrom)), at: FieldPosition.crc, in: batch)
+        batch.patch(CRC32C.checksum(batch.dropFirst(RecordBatchHeader.checksummedFrom)), at: FieldPosition.crc)
     }
 
-    private static func store<Integer: FixedWidthInteger>(_ value: Integer, at position: Int, in batch: ByteSlice) {
-        guard batch.count >= RecordBatchHeader.size else {
-            fatalError("RecordBatch: rewriting a batch of \(batch.count) bytes")
-        }
-        (batch.storage.base + batch.lower + position).storeBytes(of: value.bigEndian, as: Integer.self)
-    }
 }

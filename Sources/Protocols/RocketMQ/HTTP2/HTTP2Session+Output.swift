@@ -69,16 +69,16 @@ extension HTTP2Session {
         _ buffer: UnsafeMutableRawBufferPointer, from id: Int32, _ flags: UnsafeMutablePointer<UInt32>?
     ) -> Int {
         guard let stream = streams[id] else { return Int(NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE.rawValue) }
-        var count = 0
-        while count < buffer.count, let piece = stream.output.popFirst() {
-            let part = piece.slice(0, min(piece.count, buffer.count - count))
-            part.withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: buffer[count...]).copyMemory(from: $0) }
-            count += part.count
+        var frame = OutputRawSpan(buffer: buffer, initializedCount: 0)
+        while !frame.isFull, let piece = stream.output.popFirst() {
+            let part = piece.slice(0, min(piece.count, frame.freeCapacity))
+            part.withUnsafeBytes { frame.append(contentsOf: $0) }
             guard part.count < piece.count else { continue }
             // A small rest must not keep a large response in memory: only the rest counts as unsent.
             let rest = piece.dropFirst(part.count)
             stream.output.prepend(rest.count < rest.storage.capacity / 4 ? rest.detached() : rest)
         }
+        let count = frame.finalize(for: buffer)
         unsentBytes -= count
         if count > 0 { credit.earn(FrameCredit.progress) }
         guard stream.output.isEmpty, let trailers = stream.trailers else {

@@ -1,24 +1,17 @@
 import HoldfastBytes
 
 /// Writes the parts of a header without making a `String`. A header has many parts of a few bytes, so a call or a
-/// check of the capacity for each byte would take most of the time.
+/// reservation for each byte would take most of the time.
 extension ByteWriter {
-    /// Passes `limit` free bytes to `fill`, which returns how many of them it has written.
-    @inline(__always) mutating func append(atMost limit: Int, _ fill: (UnsafeMutableRawBufferPointer) -> Int) {
-        reserve(limit)
-        count += fill(UnsafeMutableRawBufferPointer(start: storage.base + count, count: limit))
-    }
 
     /// Writes the bytes of `body` behind their number, which it returns. The caller checks that the number fits.
     @inline(__always) @discardableResult mutating func counted<Length: FixedWidthInteger, Failure>(
         by: Length.Type, _ body: (inout ByteWriter) throws(Failure) -> Void
     ) throws(Failure) -> Int {
-        let width = MemoryLayout<Length>.size
-        append(atMost: width) { _ in width }
+        integer(Length.zero)
         let start = count
         try body(&self)
-        let length = Length(truncatingIfNeeded: count - start)
-        (storage.base + start - width).storeBytes(of: length.bigEndian, as: Length.self)
+        patch(Length(truncatingIfNeeded: count - start), at: start - MemoryLayout<Length>.size)
         return count - start
     }
 
@@ -26,18 +19,15 @@ extension ByteWriter {
         write(atMost: text.utf8CodeUnitCount) { $0.literal(text) }
     }
 
-    mutating func decimal(_ value: Int64) { write(atMost: TextCursor.maximumDecimalBytes) { $0.decimal(value) } }
+    mutating func decimal(_ value: Int64) { write(atMost: OutputRawSpan.maximumDecimalBytes) { $0.decimal(value) } }
 
     /// Writes `value` with upper-case hexadecimal digits, two for each of its bytes.
     mutating func hexadecimal(_ value: some FixedWidthInteger & UnsignedInteger) {
-        append(atMost: value.bitWidth / 4) { digits in
-            var rest = value
-            for position in digits.indices.reversed() {
-                let digit = UInt8(truncatingIfNeeded: rest) & 15
-                digits[position] = digit &+ (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "A") - 10)
-                rest &>>= 4
+        write(atMost: value.bitWidth / 4) { digits in
+            for position in (0..<value.bitWidth / 4).reversed() {
+                let digit = UInt8(truncatingIfNeeded: value &>> (4 * position)) & 15
+                digits.append(digit &+ (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "A") - 10))
             }
-            return digits.count
         }
     }
 
@@ -46,16 +36,13 @@ extension ByteWriter {
         literal("\"")
         var position = 0
         while true {
-            append(atMost: text.count - position) { free in
-                var length = 0
-                while length < free.count {
-                    let byte = text[position &+ length]
+            write(atMost: text.count - position) { output in
+                while output.byteCount < output.capacity {
+                    let byte = text[position &+ output.byteCount]
                     if byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") { break }
-                    free[length] = byte
-                    length += 1
+                    output.append(byte)
                 }
-                position += length
-                return length
+                position += output.byteCount
             }
             if position == text.count { return literal("\"") }
             literal("\\u00")

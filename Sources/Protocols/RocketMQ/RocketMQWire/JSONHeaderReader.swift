@@ -80,28 +80,24 @@ struct JSONHeaderReader {
 
     /// Reads one field, and writes it as `HeaderFields` stores it. A number or a Boolean keeps its text, because the
     /// signature covers that text.
-    @inline(__always) private mutating func field(into output: inout TextCursor) throws(RocketMQError) {
-        let start = output
-        var lengths = output
-        output.next += 2
+    @inline(__always) private mutating func field(into output: inout OutputRawSpan) throws(RocketMQError) {
+        let start = output.byteCount
+        output.integer(UInt16.zero)
         try string(into: &output)
-        let nameLength = output.next - (start.next + 2)
+        let nameLength = output.byteCount &- start &- 2
         guard nameLength <= 0xffff else { throw error("a shorter name") }
-        lengths.integer(UInt16(truncatingIfNeeded: nameLength))
+        output.patch(UInt16(truncatingIfNeeded: nameLength), at: start)
         try expect(":")
-        lengths = output
-        output.next += 4
+        let nameEnd = output.byteCount
+        output.integer(UInt32.zero)
         if isAt("\"") {
             try string(into: &output)
         } else {
             let word = try word()
-            if word.equals("null") {
-                output = start
-                return
-            }
-            output.bytes(word)
+            if word.equals("null") { return output.removeLast(output.byteCount - start) }
+            output.append(contentsOf: word)
         }
-        lengths.integer(UInt32(truncatingIfNeeded: output.next - (lengths.next + 4)))
+        output.patch(UInt32(truncatingIfNeeded: output.byteCount &- nameEnd &- 4), at: nameEnd)
     }
 
     @inline(never) private func error(_ expected: String) -> RocketMQError {
@@ -171,20 +167,22 @@ struct JSONHeaderReader {
     }
 
     /// Reads a string, and appends its content. The content need not be UTF-8: C++ clients send any bytes.
-    @inline(__always) private mutating func string(into output: inout TextCursor) throws(RocketMQError) {
+    @inline(__always) private mutating func string(into output: inout OutputRawSpan) throws(RocketMQError) {
         try expect("\"")
         while true {
-            let isEscape = try isEscapeNext { chunk, length in
-                output.next.storeBytes(of: chunk.littleEndian, as: UInt64.self)
-                output.next += length
-            }
+            let isEscape = try isEscapeNext { chunk, length in output.append(length, of: chunk) }
             guard isEscape else { return }
-            // Only copies go to a function that is not inlined, so that the originals can stay in registers.
+            // Each property has two separators, which are written as \u0001 and \u0002.
+            if case let chunk = bytes.chunk(at: position), chunk & 0xfc_ffff_ffff == 0x30_3030_3075 {
+                output.append(UInt8(truncatingIfNeeded: chunk &>> 32) & 3)
+                position &+= 5
+                continue
+            }
+            // Only a copy goes to a function that is not inlined, so that the original can stay in registers.
             var reader = self
-            var rest = output
-            try reader.escape(into: &rest)
+            let scalar = try reader.escape()
             position = reader.position
-            output = rest
+            for byte in scalar.utf8 { output.append(byte) }
         }
     }
 
@@ -209,17 +207,17 @@ struct JSONHeaderReader {
         throw error("the end of a string")
     }
 
-    @inline(never) private mutating func escape(into output: inout TextCursor) throws(RocketMQError) {
+    @inline(never) private mutating func escape() throws(RocketMQError) -> Unicode.Scalar {
         guard position < count else { throw error("an escape") }
         let letter = bytes[position]
         position &+= 1
         switch Unicode.Scalar(letter) {
-        case "\"", "\\", "/": output.integer(letter)
-        case "b": output.literal("\u{8}")
-        case "t": output.literal("\t")
-        case "n": output.literal("\n")
-        case "f": output.literal("\u{c}")
-        case "r": output.literal("\r")
+        case "\"", "\\", "/": return Unicode.Scalar(letter)
+        case "b": return "\u{8}"
+        case "t": return "\t"
+        case "n": return "\n"
+        case "f": return "\u{c}"
+        case "r": return "\r"
         case "u":
             guard var value = codeUnit(at: position) else { throw error("four hexadecimal digits") }
             position += 4
@@ -229,9 +227,8 @@ struct JSONHeaderReader {
                 value = 0x10000 + (value & 0x3ff) << 10 + low & 0x3ff
                 position += 6
             }
-            if value < 0x80 { return output.integer(UInt8(value)) }
             // Java encodes half of a surrogate pair as "?", also in the text that it signs.
-            for byte in (Unicode.Scalar(value) ?? "?").utf8 { output.integer(byte) }
+            return Unicode.Scalar(value) ?? "?"
         default: throw error("an escape")
         }
     }

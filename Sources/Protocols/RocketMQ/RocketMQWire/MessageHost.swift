@@ -65,7 +65,7 @@ package struct OffsetMessageID: Equatable, Sendable, FieldValue, CustomStringCon
     package func writeField(into writer: inout ByteWriter) { writer.write(atMost: 56) { write(into: &$0) } }
 
     /// Writes 32 or 56 digits.
-    @inline(__always) func write(into text: inout TextCursor) {
+    @inline(__always) func write(into text: inout OutputRawSpan) {
         if host.isIPv6 {
             for word in (1...3).reversed() { text.hexadecimal(UInt32(truncatingIfNeeded: host.address >> (32 * word))) }
         }

@@ -175,8 +175,7 @@ extension RemotingCommand {
     ) {
         // The fixed text and the longest id and numbers have less than 256 bytes.
         writer.write(atMost: 256) { text in
-            var lengths = text
-            text.next += 8
+            text.integer(UInt64.zero)
             text.literal("{\"code\":0,\"flag\":1,\"language\":\"OTHER\",\"opaque\":")
             text.decimal(Int64(opaque))
             text.literal(",\"version\":")
@@ -188,9 +187,9 @@ extension RemotingCommand {
             text.literal("\",\"queueOffset\":\"")
             text.decimal(offset)
             text.literal("\"}}")
-            let length = UInt32(text.next - lengths.next - 8)
-            lengths.integer(4 + length)
-            lengths.integer(UInt32(Format.json.rawValue) << 24 | length)
+            let length = UInt32(text.byteCount - 8)
+            text.patch(4 + length, at: 0)
+            text.patch(UInt32(Format.json.rawValue) << 24 | length, at: 4)
         }
     }
 
