@@ -81,7 +81,9 @@ package struct AdminCaller {
     }
 
     package func sees(_ name: QueueName) -> Bool { may { $0.allow(.inspect, on: name) } }
-    package func sees(virtualHost: ByteString) -> Bool { may { $0.allowSomething(in: virtualHost) } }
+    package func sees(virtualHost: ByteString) -> Bool {
+        sees(.cluster, AclResource.clusterName) || may { $0.allowSomething(in: virtualHost) }
+    }
 
     package func event(_ kind: AuditEvent.Kind, _ action: String, _ resource: String, _ details: String) -> AuditEvent {
         // A user must not pass for a token.

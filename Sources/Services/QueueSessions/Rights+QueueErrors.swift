@@ -9,7 +9,7 @@ extension Rights {
     func require(_ action: QueueAction, on given: QueueName, isExchange: Bool = false) throws(QueueError) {
         let name = given.name.isEmpty ? given.sibling("amq.default") : given
         guard mustRefuse(action, on: name, isExchange: isExchange) else { return }
-        throw .accessRefused(isExchange ? .exchange(name) : .queue(name), user: client.user)
+        throw .accessRefused(isExchange ? .exchange(name) : .queue(name), user: client.user, needs: action.operation)
     }
 
     /// Throws if a rule explicitly denies `delete`. Such a rule also forbids consuming, which removes messages, and

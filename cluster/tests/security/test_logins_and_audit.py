@@ -178,6 +178,17 @@ def test_a_user_sees_only_its_own_names_on_every_node(cluster):
         ann("/messages", 400, id="7F00000100002A9F0000000000000000")
 
 
+def test_a_denied_virtual_host_looks_like_a_missing_one(cluster):
+    root, *users = (login(cluster.leader(), user) for user in ("root", "ann", "bob"))
+    paths = ("/exchanges", "/policies")
+    missing = root("/exchanges", 404, vhost="hidden")
+    root("/vhost/set", name="hidden")
+    for path in paths:
+        root(path, vhost="hidden")
+        assert [user(path, 404, vhost="hidden") for user in users] == [missing, missing]
+    root("/vhost/delete", name="hidden")
+
+
 def test_the_right_to_describe_the_cluster_shows_all_names_in_metrics_but_no_messages(cluster):
     tool(cluster, "user", "set", "watcher", stdin=PASSWORD + "\n")
     allow(cluster, "--user", "watcher", "--cluster", "--operation", "describe")

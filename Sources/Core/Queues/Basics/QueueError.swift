@@ -47,7 +47,7 @@ package enum QueueError: Error, Equatable, Sendable {
     /// An internal exchange takes no messages from clients.
     case internalExchange(QueueName)
     /// The user lacks a right on the queue or exchange.
-    case accessRefused(QueueResource, user: ByteString)
+    case accessRefused(QueueResource, user: ByteString, needs: AclOperation)
     /// A rule denies `delete` to the user, and the request would remove messages or keep them from arriving.
     case deletionDenied(QueueResource, user: ByteString)
     /// A new queue has an argument that only the broker may give.
@@ -118,7 +118,7 @@ package enum QueueError: Error, Equatable, Sendable {
         case .reservedName(let name): "the name of \(QueueResource.exchange(name)) has a reserved prefix"
         case .standardExchange(let name): "\(QueueResource.exchange(name)) is a standard one, and cannot be deleted"
         case .internalExchange(let name): "\(QueueResource.exchange(name)) takes messages only from other exchanges"
-        case .accessRefused(let resource, let user): "access to \(resource) refused for user '\(user)'"
+        case .accessRefused(let resource, let user, _): "access to \(resource) refused for user '\(user)'"
         case .deletionDenied(let resource, let user): "a rule denies delete on \(resource) to user '\(user)'"
         case .reservedArgument(let name): "only the broker creates queues with the argument '\(name)'"
         case .inUse(let resource): "\(resource) is in use"

@@ -1,6 +1,8 @@
-import HoldfastAccess
+import HoldfastAdminCore
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastMonitoring
+import HoldfastQueueSessions
 
 /// Right that a user needs for a route of the admin API. It is the right that the same operation needs over Kafka or
 /// AMQP. `RightsCheck` decides it.
@@ -17,8 +19,30 @@ enum AdminRight: Sendable {
     /// An operation on the topic that a parameter names.
     case topic(AclOperation, parameter: ByteString = "name")
     case group(AclOperation)
-    case queue(QueueAction)
-    case exchange(QueueAction)
+    /// The permissions that an AMQP client needs for the same request.
+    case queues(QueueOperation)
+    /// Any right in the virtual host that the request names. Without one, the host seems not to exist.
+    case virtualHost
     // The following rights depend on several parameters.
-    case readMessages, outcome, history, declareQueue, declareExchange, bind, unbind, policy
+    case readMessages, outcome, history, policy
+}
+
+/// Kind of the `QueueRequest` that a route stands for.
+enum QueueOperation {
+    case inspectQueue, declareQueue, purge, deleteQueue, inspectExchange, declareExchange, deleteExchange, bind, unbind
+
+    /// Reads the parameters on which the request's permissions depend.
+    func request(_ parameters: inout Parameters) throws(AdminError) -> QueueRequest {
+        switch self {
+        case .inspectQueue: .inspectQueue(try parameters.qualifiedName())
+        case .declareQueue: .declareQueue(try parameters.queue(), isExclusive: false)
+        case .purge: .purge(try parameters.qualifiedName())
+        case .deleteQueue: .deleteQueue(try parameters.qualifiedName(), ifUnused: false, ifEmpty: false)
+        case .inspectExchange: .inspectExchange(try parameters.qualifiedName())
+        case .declareExchange: .declareExchange(try parameters.exchange(type: .direct))
+        case .deleteExchange: .deleteExchange(try parameters.qualifiedName(), ifUnused: false)
+        case .bind: .bind(try parameters.binding())
+        case .unbind: .unbind(try parameters.binding())
+        }
+    }
 }

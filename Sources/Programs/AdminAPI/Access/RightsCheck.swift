@@ -5,8 +5,8 @@ import HoldfastBytes
 import HoldfastConfiguration
 import HoldfastGatewayCore
 import HoldfastMonitoring
+import HoldfastQueueSessions
 import HoldfastQueues
-import HoldfastRecords
 import HoldfastSystemIO
 
 /// Checks the rights of a user at the admin port. A refusal is logged, and its error names the missing right.
@@ -53,8 +53,13 @@ package struct RightsCheck {
         case .administrator: try requireAdministrator()
         case .topic(let operation, let parameter): try require(operation, topic: try parameters.required(parameter))
         case .group(let operation): try require(operation, .group, try parameters.required("name"))
-        case .queue(let action): try require(action, try parameters.qualifiedName())
-        case .exchange(let action): try require(action, try parameters.qualifiedName(), isExchange: true)
+        case .queues(let operation):
+            let request = try operation.request(&parameters)
+            do { try permit(request) } catch { throw refusal(error) }
+        case .virtualHost:
+            guard let host = try parameters.shortString("vhost"), !parameters.caller.sees(virtualHost: host)
+            else { return }
+            throw AdminError(QueueError.notFound(.virtualHost(host)))
         // A search by id can leave out the topic, and then finds a message of any topic.
         case .readMessages: if !rights.areUnlimited { try require(.read, topic: try parameters.required("topic")) }
         case .outcome:
@@ -66,20 +71,6 @@ package struct RightsCheck {
         case .history:
             let isGroup = try parameters.choice("kind", "topic", "group") == "group"
             try require(isGroup ? .group(.describe) : .topic(.describe), &parameters)
-        case .declareQueue: try requireDeclaring(queue: try parameters.qualifiedName(), try parameters.arguments())
-        case .declareExchange:
-            let name = try parameters.qualifiedName()
-            try require(.declare, name, isExchange: true)
-            guard let alternate = try parameters.arguments()["alternate-exchange"]?.text else { return }
-            try require(.read, name, isExchange: true)
-            try require(.write, name.sibling(alternate), isExchange: true)
-        case .bind:
-            let binding = try parameters.binding()
-            try require(.write, binding.source.sibling(binding.destination), isExchange: binding.target == .exchange)
-            try require(.read, binding.source, isExchange: true)
-        case .unbind:
-            let binding = try parameters.binding()
-            try requireNoDenialOfDelete(binding.source.sibling(binding.destination))
         case .policy:
             let host = try parameters.qualifiedName().host
             let hasTag = tags.contains("policymaker") || tags.contains("administrator")
@@ -100,9 +91,12 @@ package struct RightsCheck {
     }
 
     private func requireAdministrator() throws(AdminError) {
-        if isAdministrator { return }
+        if !isAdministrator { throw refusalOfAdministration() }
+    }
+
+    private func refusalOfAdministration() -> AdminError {
         let advice = "; without authorization, or with allow-without-acl, it needs the tag 'administrator'"
-        throw refusal("alter", "the cluster", needsTag ? advice : "")
+        return refusal("alter", "the cluster", needsTag ? advice : "")
     }
 
     /// A permission for a queue also covers the messages in its topic.
@@ -115,39 +109,62 @@ package struct RightsCheck {
         if !rights.allow(operation, type, name) { throw refusal("\(operation)", type.label(name)) }
     }
 
-    private func require(_ action: QueueAction, _ given: QueueName, isExchange: Bool = false) throws(AdminError) {
-        let name = given.name.isEmpty ? given.sibling("amq.default") : given
-        guard rights.allow(action, on: name, isExchange: isExchange) else {
-            throw refusal("\(action.operation)", name.label(isExchange: isExchange))
+    /// Applies `QueuePermissions`. Administrators may also set reserved arguments, and change exclusive queues.
+    func permit(_ request: QueueRequest) throws(QueueError) {
+        do {
+            try QueuePermissions(rights, context.hub.replica, client: nil).require(for: request)
+        } catch {
+            guard case .reservedArgument = error, isAdministrator else { throw error }
         }
         // The handlers act as the operator, whom the lock of an exclusive queue does not stop.
-        if !isExchange, action != .inspect, context.hub.replica.report(ofQueue: name)?.isExclusive == true {
-            try requireAdministrator()
-        }
+        guard let name = request.changedQueue, !isAdministrator else { return }
+        if context.hub.replica.report(ofQueue: name)?.isExclusive == true { throw .locked(name) }
     }
 
-    private func requireNoDenialOfDelete(_ name: QueueName) throws(AdminError) {
-        if rights.deny(.delete, .topic, name.topicName) { try require(.delete, .topic, name.topicName) }
-    }
-
-    /// The rights of AMQP's `queue.declare`: a queue can replace an empty topic, and its dead letters reach others.
-    private func requireDeclaring(queue name: QueueName, _ arguments: FieldTable) throws(AdminError) {
-        try require(.declare, name)
-        if broker.topicNumber(named: name.topicName).flatMap(broker.isQueue) == false {
-            try requireNoDenialOfDelete(name)
-        }
-        if arguments["x-dlq-source"] != nil { try requireAdministrator() }
-        guard let exchange = arguments["x-dead-letter-exchange"]?.text else { return }
-        try require(.read, name)
-        if exchange.isEmpty, let key = arguments["x-dead-letter-routing-key"]?.text {
-            try require(.publishByName, name.sibling(key))
-        } else {
-            try require(.write, name.sibling(exchange), isExchange: true)
+    /// Translates an error of `permit`.
+    private func refusal(_ error: QueueError) -> AdminError {
+        switch error {
+        case .accessRefused(let resource, _, let operation): lack("\(operation)", resource.label)
+        case .deletionDenied(let resource, _): lack("delete", resource.label)
+        default: refusalOfAdministration()
         }
     }
 
     private func refusal(_ right: String, _ resource: String, _ advice: String = "") -> AdminError {
         rights.auditRefusal(right, resource)
-        return AdminError(403, "missing-right", rights.lack(of: right, on: resource) + advice)
+        return lack(right, resource, advice)
+    }
+
+    private func lack(_ right: String, _ resource: String, _ advice: String = "") -> AdminError {
+        AdminError(403, "missing-right", rights.lack(of: right, on: resource) + advice)
+    }
+}
+
+extension AdminHandler {
+    /// Checks the caller's permissions again just before a request acts, because they depend on the queues that exist.
+    func permit(_ request: QueueRequest, by caller: AdminCaller) -> RequestPermit {
+        { [check = RightsCheck(caller, context)] () throws(QueueError) in try check?.permit(request) }
+    }
+}
+
+extension QueueRequest {
+    fileprivate var changedQueue: QueueName? {
+        switch self {
+        case .declareQueue(let queue, _): queue.name
+        case .purge(let name), .deleteQueue(let name, _, _): name
+        case .bind(let binding), .unbind(let binding):
+            binding.target == .queue ? binding.source.sibling(binding.destination) : nil
+        default: nil
+        }
+    }
+}
+
+extension HoldfastQueues.QueueResource {
+    fileprivate var label: String {
+        switch self {
+        case .queue(let name): name.label()
+        case .exchange(let name): name.label(isExchange: true)
+        case .policy, .virtualHost: description
+        }
     }
 }

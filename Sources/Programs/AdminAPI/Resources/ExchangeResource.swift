@@ -2,6 +2,7 @@ import HoldfastAdminCore
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastMonitoring
+import HoldfastQueueSessions
 import HoldfastQueues
 
 /// Requests about exchanges and their bindings.
@@ -15,7 +16,10 @@ package final class ExchangeResource: AdminHandler {
         let rows = try parameters.rows()
         let search = try NameSearch(&parameters)
         try readQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
-            try AdminError.converting { () throws(QueueError) in try manager.requireVirtualHost(host) }
+            // Every user may ask without naming a host, and must not learn whether the default one exists.
+            if caller.sees(virtualHost: host) {
+                try AdminError.converting { () throws(QueueError) in try manager.requireVirtualHost(host) }
+            }
             var names: [QueueName] = []
             scans.run(manager.exchangeNames(host: host)) {
                 if search.matches($0.name), caller.sees($0) { names.append($0) }
@@ -46,34 +50,45 @@ package final class ExchangeResource: AdminHandler {
     }
 
     func declare(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        let exchange = ExchangeDeclaration(
-            name: try parameters.qualifiedName(), type: try parameters.exchangeType(), isDurable: true,
-            isAutoDelete: false, isInternal: try parameters.flag("internal"), arguments: try parameters.arguments(),
-            owner: parameters.caller.owner)
-        try changeQueues(parameters, respond) { [self] in $0.declare(exchange, completion(respond)) }
+        let exchange = try parameters.exchange(type: parameters.exchangeType())
+        let permit = permit(.declareExchange(exchange), by: parameters.caller)
+        try changeQueues(parameters, respond) { [self] in $0.declare(exchange, permit: permit, completion(respond)) }
     }
 
     package func delete(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.qualifiedName()
         let ifUnused = try parameters.flag("ifUnused")
+        let permit = permit(.deleteExchange(name, ifUnused: ifUnused), by: parameters.caller)
         try changeQueues(parameters, respond) { [self] manager throws(AdminError) in
             guard manager.report(ofExchange: name, rows: 0..<0) != nil else { throw .missing("exchange", name) }
-            manager.delete(exchange: name, ifUnused: ifUnused, completion(respond))
+            manager.delete(exchange: name, ifUnused: ifUnused, permit: permit, completion(respond))
         }
     }
 
     package func bind(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let binding = try parameters.binding()
-        try changeQueues(parameters, respond) { [self] in $0.bind(binding, by: operatorClient, completion(respond)) }
+        let permit = permit(.bind(binding), by: parameters.caller)
+        try changeQueues(parameters, respond) { [self] in
+            $0.bind(binding, by: operatorClient, permit: permit, completion(respond))
+        }
     }
 
     func unbind(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let binding = try parameters.binding()
-        try changeQueues(parameters, respond) { [self] in $0.unbind(binding, by: operatorClient, completion(respond)) }
+        let permit = permit(.unbind(binding), by: parameters.caller)
+        try changeQueues(parameters, respond) { [self] in
+            $0.unbind(binding, by: operatorClient, permit: permit, completion(respond))
+        }
     }
 }
 
 extension Parameters {
+    mutating func exchange(type: ExchangeType) throws(AdminError) -> ExchangeDeclaration {
+        ExchangeDeclaration(
+            name: try qualifiedName(), type: type, isDurable: true, isAutoDelete: false,
+            isInternal: try flag("internal"), arguments: try arguments(), owner: caller.owner)
+    }
+
     fileprivate mutating func exchangeType() throws(AdminError) -> ExchangeType {
         let name = try text("type")
         guard let type = ExchangeType.allCases.first(where: { $0.name == name }) else {

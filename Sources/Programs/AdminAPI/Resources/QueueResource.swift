@@ -112,20 +112,19 @@ package final class QueueResource: AdminHandler {
     // MARK: Changes
 
     func declare(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        let name = try parameters.qualifiedName()
-        guard !name.name.hasPrefix("amq.") else { throw .badRequest("names that begin with 'amq.' are reserved") }
-        let queue = QueueDeclaration(
-            name: name, isDurable: true, isAutoDelete: false, arguments: try parameters.arguments(),
-            owner: parameters.caller.owner)
+        let queue = try parameters.queue()
+        guard !queue.name.name.hasPrefix("amq.") else { throw .badRequest("names that begin with 'amq.' are reserved") }
+        let permit = permit(.declareQueue(queue, isExclusive: false), by: parameters.caller)
         try changeQueues(parameters, respond) { [self] manager in
-            manager.declare(queue, isExclusive: false, by: operatorClient, completion(respond))
+            manager.declare(queue, isExclusive: false, by: operatorClient, permit: permit, completion(respond))
         }
     }
 
     func purge(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.qualifiedName()
+        let permit = permit(.purge(name), by: parameters.caller)
         try changeQueues(parameters, respond) { [self] manager in
-            manager.purge(queue: name, by: operatorClient, completion(respond) { ["messages": $0] })
+            manager.purge(queue: name, by: operatorClient, permit: permit, completion(respond) { ["messages": $0] })
         }
     }
 
@@ -133,10 +132,11 @@ package final class QueueResource: AdminHandler {
         let name = try parameters.qualifiedName()
         let ifUnused = try parameters.flag("ifUnused")
         let ifEmpty = try parameters.flag("ifEmpty")
+        let permit = permit(.deleteQueue(name, ifUnused: ifUnused, ifEmpty: ifEmpty), by: parameters.caller)
         try changeQueues(parameters, respond) { [self] manager throws(AdminError) in
             guard manager.report(of: name) != nil else { throw .missing("queue", name) }
             manager.delete(
-                queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: operatorClient,
+                queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: operatorClient, permit: permit,
                 completion(respond) { ["messages": $0] })
         }
     }
@@ -157,5 +157,13 @@ package final class QueueResource: AdminHandler {
                 respond(broker.backups.expiryHold != nil ? AdminError.noLeader(localID).response : document.response)
             }
         }
+    }
+}
+
+extension Parameters {
+    mutating func queue() throws(AdminError) -> QueueDeclaration {
+        QueueDeclaration(
+            name: try qualifiedName(), isDurable: true, isAutoDelete: false, arguments: try arguments(),
+            owner: caller.owner)
     }
 }

@@ -1,4 +1,3 @@
-import HoldfastAccess
 import HoldfastAdminCore
 import HoldfastBroker
 import HoldfastBytes
@@ -28,8 +27,7 @@ package final class VirtualHostResource: AdminHandler {
     }
 
     private func hosts(for caller: AdminCaller) -> [VirtualHost] {
-        let seesAll = caller.sees(.cluster, AclResource.clusterName)
-        return broker.virtualHosts.all.filter { seesAll || caller.sees(virtualHost: $0.name) }
+        broker.virtualHosts.all.filter { caller.sees(virtualHost: $0.name) }
     }
 
     package func set(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {

@@ -15,8 +15,7 @@ const badges = (exchange) => [
   exchange.policy && badge(`policy ${printable(exchange.policy)}`, "violet"),
 ];
 
-function hostChooser(vhost) {
-  const names = poll("vhosts").data?.vhosts.map(({ name }) => name) ?? [];
+function hostChooser(vhost, names) {
   if (names.every((name) => name === vhost)) return null;
   const onchange = ({ target }) => go(link("exchanges", { vhost: target.value }));
   return h("select", { "aria-label": "Virtual host", onchange },
@@ -24,11 +23,13 @@ function hostChooser(vhost) {
 }
 
 export function exchangesView() {
-  const { vhost = "/" } = route();
+  // A user without a right in "/" begins in its first virtual host.
+  const hosts = poll("vhosts").data?.vhosts.map(({ name }) => name) ?? [];
+  const { vhost = hosts.includes("/") ? "/" : hosts[0] ?? "/" } = route();
   const answer = poll("exchanges", { ...pageOfRows(), vhost });
   const below = answer.data && `${plural(answer.data.exchangeCount, "exchange")} in virtual host ${printable(vhost)}`;
   return [
-    heading({ title: "Exchanges", below }, hostChooser(vhost)),
+    heading({ title: "Exchanges", below }, hostChooser(vhost, hosts)),
     queueTabs(),
     loaded(answer, (data) => listing({
       what: "exchanges", total: data.exchangeCount, rows: data.exchanges, key: (row) => row.name, leads: true,

@@ -79,7 +79,7 @@ final class SessionPublisher: Publisher {
             if publication.exchange.isEmpty {
                 try rights.require(.publishByName, on: name)
             } else if !mayWrite(to: name) {
-                throw .accessRefused(.queue(name), user: rights.client.user)
+                throw .accessRefused(.queue(name), user: rights.client.user, needs: .write)
             }
         }
     }
