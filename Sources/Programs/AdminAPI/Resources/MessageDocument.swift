@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastConfiguration
 import HoldfastDigests
+import HoldfastOperations
 import HoldfastRecords
 
 /// One message as `/messages` shows it.
@@ -11,12 +12,11 @@ struct MessageDocument {
     /// a thousand while the response is built.
     private static let maximumHeaders = 256
 
-    /// The record without its headers.
-    let record: Record
-    /// The record as it is stored.
-    let bytes: ByteSlice
-    let batch: RecordBatchHeader
+    let stored: SearchCandidate
     let query: MessageQuery
+
+    private var record: Record { stored.record }
+    private var batch: RecordBatchHeader { stored.batch }
 
     func document(_ transactions: PartitionTransactions) -> Document {
         let maximumBytes = query.maximumBytes
@@ -51,14 +51,9 @@ struct MessageDocument {
     }
 
     private func headers(maximumBytes: Int) -> [RecordHeader]? {
-        let size = bytes.count - (record.key?.count ?? 0) - (record.value?.count ?? 0)
+        let size = stored.bytes.count - (record.key?.count ?? 0) - (record.value?.count ?? 0)
         guard size <= maximumBytes else { return nil }
-        do {
-            var records = RecordIterator(header: batch, body: bytes)
-            return try records.next().flatMap { $0.headers.count <= Self.maximumHeaders ? $0.headers : nil }
-        } catch {
-            return nil
-        }
+        return stored.decoded().flatMap { $0.headers.count <= Self.maximumHeaders ? $0.headers : nil }
     }
 
     private static func document(_ bytes: ByteSlice?, _ maximum: Int) -> Document? {

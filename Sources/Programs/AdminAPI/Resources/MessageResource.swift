@@ -16,12 +16,10 @@ import HoldfastSystemIO
 
 /// Requests that search, trace and produce single messages.
 package final class MessageResource: AdminHandler {
-    /// Maximum number of partitions that one search covers. Each needs at least one read.
-    private static let maximumPartitions = 64
 
     package let context: AdminContext
     /// Queue of searches. Only the first search runs; the others wait.
-    private var searches: [MessageSearch] = []
+    private var searches: [MessageSearch<MessageQuery>] = []
 
     init(_ context: AdminContext) { self.context = context }
 
@@ -85,7 +83,7 @@ package final class MessageResource: AdminHandler {
         let grant = try parameters.caller.grant(.read, on: topic, in: hub)
         query.topic = name
         let requested = try partitions(number, of: topic)
-        var numbers = Array(requested.prefix(Self.maximumPartitions))
+        var numbers = Array(requested.prefix(SearchScope.maximumPartitions))
         if let key = query.key, numbers.count < requested.count {
             let usual = Partitioner.partition(forKey: key, count: requested.count)
             if usual >= numbers.count { numbers[numbers.count - 1] = usual }
@@ -94,7 +92,7 @@ package final class MessageResource: AdminHandler {
             throw .badRequest("'from' or 'before' has more offsets than the \(numbers.count) partitions")
         }
         var bounds: [Document] = []
-        let ranges = numbers.enumerated().map { index, number -> (PartitionKey, Range<Int64>) in
+        let ranges = numbers.enumerated().map { index, number -> SearchRange in
             let start = topic.partitions[number].logStartOffset
             let end = topic.partitions[number].endOffset
             bounds.append(["partition": number, "start": start, "end": end])
@@ -107,7 +105,8 @@ package final class MessageResource: AdminHandler {
                 switch result {
                 case .success(let found):
                     let leftOut = requested.count - bounds.count
-                    send(found + ["topic": name, "partitions": bounds, "partitionsLeftOut": leftOut]) { response in
+                    let page = query.page(of: found, in: ranges)
+                    send(page + ["topic": name, "partitions": bounds, "partitionsLeftOut": leftOut]) { response in
                         if isUser { grant.charge(bytes: response.body.count) }
                         respond(response)
                     }

@@ -156,7 +156,7 @@ struct AdminTests {
             try follower.call(.send("\(number)", properties) { ($0.partition, $0.bornTimestamp) = (partition, time) })
         }
         let found = try search(follower, "k")
-        #expect(found.map(\.body.text) == ["3", "0", "2"])
+        #expect(found.map(\.body.text) == ["3", "2", "0"])
         try cluster.createTopicWithSecondName()
         try follower.call(.send("m", to: "two", ["KEYS": "k"]))
         #expect(try search(follower, "k", ["topic": "two"]).count == 1)
@@ -165,7 +165,7 @@ struct AdminTests {
         }
         #expect(try search(follower, "U1", ["_UNIQUE_KEY_QUERY": true]).map(\.body.text) == ["1"])
         #expect(try search(follower, "k", ["maxNum": 1]).map(\.body.text) == ["3"])
-        let time = try #require(found.last).storeTimestamp
+        let time = try #require(found.dropFirst().first).storeTimestamp
         #expect(try search(follower, "k", ["beginTimestamp": time, "endTimestamp": time]).map(\.body.text) == ["2"])
         for message in found {
             let response = try follower.call(RemotingCommand(.viewMessageByID, fields: ["offset": message.locator]))

@@ -68,7 +68,8 @@ final class MessageFinder {
     func search(_ request: Request) throws(RocketMQError) {
         let topic = try RocketMQTopic(try TopicRequest(request.command.fields).topic)
         try request.require(.read, topic)
-        let query = try KeyQuery(request.command.fields)
+        let host = gateway.admin.cluster.masterHost(for: request.session)
+        let query = try KeyQuery(request.command.fields, topic, host)
         if let other = gateway.routes.otherSearcher(of: topic, for: request.rights) {
             throw RocketMQError(.queryNotFound, "only one node searches by key; it is at \(other)")
         }
@@ -77,7 +78,7 @@ final class MessageFinder {
             let grant = try job.responder.grant(.read, topic)
             let stored = try topic.readableState(in: job.rights.view)
             guard let (locator, host) = query.offsetID(inTopic: stored.number) else {
-                return KeySearch(gateway, query, topic, grant, job).start(in: stored)
+                return KeyResponse(gateway, query, in: stored, grant, job).fill()
             }
             // Java keeps a result only if its id equals the key, and the host is a part of that id.
             try read(locator, host: host, job) { job.respond(found: $0, with: $1) }
@@ -101,24 +102,28 @@ extension AdminJob {
     }
 }
 
-private struct KeyQuery: Sendable {
+private struct KeyQuery: SearchQuery {
     /// Maximum number of messages in a response, as in RocketMQ.
     private static let maximumCount = 64
+    /// Maximum size of the headers that are decoded, in bytes. The largest list of properties fits.
+    private static let maximumHeaderBytes = 128 << 10
 
     let key: [UInt8]
     let isUniqueKey: Bool
-    let count: Int
-    /// Earliest time of a message, in milliseconds since 1970.
-    let begin: Int64
-    /// Latest time of a message, in milliseconds since 1970.
-    let end: Int64
+    let topic: RocketMQTopic
+    let host: MessageHost
+    var scope: SearchScope
 
-    init(_ fields: HeaderFields) throws(RocketMQError) {
+    init(_ fields: HeaderFields, _ topic: RocketMQTopic, _ host: MessageHost) throws(RocketMQError) {
+        self.topic = topic
+        self.host = host
         key = try fields.required("key", as: ByteSlice.self).array
         isUniqueKey = try fields.optional("_UNIQUE_KEY_QUERY") ?? false
-        count = min(max(try fields.required("maxNum"), 1), Self.maximumCount)
-        begin = max(try fields.required("beginTimestamp"), 0)
-        end = try fields.required("endTimestamp")
+        scope = SearchScope(limit: min(max(try fields.required("maxNum"), 1), Self.maximumCount))
+        let begin: Int64 = try fields.required("beginTimestamp")
+        scope.begin = begin > 0 ? begin : nil
+        scope.end = try fields.required("endTimestamp")
+        scope.hidesAborted = true
     }
 
     /// The parts of the key if it is an offset id in this topic. The dashboard searches by that id for a message
@@ -130,10 +135,18 @@ private struct KeyQuery: Sendable {
         return (locator, id.host)
     }
 
+    private func record(_ candidate: SearchCandidate) -> Record {
+        candidate.decoded(maximumHeaderBytes: Self.maximumHeaderBytes) ?? candidate.record
+    }
+
+    func message(_ match: SearchCandidate, in key: PartitionKey, _: PartitionTransactions) -> StoredMessage {
+        MessageEncoder(topic, key, host).message(record(match))
+    }
+
     /// A record's key has the message's keys, with spaces between them.
-    func matches(_ record: Record) -> Bool {
-        let value = isUniqueKey ? record.headers.last { $0.name == "UNIQ_KEY" }?.value : record.key
-        guard let value, max(record.timestamp, 0) >= begin, record.timestamp <= end else { return false }
+    func matches(_ candidate: SearchCandidate) -> Bool {
+        let value = isUniqueKey ? record(candidate).headers.last { $0.name == "UNIQ_KEY" }?.value : candidate.record.key
+        guard let value else { return false }
         return value.withUnsafeBytes { bytes in
             bytes.elementsEqual(key)
                 || bytes.lazy.split(separator: UInt8(ascii: " ")).contains { $0.elementsEqual(key) }
@@ -141,162 +154,80 @@ private struct KeyQuery: Sendable {
     }
 }
 
-/// One search by key. There is no index, so it reads the partitions backwards, a part of each in turn. It ends when it
-/// has enough messages, has used its budget, or has reached its deadline.
-private final class KeySearch {
-    /// Maximum size of the messages in a response, in bytes. The first message may be larger.
-    private static let maximumResponseBytes = 8 << 20
+/// The response to a search by key. RocketMQ's tools cannot ask for a next page. So this repeats the `MessageSearch`
+/// until it has enough messages, has used its budget, or has reached its deadline.
+private final class KeyResponse {
+    /// Maximum size of the messages, in bytes. The first message may be larger.
+    private static let maximumBytes = 8 << 20
 
     private let replica: Replica
     private let clock: any Clock
-    private let partitionOperations: PartitionOperations
-    private let query: KeyQuery
-    private let topic: RocketMQTopic
     private let grant: Grant
     private let job: AdminJob
-    private let host: MessageHost
-    /// The partitions with the offsets that were not searched yet.
-    private var remainders = Deque<(key: PartitionKey, offsets: Range<Int64>)>()
+    /// Query for the messages that are still wanted.
+    private var query: KeyQuery
+    private var unsearched: [SearchRange]
     /// Bytes that may still be decoded.
     private var budget: Int
     private var output = ByteWriter()
-    private var count = 0
     private var hasUnreadableParts = false
     /// Whether the bucket has failed. The search may then succeed later.
     private var lacksPacks = false
 
-    init(_ gateway: RocketMQGateway, _ query: KeyQuery, _ topic: RocketMQTopic, _ grant: Grant, _ job: AdminJob) {
+    init(_ gateway: RocketMQGateway, _ query: KeyQuery, in topic: Topic, _ grant: Grant, _ job: AdminJob) {
         replica = gateway.hub.replica
         clock = gateway.hub.node.clock
-        partitionOperations = gateway.hub.partitions
         self.query = query
-        self.topic = topic
         self.grant = grant
         self.job = job
-        host = gateway.admin.cluster.masterHost(for: job.responder.session)
         budget = gateway.settings.maximumSearchBytes
-    }
-
-    /// Narrows each partition to the query's times. The end time helps only with `LogAppendTime`, whose times ascend.
-    func start(in stored: Topic) {
-        let hasUpperBound = query.end < .max && stored.settings.usesLogAppendTime
-        forEachInTurn(Array(stored.partitions.enumerated())[...]) { [self] partition, next in
-            let key = PartitionKey(topic: stored.number, partition: UInt32(partition.offset))
-            var lower = partition.element.logStartOffset
-            var upper = partition.element.lastStableOffset
-            let add = { [self] in
-                if lower < upper { remainders.append((key, lower..<upper)) }
-                next()
-            }
-            if query.begin == 0 && !hasUpperBound || clock.now >= job.deadline { return add() }
-            // After an error, the range stays wide. The first read of it reports a lost right.
-            partitionOperations.searchIndex(of: key, reaching: query.begin, from: lower, with: grant) { [self] result in
-                if case .success(nil) = result { return next() }
-                if case .success(let range?) = result { lower = max(lower, range.baseOffset) }
-                guard hasUpperBound else { return add() }
-                partitionOperations.searchIndex(of: key, reaching: query.end + 1, from: lower, with: grant) { result in
-                    if case .success(let range?) = result { upper = min(upper, range.nextOffset) }
-                    add()
-                }
-            }
-        } then: { [self] in
-            proceed()
+        unsearched = topic.partitions.enumerated().compactMap { number, state -> SearchRange? in
+            let key = PartitionKey(topic: topic.number, partition: UInt32(number))
+            return state.logStartOffset < state.lastStableOffset
+                ? (key, state.logStartOffset..<state.lastStableOffset) : nil
         }
     }
 
-    private func proceed() {
-        while count < query.count, budget > 0, clock.now < job.deadline, job.responder.session.link.isOpen,
-            let (key, wanted) = remainders.popFirst()
+    private func isAwaited() -> Bool { clock.now < job.deadline && job.responder.session.link.isOpen }
+
+    func fill() {
+        guard query.scope.limit > 0, budget > 0, !unsearched.isEmpty, isAwaited() else { return send() }
+        let ranges = Array(unsearched.prefix(SearchScope.maximumPartitions))
+        unsearched.removeFirst(ranges.count)
+        query.scope.budget = min(query.scope.budget, budget)
+        MessageSearch(replica, query, ranges, with: grant, while: isAwaited) { [self] result in
+            switch result {
+            case .success(let page): add(page, of: ranges)
+            case .failure(let error): job.fail(RocketMQError(.refused(error)))
+            }
+        }.run()
+    }
+
+    private func add(_ page: SearchResult<StoredMessage>, of ranges: [SearchRange]) {
+        budget -= page.decodedBytes
+        if page.skipped > 0 { hasUnreadableParts = true }
+        for ((key, _), rest) in zip(ranges, page.remainders) where !rest.offsets.isEmpty {
+            guard rest.hasFailed else {
+                unsearched.append((key, rest.offsets))
+                continue
+            }
+            hasUnreadableParts = true
+            guard let partition = grant.partition(key.partition), !partition.packs.isEmpty else { continue }
+            if rest.offsets.lowerBound < partition.localStartOffset { lacksPacks = true }
+        }
+        for message in page.messages where output.count == 0 || output.count + message.encodedSize <= Self.maximumBytes
         {
-            let offsets = wanted.clamped(to: (grant.partition(key.partition)?.logStartOffset ?? .max)..<Int64.max)
-            if offsets.isEmpty { continue }
-            return partitionOperations.browseBackwards(key, offsets, with: grant) { [self] result in
-                if let error = result.error, error.isForbidden { return job.fail(RocketMQError(error)) }
-                let batches: BrowsedBatches? = if case .success(let batches) = result { batches } else { nil }
-                let transactions = grant.partition(key.partition)?.transactions
-                if batches == nil, let partition = grant.partition(key.partition), !partition.packs.isEmpty {
-                    lacksPacks = lacksPacks || offsets.lowerBound < partition.localStartOffset
-                }
-                let scan = KeyScan(
-                    query: query, encoder: MessageEncoder(topic, key, host), rest: offsets,
-                    wanted: query.count - count, budget: budget)
-                // A failed read also goes to the worker thread, so that repeated failures do not deepen the stack.
-                replica.compute({ scan.advanced(over: batches, transactions) }, merge)
-            }
-        }
-        if count > 0 { return job.respond(found: output.finish(), with: grant) }
-        if lacksPacks { return job.fail(RocketMQError(OperationError.unreadable)) }
-        let part = !remainders.isEmpty ? "newest messages" : hasUnreadableParts ? "readable messages" : "messages"
-        job.fail(RocketMQError(.queryNotFound, "none of the \(part) in that time has the key"))
-    }
-
-    private func merge(_ scan: KeyScan) {
-        budget = scan.budget
-        hasUnreadableParts = hasUnreadableParts || scan.hasUnreadableParts
-        if !scan.rest.isEmpty { remainders.append((scan.encoder.key, scan.rest)) }
-        for message in scan.found where count == 0 || output.count + message.encodedSize <= Self.maximumResponseBytes {
             message.encode(into: &output)
-            count += 1
+            query.scope.limit -= 1
         }
-        proceed()
-    }
-}
-
-/// One step of a `KeySearch`, for a worker thread.
-private struct KeyScan: Sendable {
-    /// Decoded bytes after which a step ends, so that other work gets the thread.
-    private static let stepBytes = 8 << 20
-    /// Minimum cost of a step, in bytes, so that the budget also bounds the number of reads.
-    private static let readCost = 4 << 10
-    /// Maximum size of the headers that are decoded, in bytes. The largest list of properties fits.
-    private static let maximumHeaderBytes = 128 << 10
-
-    let query: KeyQuery
-    let encoder: MessageEncoder
-    /// Offsets that were not searched yet.
-    var rest: Range<Int64>
-    let wanted: Int
-    var budget: Int
-    /// The matching messages, newest first.
-    var found: [StoredMessage] = []
-    var hasUnreadableParts = false
-
-    func advanced(over batches: BrowsedBatches?, _ transactions: PartitionTransactions?) -> KeyScan {
-        var scan = self
-        scan.budget -= Self.readCost
-        guard let batches, let transactions, let read = batches.split(hidingAbortedOf: transactions) else {
-            scan.hasUnreadableParts = true
-            scan.pass(from: batches?.offsets.lowerBound ?? rest.lowerBound)
-            return scan
-        }
-        for batch in read.all.reversed() where batch.header.baseOffset < rest.upperBound {
-            if scan.found.count == wanted || scan.budget <= max(budget - Self.stepBytes, 0) { return scan }
-            scan.budget -= batch.bytes.count
-            do { if read.isVisible(batch) { try scan.take(batch) } } catch {
-                scan.budget -= StoredBatch.failureCost
-                scan.hasUnreadableParts = true
-            }
-            scan.pass(from: batch.header.baseOffset)
-        }
-        scan.pass(from: batches.offsets.lowerBound)
-        return scan
+        // A search can end inside its call, so the next one begins in a later turn.
+        replica.compute({}) { [self] in fill() }
     }
 
-    /// Marks the offsets from `offset` on as searched.
-    private mutating func pass(from offset: Int64) {
-        rest = rest.lowerBound..<max(min(rest.upperBound, offset), rest.lowerBound)
-    }
-
-    private mutating func take(_ batch: StoredBatch) throws {
-        var records = try batch.records()
-        if batch.isCompressed { budget -= records.body.count }
-        records.maximumHeaderBytes = Self.maximumHeaderBytes
-        var matches = Deque<Record>()
-        while let record = try records.next() {
-            guard rest.contains(record.offset), query.matches(record) else { continue }
-            matches.append(record)
-            if matches.count > wanted - found.count { matches.removeFirst() }
-        }
-        found += matches.reversed().map(encoder.message)
+    private func send() {
+        if output.count > 0 { return job.respond(found: output.finish(), with: grant) }
+        if lacksPacks { return job.fail(RocketMQError(OperationError.unreadable)) }
+        let part = !unsearched.isEmpty ? "newest messages" : hasUnreadableParts ? "readable messages" : "messages"
+        job.fail(RocketMQError(.queryNotFound, "none of the \(part) in that time has the key"))
     }
 }
