@@ -44,7 +44,6 @@ enum StructureRule {
             "counts all locks, and frees those that expire",
         "Sources/Protocols/RocketMQ/RocketMQGateway/Consuming/MemberDirectory.swift":
             "finds the protocol that a group belongs to",
-        "Sources/Protocols/RocketMQ/RocketMQGateway/Consuming/Redrives.swift": "moves dead letters into retry topics",
         "Sources/Protocols/RocketMQ/RocketMQGateway/Monitoring/RocketMQGateway+Groups.swift":
             "makes reports for the admin port",
         "Sources/Protocols/RocketMQ/RocketMQGateway/Topics/Topics.swift": "creates and writes the topics of groups",

@@ -144,7 +144,7 @@ extension QueueManager {
 
     /// Moves at most `limit` ready dead letters back to their source queues. A message stays if its source queue is
     /// unknown, deleted or full. `reply` is called when the moves are committed.
-    package func redrive(_ name: QueueName, limit: Int, _ reply: @escaping QueueReply<(moved: Int, left: Int)>) {
+    package func redrive(_ name: QueueName, limit: Int, _ reply: @escaping QueueReply<RedriveCounts>) {
         log.perform(on: [name], reply) { [self] () throws(QueueError) in
             let queue = try registry.existing(queue: name, for: 0)
             try queue.refuseInStream("redrive")

@@ -52,8 +52,6 @@ extension BrokerView {
         sees(topic: number) ? broker.size(ofTopic: number).records : nil
     }
 
-    package func deduplicates(topic number: UInt32) -> Bool { sees(topic: number) && broker.dedup[number] != nil }
-
     /// See `Broker.missingSources`; nil unless the client may read `origin`, and so each of its sources.
     package func missingSources(of target: UInt32, forCopyFrom origin: ByteString) -> [ByteString]? {
         rights.allow(.read, .topic, origin) ? broker.missingSources(of: target, forCopyFrom: origin) : nil

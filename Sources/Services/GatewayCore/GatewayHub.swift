@@ -54,6 +54,7 @@ package final class GatewayHub {
     package let proxy: LeaderProxy
     package let forwarder: RequestForwarder
     package let subscriptions: SubscriptionOperations
+    package let redrives: RedriveOperations
     package let delays: DelayOperations
     package let halfMessages: HalfMessages
     package let users: UserOperations
@@ -96,6 +97,7 @@ package final class GatewayHub {
             settings: settings.proxy)
         forwarder = RequestForwarder(node: node, scans: scans, metrics: metrics)
         subscriptions = SubscriptionOperations(replica: replica, proxy: proxy, proposer: proposer)
+        redrives = RedriveOperations(replica: replica, authorizer: authorizer, protocols: protocols)
         appender = InternalAppender(
             replica: replica, acknowledgements: acknowledgements, proposer: proposer, protocols: protocols, proxy: proxy
         )
@@ -106,7 +108,7 @@ package final class GatewayHub {
         users = UserOperations(node: node, authorizer: authorizer, proposer: proposer, proxy: proxy, metrics: metrics)
         deadLetterRights = DeadLetterRights(replica: replica, authorizer: authorizer)
 
-        proxy.serveTopicCalls(topics: topics, proposer: proposer, authorizer: authorizer)
+        proxy.serveTopicCalls(topics: topics, authorizer: authorizer)
         proxy.onRoom = { [unowned self] in for link in clients(where: \.isPaused) { link.markDirty() } }
         authorizer.ownerOfTopic = { [unowned self] name in gateways.lazy.compactMap { $0.owner(ofTopic: name) }.first }
         replica.queueEnvironment.policy = deadLetterRights

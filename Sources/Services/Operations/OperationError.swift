@@ -30,6 +30,8 @@ extension OperationError {
         case .notLeading: self = .notLeader
         case .unreadable: self = .unreadable
         case .refused(let reason): self = .refused(reason)
+        case .objection(let reason): self = .reservedTopic(reason: reason)
+        case .lowDisk: self = .writesBlocked
         }
     }
 }

@@ -4,13 +4,13 @@ import HoldfastBytes
 import HoldfastLeaderProxy
 import HoldfastNode
 import HoldfastOperations
-import HoldfastQueues
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
+@testable import HoldfastQueues
 
 /// The group "g" reads the topic "t", which begins with the messages a, b and c.
 struct SubscriptionTests {
@@ -26,6 +26,11 @@ struct SubscriptionTests {
     private var manager: SubscriptionManager { get throws { try hub.subscriptionManager() } }
     private var stored: Subscription { get throws { try #require(try hub.broker.subscriptions.all.first) } }
     private var deadLetterTopic: UInt32 { get throws { try #require(try hub.broker.topicNumber(named: ".DLQ.g")) } }
+
+    private func redeliver(_ offsets: [Int64]) throws {
+        try manager.redeliver(offsets, in: manager.partition(forRedeliveryAt: nodes.key, group: "g"))
+        try #require(try result { try manager.log.whenStored($0) } as Bool)
+    }
 
     private func result<Value>(_ begin: (@escaping (Value) -> Void) throws -> Void) throws -> Value {
         var value: Value?
@@ -108,7 +113,7 @@ struct SubscriptionTests {
         try changeLeader()
         #expect(try [take(2, time: 50), take(3), take(4), take(5)] == ["a2", "b2", "c2", ""])
         #expect(try hub.broker.size(ofTopic: deadLetterTopic).records == 1)
-        try result { try manager.redeliver([0, 1], group: "g", at: nodes.key, $0) }.get()
+        try redeliver([0, 1])
         #expect(try take(6) == "a1")
     }
 
@@ -142,7 +147,7 @@ struct SubscriptionTests {
 
     @Test(.slow) func retentionWaitsUntilARedrivenMessageIsADeadLetterAgain() throws {
         #expect(try take(1) == "a1 b1 c1" && settle(0, 1) && settle(1, 1))
-        try result { try manager.redeliver([1], group: "g", at: nodes.key, $0) }.get()
+        try redeliver([1])
         #expect(try take(2) == "b1")
         try changeLeader()
         _ = try result {

@@ -12,6 +12,13 @@ extension BrokerState {
             let rejected = produce(update.table, &changes)
             let refusing = Set(rejected.map(\.key.topic))
             for step in update.steps {
+                if let move = step.moves.first, move.cause == .redrive {
+                    let isStored = move.targets.allSatisfy { hasTaken($0, refusing) }
+                    if isStored, update.subscriptions.allSatisfy(canRedeliver) {
+                        deleteRedriven(move.offsets, in: PartitionKey(topic: step.queue, partition: 0), &changes)
+                    }
+                    continue
+                }
                 let done = step.moves.filter { $0.targets.contains { hasTaken($0, refusing) } }
                 let streamStart = logStart(ofStreamWithGroups: step.queue)
                 if step.queue != QueueUpdate.Step.noQueue { changes.insert(PartitionKey(queue: step.queue)) }
@@ -41,6 +48,25 @@ extension BrokerState {
             if case .refused(let error) = directory.declareInternal(name) { return .refused(error) }
         }
         return routing.apply(.declare(exchange), directory, index: appliedIndex)
+    }
+
+    /// Whether the originals of a redrive will reach their group. A reset, a deletion of records or a change to
+    /// compaction may have come first in the log.
+    private func canRedeliver(_ step: SubscriptionStep) -> Bool {
+        guard let topic = subscriptions[step.subscription]?.topic, let slot = directory.slot(topic),
+            let start = partition(PartitionKey(topic: topic, partition: step.partition))?.logStartOffset
+        else { return false }
+        return !directory.topics[slot].settings.compacts
+            && step.attempts.ranges.first?.offsets.lowerBound ?? .max >= start
+    }
+
+    /// Deletes dead letters, unless older ones are left because an operator has dropped the entry that moved those.
+    private mutating func deleteRedriven(_ offsets: OffsetRanges, in key: PartitionKey, _ changes: inout BrokerChanges)
+    {
+        guard let start = partition(key)?.logStartOffset else { return }
+        let end = offsets.firstAbsent(from: start)
+        guard end > start, !subscriptions.hasRedriven(in: key, before: end) else { return }
+        _ = apply(RecordCommand.delete(key, before: end), &changes)
     }
 
     private func hasTaken(_ topic: UInt32, _ refusing: Set<UInt32>) -> Bool {

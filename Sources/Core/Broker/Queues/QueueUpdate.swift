@@ -40,6 +40,9 @@ package struct QueueUpdate: Equatable, Sendable {
             case failure
             /// The messages come from a backup, so the move has no offsets. They count for a `RestoreProgress`.
             case restore
+            /// The messages are the oldest dead letters of a group, and the step names their topic instead of a queue.
+            /// The entry has no other changes. Unlike other moves, this one needs all of its targets.
+            case redrive
         }
 
         package var offsets = OffsetRanges()

@@ -54,7 +54,7 @@ package struct SubscriptionTable: Sendable {
         redriven(inTopic: topic).contains { self[$0]?.hasRedriven == true }
     }
 
-    func hasRedriven(in key: PartitionKey, before offset: Int64) -> Bool {
+    package func hasRedriven(in key: PartitionKey, before offset: Int64) -> Bool {
         redriven(inTopic: key.topic).contains { id in
             guard let position = self[id]?[key.partition] else { return false }
             return position.hasRedriven && position.firstUnsettled < offset

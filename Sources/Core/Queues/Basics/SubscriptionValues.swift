@@ -8,6 +8,10 @@ package enum SubscriptionError: Error, Equatable, Sendable {
     /// The log or its index cannot be read now.
     case unreadable
     case refused(BrokerError)
+    /// The change would keep messages from the group's consumers. The text tells the client why.
+    case objection(String)
+    /// Disks are low on space, or a topic's owner has used up its disk quota.
+    case lowDisk
 }
 
 package typealias SubscriptionReply<Value> = (Result<Value, SubscriptionError>) -> Void

@@ -12,9 +12,9 @@ final class Redrive {
     /// Offset at which the redrive ends. So messages that are dead-lettered again meanwhile are not moved twice.
     fileprivate let end: Int64
     fileprivate var moved = 0
-    let reply: QueueReply<(moved: Int, left: Int)>
+    let reply: QueueReply<RedriveCounts>
 
-    init(limit: Int, end: Int64, _ reply: @escaping QueueReply<(moved: Int, left: Int)>) {
+    init(limit: Int, end: Int64, _ reply: @escaping QueueReply<RedriveCounts>) {
         remaining = limit
         self.end = end
         self.reply = reply

@@ -14,6 +14,7 @@ final class QueueLog: CommitWaiter {
     private let monitor: QueueMonitor
     private var pending = PendingQueueUpdate()
     private var commits = CommitOrder()
+    private var isEntryReserved = false
     /// Names of queues and exchanges that a command in the log is about to create or delete.
     private(set) var changing: Set<QueueName> = []
 
@@ -103,7 +104,16 @@ final class QueueLog: CommitWaiter {
 
     /// Makes sure that `bytes` more fit into the pending entry. Call it before changes that must be in one entry.
     func ensureCapacity(for bytes: Int) {
-        if pending.byteCount + bytes > context.settings.maximumEntryBytes { sealEntry() }
+        if pending.byteCount + bytes > context.settings.maximumEntryBytes, !isEntryReserved { sealEntry() }
+    }
+
+    /// Puts the changes that `body` makes into one entry, without any others.
+    func inOwnEntry(_ body: () -> Void) {
+        sealEntry()
+        isEntryReserved = true
+        body()
+        isEntryReserved = false
+        sealEntry()
     }
 
     /// Adds a copy of a message. `time` is called only for an entry's first message; later messages share its
@@ -150,7 +160,7 @@ final class QueueLog: CommitWaiter {
         if let operation { pending.record(operation, outcome) }
     }
 
-    /// Changes the state of an internal queue.
+    /// Changes the state of an internal queue, or of a group's dead-letter topic.
     func update(internal key: PartitionKey, _ change: (inout QueueUpdate.Step) -> Void) {
         pending.update(internal: key.topic, change)
     }

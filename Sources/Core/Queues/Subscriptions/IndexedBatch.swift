@@ -72,10 +72,11 @@ final class IndexedBatch: Sendable {
         body.slice(start(of: positions.lowerBound), size(of: positions))
     }
 
-    /// Decodes a record; nil if its headers are malformed or too large.
-    func record(at position: Int) -> Record? {
+    /// Decodes a record; nil if its headers are malformed or too large. With `ofAnySize`, only their number is limited.
+    func record(at position: Int, ofAnySize: Bool = false) -> Record? {
         do {
             var records = RecordIterator(header: try RecordBatchHeader(head), body: bytes(of: position..<position + 1))
+            if ofAnySize { return try records.nextWithAllHeaders() }
             records.maximumHeaderBytes = StoredBatch.maximumHeaderBytes
             let record = try records.next()
             return records.headerBytes <= StoredBatch.maximumHeaderBytes ? record : nil

@@ -1,7 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
-import HoldfastPorts
 import HoldfastRecords
 
 /// Names of the headers that a subscription adds to a dead letter. All values are texts. See KIP-1191.
@@ -26,10 +25,6 @@ final class SubscriptionDeadLetters {
     private static let retryDelay = Duration.seconds(1)
     /// Number of headers above which the copy is a placeholder. A redrive could not read many more.
     private static let maximumHeaders = 32_000
-    private static let topicConfigs = [
-        ("cleanup.policy", "delete"), ("max.message.bytes", "\(32 << 20)"), ("message.timestamp.type", "LogAppendTime"),
-        ("retention.bytes", "-1"), ("retention.ms", "-1"),
-    ].map(ConfigEntry.init)
 
     private let context: QueueContext
     private let log: QueueLog
@@ -51,6 +46,8 @@ final class SubscriptionDeadLetters {
         self.ledger = ledger
         self.cache = cache
     }
+
+    private var topics: GroupTopics { GroupTopics(context: context, log: log) }
 
     func serve(_ partition: SubscribedPartition) {
         if partition.dead.isEmpty {
@@ -111,33 +108,16 @@ final class SubscriptionDeadLetters {
     /// and returns nil.
     private func target(for partition: SubscribedPartition) -> PartitionKey? {
         let name = Subscription.deadLetterTopic(ofGroup: partition.owner.group)
-        context.charge(Steps.request)
-        let topic = context.broker.topicNumber(named: name)
-        let origin = context.broker.name(ofTopic: partition.key.topic)
-        let sources = topic.flatMap { topic in origin.map { context.broker.missingSources(of: topic, forCopyFrom: $0) }
-        }
-        if let topic, sources?.isEmpty != false { return PartitionKey(topic: topic, partition: 0) }
+        guard let origin = context.broker.name(ofTopic: partition.key.topic) else { return nil }
+        if let target = topics.target(name, forCopyFrom: origin) { return target }
         agenda.wake(partition, at: context.now + QueueContext.retryInterval)
-        if changing.contains(name) { return nil }
-        let command = Command.topics(topic.map { .addSources(topic: $0, names: sources ?? []) } ?? creation(of: name))
-        if case .refused(let error) = context.broker.preview(command) {
-            postpone(before: .max, in: partition, "\(error)")
-            return nil
-        }
-        let group = partition.owner.group
+        guard changing.insert(name).inserted else { return nil }
         let user = partition.payer(of: partition.dead.first ?? 0)
-        if let topic, let sources, let policy = context.environment.policy {
-            context.charge(Steps.message * context.broker.sources(ofTopic: name).count)
-            if let problem = policy.objection(toSources: sources, of: topic, group: group, by: user) {
-                postpone(before: .max, in: partition, problem)
-                return nil
-            }
-        }
-        changing.insert(name)
-        log.propose(command, by: user) { [self] result in
+        topics.prepare(name, forCopyFrom: origin, group: partition.owner.group, by: user) { [self] result in
             changing.remove(name)
             if case .success = result { agenda.markDue(partition) }
-            if case .failure(.broker(let error)) = result { postpone(before: .max, in: partition, "\(error)") }
+            if case .failure(.objection(let reason)) = result { postpone(before: .max, in: partition, reason) }
+            if case .failure(.refused(let error)) = result { postpone(before: .max, in: partition, "\(error)") }
         }
         return nil
     }
@@ -145,11 +125,6 @@ final class SubscriptionDeadLetters {
     /// Charges a user's quota for producing. Returns the throttle time, in milliseconds.
     private func charge(_ bytes: Int, to user: Principal) -> Int {
         user == .cluster ? 0 : context.environment.policy?.chargeProduce(bytes, to: user.name) ?? 0
-    }
-
-    private func creation(of name: ByteString) -> TopicCommand {
-        let id = TopicID(high: context.environment.entropy.next() | 1, low: context.environment.entropy.next())
-        return .create(name: name, id: id, partitionCount: 1, configs: Self.topicConfigs)
     }
 
     private func postpone(before offset: Int64, in partition: SubscribedPartition, _ problem: String) {
@@ -175,10 +150,8 @@ final class SubscriptionDeadLetters {
         }
         let record = copy(position, of: batch, attempt, partition)
         let size = RecordBatchHeader.size + record.sizeInBatch
-        let limit = context.settings.maximumProposalBytes
         context.charge(2 * Steps.queue + 4 * record.headers.count + Steps.copying(size))
-        let tooLarge = size > limit ? BrokerError.messageTooLarge(size: size, limit: limit) : nil
-        if let error = tooLarge ?? context.broker.refusal(of: record, at: target) {
+        if let error = topics.refusal(of: record, at: target) {
             postpone(before: offset + 1, in: partition, "\(error)")
             return false
         }

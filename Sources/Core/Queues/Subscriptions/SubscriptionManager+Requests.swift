@@ -139,23 +139,38 @@ extension SubscriptionManager {
         starter.start(group: group, topic: topic, kind, at: start, resets: true, by: user, reply)
     }
 
-    /// Delivers settled messages to the group again, with a new delivery count. The error is `offsetOutOfRange` if a
-    /// message is deleted, and `entryFull` if the partition has too many unsettled messages. Nothing is changed then.
-    package func redeliver(
-        _ offsets: [Int64], group: ByteString, at key: PartitionKey, _ reply: @escaping SubscriptionReply<Void>
-    ) {
+    /// Returns dead letters to their group; see `GroupRedrive`. The error is `unknownTopic` if the group never had any,
+    /// and `entryFull` if the request should be repeated later. At a record whose copy would lack its headers, the
+    /// redrive stops with `unreadableRecords`.
+    package func redrive(_ request: any RedriveRequest, _ reply: @escaping SubscriptionReply<RedriveCounts>) {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
-        guard let owner = find(group: group, topic: key.topic), let state = context.broker.partition(key),
-            let stored = context.broker.subscriptions[owner.id],
+        guard let topic = context.broker.topicNumber(named: Subscription.deadLetterTopic(ofGroup: request.group)),
+            context.broker.isQueue(topic: topic) == false
+        else { return reply(.failure(.refused(.unknownTopic))) }
+        guard redrives[request.group] == nil else { return reply(.failure(.refused(.entryFull))) }
+        let redrive = GroupRedrive(request, from: PartitionKey(topic: topic, partition: 0), self, reply)
+        redrives[request.group] = redrive
+        redrive.advance()
+    }
+
+    /// Whether a redrive has proposed retries of the group that are not applied yet.
+    package func isStoringRetries(of group: ByteString) -> Bool { redrives[group]?.isStoringRetries == true }
+
+    /// The error is `entryFull` if the partition has too many unsettled messages.
+    func partition(forRedeliveryAt key: PartitionKey, group: ByteString) throws(SubscriptionError)
+        -> SubscribedPartition
+    {
+        guard let owner = find(group: group, topic: key.topic), let stored = context.broker.subscriptions[owner.id],
             let partition = agenda.partition(key.partition, of: owner)
-        else { return reply(.failure(.refused(.unknownPartition))) }
+        else { throw .refused(.unknownPartition) }
         refresh(owner, stored)
-        guard offsets.allSatisfy((state.logStartOffset..<state.endOffset).contains) else {
-            return reply(.failure(.refused(.offsetOutOfRange(logStart: state.logStartOffset, end: state.endOffset))))
-        }
-        let limit = ledger.partitionLimit(for: owner.account)
-        if partition.attempts.messageCount >= limit { return reply(.failure(.refused(.entryFull))) }
-        redriven[key.topic, default: []].insert(owner.id)
+        if partition.attempts.messageCount >= ledger.partitionLimit(for: owner.account) { throw .refused(.entryFull) }
+        return partition
+    }
+
+    /// Delivers settled messages to the group again, with a new delivery count.
+    func redeliver(_ offsets: [Int64], in partition: SubscribedPartition) {
+        redriven[partition.key.topic, default: []].insert(partition.owner.id)
         for offset in offsets where offset < partition.next {
             // A delivery in the same entry would replace the count 0, by which the log shows the redrive.
             var attempt = Attempt(offset..<offset + 1, count: 0, due: ledger.dueTime(after: 500))
@@ -164,16 +179,11 @@ extension SubscriptionManager {
             // A message that is still unsettled comes again, or gets another dead letter.
             if partition.attempts[offset]?.phase ?? .moving == .moving { ledger.record(attempt, in: partition) }
         }
-        log.whenStored { [context, ledger] isStored in
-            guard isStored else { return reply(.failure(.notLeading)) }
+        log.whenStored { [context, ledger] _ in
             for offset in offsets where context.isOpen {
                 guard let attempt = partition.attempts[offset], attempt.awaitsRedrive else { continue }
                 ledger.expire(attempt.clamped(to: offset..<offset + 1), in: partition)
             }
-            // A reset, a deletion of records or a change to compaction may have come first in the log.
-            let start = context.broker.partition(key)?.logStartOffset ?? .max
-            let isKept = offsets.min() ?? .max >= start && !context.broker.isCompacted(topic: key.topic)
-            reply(isKept && context.broker.subscriptions.has(owner.id) ? .success(()) : .failure(.refused(.entryFull)))
         }
     }
 

@@ -16,6 +16,7 @@ package final class SubscriptionManager {
 
     let context: QueueContext
     let log: QueueLog
+    let writer: MessageWriter
     let agenda: SubscriptionAgenda
     let ledger: AttemptLedger
     let starter: SubscriptionStarter
@@ -34,6 +35,8 @@ package final class SubscriptionManager {
     private var endedSessions = Deque<UInt64>()
     /// Ids of the subscriptions that have had a redrive in this term, by topic.
     var redriven: [UInt32: Set<UInt64>] = [:]
+    /// Redrives under way, by group. Two of one group would copy the same messages.
+    var redrives: [ByteString: GroupRedrive] = [:]
     private var nextSweep = Instant.zero
     /// Id up to which `sweep` has loaded all subscriptions.
     private var sweptID: UInt64 = 0
@@ -41,6 +44,7 @@ package final class SubscriptionManager {
     init(context: QueueContext, log: QueueLog, writer: MessageWriter) {
         self.context = context
         self.log = log
+        self.writer = writer
         agenda = SubscriptionAgenda(context)
         ledger = AttemptLedger(context: context, log: log, writer: writer, agenda: agenda)
         starter = SubscriptionStarter(context: context, log: log, agenda: agenda)
@@ -49,6 +53,8 @@ package final class SubscriptionManager {
         deadLetters = SubscriptionDeadLetters(
             context: context, log: log, writer: writer, agenda: agenda, ledger: ledger, cache: cache)
     }
+
+    package var topics: GroupTopics { GroupTopics(context: context, log: log) }
 
     // MARK: Takes
 
@@ -301,6 +307,7 @@ package final class SubscriptionManager {
     func close() -> () -> Void {
         let takes = dispatcher.close().compactMap { $0.reply.take() }
         let starts = starter.close()
+        let unfinished = exchange(&redrives, with: [:]).sorted { $0.key < $1.key }
         agenda.close()
         ledger.close()
         cache.close()
@@ -311,6 +318,7 @@ package final class SubscriptionManager {
         return {
             for reply in takes { reply(.failure(.notLeading)) }
             for reply in starts { reply(.failure(.notLeading)) }
+            for (_, redrive) in unfinished { redrive.reply(.failure(.notLeading)) }
         }
     }
 }

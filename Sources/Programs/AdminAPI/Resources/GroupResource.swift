@@ -278,7 +278,7 @@ final class GroupResource: AdminHandler {
         let limit = try parameters.integer("limit", in: 1...1000) ?? 1000
         try beginChange(parameters)
         guard let group = group(named: name) else { throw AdminError(404, "not-found", "there is no group '\(name)'") }
-        guard let report = group.report, let gateway = hub.gateways.first(where: { $0.redrivesGroups }) else {
+        guard let report = group.report else {
             throw .badRequest("group '\(name)' is not a RocketMQ group or a share group, so it has no dead letters")
         }
         if report.deadLetterTopic == nil { return respond((["moved": 0, "left": 0] as Document).response) }
@@ -291,8 +291,7 @@ final class GroupResource: AdminHandler {
             throw AdminError(409, "conflict", message)
         }
         try requireQuota(.producerByteRate, of: parameters.caller.owner)
-        gateway.redrive(group: name, limit: limit, for: parameters.caller.rights ?? hub.authorizer.nodeRights) {
-            result in
+        hub.redrives.redrive(group: name, limit: limit, for: try parameters.caller.rights(in: hub)) { result in
             switch result {
             case .success(let counts): respond((["moved": counts.moved, "left": counts.left] as Document).response)
             case .failure(.refused(.entryFull)):

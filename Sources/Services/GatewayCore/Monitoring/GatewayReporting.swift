@@ -1,7 +1,5 @@
-import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
-import HoldfastOperations
 
 /// A gateway's part of `/metrics` and of the admin API. Every requirement has a default that reports nothing.
 package protocol GatewayReporting: AnyObject {
@@ -29,13 +27,6 @@ package protocol GatewayReporting: AnyObject {
     func report(ofGroup name: ByteString) -> GroupReport?
     /// Members of such a group, sorted by id. Only the leader has any.
     func members(ofGroup name: ByteString) -> [MemberReport]
-    /// Whether the gateway has `redrive`. It then serves the groups of all protocols.
-    var redrivesGroups: Bool { get }
-    /// Returns at most `limit` dead letters to a group's consumers. Call it on the leader.
-    /// `rights` must allow reading and deleting the group. The copies count towards the client's quota.
-    func redrive(
-        group: ByteString, limit: Int, for rights: Rights,
-        completion: @escaping (Result<RedriveCounts, OperationError>) -> Void)
 }
 
 extension GatewayReporting {
@@ -50,12 +41,6 @@ extension GatewayReporting {
     package var groupsWithUnloggedMembers: [ByteString] { [] }
     package func report(ofGroup name: ByteString) -> GroupReport? { nil }
     package func members(ofGroup name: ByteString) -> [MemberReport] { [] }
-    package var redrivesGroups: Bool { false }
-
-    package func redrive(
-        group: ByteString, limit: Int, for rights: Rights,
-        completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
-    ) { completion(.failure(.refused(.unknownGroup))) }
 }
 
 /// Metrics of a gateway's sockets, which only the server can measure.

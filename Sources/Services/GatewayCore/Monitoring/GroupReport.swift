@@ -36,6 +36,3 @@ package struct MemberReport: Sendable {
         self.subscriptions = subscriptions
     }
 }
-
-/// Numbers of the dead letters that a redrive has moved, and of those that are left.
-package typealias RedriveCounts = (moved: Int64, left: Int64)

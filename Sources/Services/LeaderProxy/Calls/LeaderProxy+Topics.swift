@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 import HoldfastOperations
+import HoldfastQueues
 
 extension LeaderProxy {
     /// Creates a topic unless it exists. `completion` gets nil when this node knows the topic. For `rights` and
@@ -44,7 +45,7 @@ extension LeaderProxy {
     }
 
     /// Sets the handlers for the calls of `createTopic` and `addSources`.
-    package func serveTopicCalls(topics: TopicOperations, proposer: Proposer, authorizer: Authorizer) {
+    package func serveTopicCalls(topics: TopicOperations, authorizer: Authorizer) {
         serve(AddSourcesCall.self) { [replica] call, rights, _, respond in
             // The protocols spell some groups differently, so only the topic's name tells whose users count.
             guard let name = replica.broker.name(ofTopic: call.topic), let group = authorizer.owner(ofTopic: name)?.name
@@ -54,11 +55,9 @@ extension LeaderProxy {
                 return respond(.failure(.refused(.notAllowed(.topic))))
             }
             let user = rights.isNode ? call.user ?? .cluster : rights.client.principal
-            if let reason = authorizer.objection(toSources: call.names, of: call.topic, group: group, by: user) {
-                return respond(.failure(.reservedTopic(reason: reason)))
-            }
-            proposer.propose([.topics(.addSources(topic: call.topic, names: call.names))], by: user) { outcomes in
-                respond(OperationError(outcomes[0]).map { .failure($0) } ?? .success(replica.appliedIndex))
+            guard let manager = replica.leader?.queues?.subscriptions else { return respond(.failure(.notLeader)) }
+            manager.topics.addSources(call.names, to: call.topic, group: group, by: user) { result in
+                respond(result.map { replica.appliedIndex }.mapError { OperationError($0) })
             }
         }
         serve(CreateTopicCall.self) { [replica] call, rights, _, respond in

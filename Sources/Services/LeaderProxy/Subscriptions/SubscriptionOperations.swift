@@ -91,16 +91,6 @@ package final class SubscriptionOperations {
         proxy.call(call, for: grant.rights, deadline: deadline, completion: completion)
     }
 
-    /// See `SubscriptionManager.redeliver`. This runs only on the leader, and `rights` must allow consuming.
-    package func redeliver(
-        _ offsets: [Int64], group: ByteString, at key: PartitionKey, for rights: Rights,
-        completion: @escaping (Result<Void, OperationError>) -> Void
-    ) {
-        run(group: group, topic: key.topic, rights, completion) { manager, _, reply in
-            manager.redeliver(offsets, group: group, at: key, reply)
-        }
-    }
-
     private func serveCalls() {
         proxy.serve(TakeCall.self) { [unowned self] call, rights, caller, respond in
             var request = call.request

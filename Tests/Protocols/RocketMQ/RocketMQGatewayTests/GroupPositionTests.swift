@@ -120,7 +120,7 @@ struct GroupPositionTests {
     }
 
     private func redrive() throws -> Int {
-        let redrives = try #require(cluster.leader.rocketMQ?.consumers.redrives)
+        let redrives = try cluster.hub.redrives
         return try result { redrives.redrive(group: "g", limit: 9, for: try rights, completion: $0) }.get().moved
     }
 
@@ -216,6 +216,64 @@ struct GroupPositionTests {
     }
 
     // MARK: Redrives
+
+    /// Begins to redrive the message a, and returns when the entry with its copy is proposed.
+    private func beginRedrive() throws {
+        try commit(5)
+        try client.call(.sendBack(Locator(try cluster.key(), offset: 0).rawValue, level: -1))
+        let redrives = try cluster.hub.redrives
+        redrives.redrive(group: "g", limit: 9, for: try rights) { _ in }
+        try step { redrives.isStoringRetries(of: "g") }
+    }
+
+    /// Runs single turns, because one tick would complete several log entries.
+    private func step(until condition: () -> Bool) throws {
+        for _ in 0..<1_000 where !condition() {
+            if !cluster.nodes.step() { cluster.nodes.tickNodes() }
+        }
+        let isMet = condition()
+        try #require(isMet)
+    }
+
+    @Test(.slow) func aFailoverRepeatsNoRedrivenMessage() throws {
+        try beginRedrive()
+        let (hub, retries) = (try cluster.hub, try cluster.key(".RETRY.g").topic)
+        try step { hub.broker.size(ofTopic: retries).records == 1 }
+        #expect(try hub.broker.size(ofTopic: cluster.key(".DLQ.g").topic).records == 0)
+        cluster.nodes.crash(cluster.leader, losesPower: true)
+        cluster.run(milliseconds: 3_000)
+        #expect(try redrive() == 0 && cluster.bodies(".RETRY.g") == ["a"])
+    }
+
+    @Test func kafkasConsumersCannotJoinWhileCopiesAreUncommitted() throws {
+        let consumer = try KafkaGroupClient(cluster)
+        try beginRedrive()
+        #expect(throws: TestError.self) { try consumer.joinShareGroup() }
+    }
+
+    @Test(.slow, arguments: 0..<4) func aDeadLetterStaysIfItsTargetGoesJustBeforeTheEntry(change: Int) throws {
+        try rejectFirst()
+        let (key, source) = (try cluster.key(), try cluster.key(".DLQ.g"))
+        let id = try #require(try cluster.hub.broker.subscriptions.id(group: "g", topic: key.topic))
+        try cluster.createTopic(".RETRY.g")
+        let retries = try cluster.key(".RETRY.g").topic
+        var update = QueueUpdate(steps: [.init(queue: source.topic)])
+        update.steps[0].moves = [.init(targets: [retries], cause: .redrive)]
+        update.steps[0].moves[0].offsets.insert(0..<1)
+        update.subscriptions = [.init(subscription: id, partition: 0, next: 1)]
+        update.subscriptions[0].attempts.set(Attempt(0..<1, count: 0))
+        let compaction = ConfigChange(name: "cleanup.policy", value: "compact")
+        let commands: [Command] = [
+            .topics(.delete(retries)), .records(.delete(key, before: 1)),
+            .subscriptions(.delete(group: "g", topics: [key.topic])),
+            .topics(.configure(topic: key.topic, changes: [compaction], replacesAll: false)),
+        ]
+        for earlier in [[], [commands[change]]] {
+            var broker = try cluster.hub.broker
+            for command in earlier + [.queues(.update(update))] { _ = broker.applyUnlogged(command) }
+            #expect(broker.size(ofTopic: source.topic).records == earlier.count)
+        }
+    }
 
     @Test(.slow) func aRedriveGivesACopyAlthoughTheOriginalIsGone() throws {
         try set("holdfast.delivery.limit", "1")

@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastLeaderProxy
 import HoldfastNode
+import HoldfastOperations
 import HoldfastRecords
 import HoldfastRocketMQWire
 import HoldfastSimulator
@@ -150,7 +151,7 @@ struct RetryTests {
     private func redrive(_ limit: Int) -> String {
         var outcome = "none"
         guard let gateway = cluster.leader.rocketMQ else { return outcome }
-        gateway.consumers.redrives.redrive(group: "g", limit: limit, for: gateway.hub.authorizer.nodeRights) { result in
+        gateway.hub.redrives.redrive(group: "g", limit: limit, for: gateway.hub.authorizer.nodeRights) { result in
             guard case .success(let (moved, left)) = result else {
                 outcome = "failed"
                 return
@@ -174,7 +175,7 @@ struct RetryTests {
 
     @Test func aRedriveStopsAtARecordWhoseHeadersAreNotDecoded() throws {
         try cluster.createTopic(".DLQ.g")
-        let many = Array(repeating: RecordHeader(name: "", value: nil), count: RecordCursor.maximumHeaders + 100)
+        let many = Array(repeating: RecordHeader(name: "", value: nil), count: RecordIterator.maximumHeaders + 100)
         for headers in [[], many] {
             try cluster.append(kafka: .batch(keyed: [(nil, "m")], headers: headers), to: ".DLQ.g")
         }

@@ -130,7 +130,7 @@ struct SharedGroupTests {
         try ann.call(.commit(1))
         try subscribe("own", by: .user("eve"))
         try ann.call(try sendBack("t"))
-        let redrives = try #require(cluster.leader.rocketMQ?.consumers.redrives)
+        let redrives = try cluster.hub.redrives
         let bob = try cluster.rights(of: "bob")
         let refused = try result { redrives.redrive(group: "g", limit: 9, for: bob, completion: $0) }
         #expect(refused.error == .refused(.notAllowed(.group)))
@@ -146,7 +146,7 @@ struct SharedGroupTests {
         try subscribe("own", by: .user("eve"))
         let rule = AclRule(principal: .user("ann"), host: "*", operation: .read, isDenial: false)
         try cluster.apply(.access(.remove([AclBinding(resource: AclResource(type: .topic, name: "t"), rule: rule)])))
-        let redrives = try #require(cluster.leader.rocketMQ?.consumers.redrives)
+        let redrives = try cluster.hub.redrives
         let node = try cluster.hub.authorizer.nodeRights
         let refused = try result { redrives.redrive(group: "g", limit: 9, for: node, completion: $0) }
         #expect(try refused.error != nil && cluster.bodies(".DLQ.g") == ["a"])

@@ -58,7 +58,8 @@ extension KafkaSession {
     /// Reason why Kafka's consumers may not take a group over; nil if they may. They read no retry topic.
     func objection(toJoining group: ByteString) -> String? {
         // The log has no members of share groups, so they all join again after an election.
-        guard let record = view.record(ofGroup: group), record.hasPendingRetries, record.kind != .share,
+        guard let record = view.record(ofGroup: group), record.kind != .share,
+            record.hasPendingRetries || gateway.hub.redrives.isStoringRetries(of: group),
             !gateway.hasMembers(inGroup: group)
         else { return nil }
         let reason =

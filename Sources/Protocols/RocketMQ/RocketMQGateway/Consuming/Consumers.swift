@@ -20,7 +20,6 @@ final class Consumers {
     let members: MemberDirectory
     let locks: LockRequests
     let sendBacks: SendBacks
-    let redrives: Redrives
     private let keeper: OffsetKeeper
     private let lockKeeper: LockKeeper
     private unowned let gateway: RocketMQGateway
@@ -56,7 +55,6 @@ final class Consumers {
             replica: hub.replica, clock: hub.node.clock, proposer: hub.proposer, authorizer: hub.authorizer,
             proxy: hub.proxy, settings, members)
         sendBacks = SendBacks(gateway, reader, committer)
-        redrives = Redrives(gateway, reader)
         self.gateway = gateway
     }
 

@@ -42,10 +42,6 @@ struct RecordCursor: Sendable {
     private static let maximumWork = 1 << 20
     /// Approximate size of a message without body and properties, in bytes.
     private static let overhead = 128
-    /// Size of key and headers up to which the headers are decoded without a look at their number, in bytes.
-    private static let smallHeaderBytes = 128 << 10
-    /// Approximate maximum number of headers that are decoded. The longest list of properties fits.
-    static let maximumHeaders = 1 << 15
     /// Size of a batch above which the search for an offset inside it runs on another thread, in bytes.
     private static let maximumSearchedBytes = 128 << 10
 
@@ -125,7 +121,7 @@ struct RecordCursor: Sendable {
         do {
             guard let record = try Self.read(&open.records) else { return }
             batch = open
-            let headerBytes = min(open.records.headerBytes, Self.smallHeaderBytes)
+            let headerBytes = min(open.records.headerBytes, RecordIterator.smallHeaderBytes)
             step.work += Self.overhead + 7 * headerBytes + open.records.headerBytes
             next = (record, Self.size(of: record) + headerBytes)
         } catch {
@@ -136,26 +132,14 @@ struct RecordCursor: Sendable {
     /// Reads a record with its headers, or else without them.
     static func read(_ records: inout RecordIterator) throws(RecordError) -> Record? {
         let before = records
-        if case .success(let record) = Result(catching: { try readWhole(&records) }), let record { return record }
+        if case .success(let record) = Result(catching: { try records.nextWithAllHeaders() }), let record {
+            return record
+        }
         records = before
         records.maximumHeaderBytes = 0
         guard var record = try records.next() else { return nil }
         record.headers = [RecordHeader(name: Record.omissionHeader, value: nil)]
         return record
-    }
-
-    /// Reads a record with its headers; nil if they are too many, or at the end of the batch.
-    private static func readWhole(_ records: inout RecordIterator) throws(RecordError) -> Record? {
-        let before = records
-        records.maximumHeaderBytes = smallHeaderBytes
-        guard let record = try records.next() else { return nil }
-        if records.headerBytes <= smallHeaderBytes { return record }
-        // `headerBytes` exceeds the stored size by four bytes for each header.
-        let count = (records.headerBytes + (record.value?.count ?? 0) - records.extent.count) / 4
-        guard count <= maximumHeaders else { return nil }
-        records = before
-        records.maximumHeaderBytes = .max
-        return try records.next()
     }
 
     private static func size(of record: Record) -> Int {

@@ -300,6 +300,20 @@ final class SendBacks {
     func abandon() { paused = [] }
 }
 
+extension RocketMQGateway: RetryProtocol {
+    package func retry(of letter: Record, from origin: ByteString?, group: ByteString) -> Record? {
+        let topic = origin.flatMap(RocketMQTopic.init(storedName:))
+        guard GroupName.isValid(group), origin == nil || topic != nil else { return nil }
+        var copy = letter
+        copy.headers = NewRecord(copying: letter, of: .init(deadLettersOf: group), retryCount: 0, at: 0).headers
+        if let topic, !topic.holdsRetries {
+            copy.headers.removeAll { $0.name == "RETRY_TOPIC" }
+            copy.headers.append(RecordHeader(name: "RETRY_TOPIC", value: ByteSlice(topic.name)))
+        }
+        return copy
+    }
+}
+
 extension RocketMQError {
     static let missingOriginal = RocketMQError(.systemError, "the message does not exist, or has been deleted")
 }

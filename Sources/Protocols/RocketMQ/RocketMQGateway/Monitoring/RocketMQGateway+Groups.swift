@@ -2,7 +2,6 @@ import HoldfastAccess
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
-import HoldfastOperations
 import HoldfastRocketMQWire
 
 /// Describes consumer groups for operators.
@@ -35,17 +34,6 @@ extension RocketMQGateway {
             memberCount: memberCount, retries: due ?? 0,
             deadLetters: deadLetters.flatMap { view.recordCount(ofTopic: $0.number) } ?? 0,
             deadLetterTopic: deadLetters?.name)
-    }
-
-    package var redrivesGroups: Bool { true }
-
-    package func redrive(
-        group: ByteString, limit: Int, for rights: Rights,
-        completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
-    ) {
-        consumers.redrives.redrive(group: group, limit: limit, for: rights) {
-            completion($0.map { (Int64($0.moved), $0.left) })
-        }
     }
 
     package func members(ofGroup name: ByteString) -> [MemberReport] {

@@ -31,16 +31,15 @@ final class Topics {
         topic.matching(rights.view.shape(ofTopic: topic.storedName))
     }
 
-    /// Settings of a new topic. The cluster's defaults must not compact a group's topics or expire its dead letters.
+    /// Settings of a new topic.
     static func configs(of topic: RocketMQTopic) -> [ConfigChange] {
-        // A group's topics take copies of any record, also of a large one from a Kafka client.
-        let bytes = topic.group == nil ? 5 << 20 : 32 << 20
-        var values: [(ByteString, ByteString)] = [
-            ("message.timestamp.type", "LogAppendTime"), ("max.message.bytes", "\(bytes)"),
+        if topic.belongsToGroup {
+            return GroupTopics.configs(ofTopic: topic.storedName).map { ConfigChange(name: $0.name, value: $0.value) }
+        }
+        return [
+            ConfigChange(name: "message.timestamp.type", value: "LogAppendTime"),
+            ConfigChange(name: "max.message.bytes", value: "\(5 << 20)"),
         ]
-        if topic.group != nil { values += [("cleanup.policy", "delete"), ("retention.bytes", "-1")] }
-        if topic.holdsDeadLetters { values.append(("retention.ms", "-1")) }
-        return values.map { ConfigChange(name: $0, value: $1) }
     }
 
     /// Creates a topic unless it exists. The topic of a group gets one partition and no further `setting`, and the node

@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastOperations
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastRocketMQGateway
@@ -186,10 +187,10 @@ final class MixedOperator {
 
     private func redriveGroup(at machine: Machine) {
         simulation.logEvent(Self.name, "redrives", MixedPlan.retryGroup.description)
-        guard let gateway = machine.rocketMQ else { return }
-        let rights = gateway.hub.authorizer.nodeRights
-        gateway.redrive(group: MixedPlan.retryGroup, limit: random.pick([1, 100]), for: rights) { [weak self] in
-            if case .success(let counts) = $0 { self?.simulation.coverage[.groupRedriven] += Int(counts.moved) }
+        guard let hub = machine.rocketMQ?.hub else { return }
+        let rights = hub.authorizer.nodeRights
+        hub.redrives.redrive(group: MixedPlan.retryGroup, limit: random.pick([1, 100]), for: rights) { [weak self] in
+            if case .success(let counts) = $0 { self?.simulation.coverage[.groupRedriven] += counts.moved }
         }
     }
 }

@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
 import HoldfastNode
+import HoldfastOperations
 import HoldfastQueues
 import HoldfastRecords
 import HoldfastRocketMQGateway
@@ -99,11 +100,11 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
         simulation.logEvent(name, "redrives", group.plan.name.description)
         runningRedrive = (machine, machine.incarnation)
         group.history.onRedrive()
-        guard let gateway = machine.rocketMQ else { return }
-        let rights = gateway.hub.authorizer.nodeRights
-        gateway.redrive(group: group.plan.name, limit: random.pick([1, 100]), for: rights) { [weak self] result in
+        guard let hub = machine.rocketMQ?.hub else { return }
+        let rights = hub.authorizer.nodeRights
+        hub.redrives.redrive(group: group.plan.name, limit: random.pick([1, 100]), for: rights) { [weak self] result in
             self?.runningRedrive = nil
-            if case .success(let counts) = result { self?.simulation.coverage[.groupRedriven] += Int(counts.moved) }
+            if case .success(let counts) = result { self?.simulation.coverage[.groupRedriven] += counts.moved }
         }
         simulation.finishTurn(machine)
     }

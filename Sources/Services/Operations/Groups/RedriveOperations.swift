@@ -1,0 +1,70 @@
+import HoldfastAccess
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastQueues
+import HoldfastRecords
+
+/// The protocol whose consumers read their group's retry topic.
+package protocol RetryProtocol: ProtocolRules {
+    /// See `RedriveRequest.retry`.
+    func retry(of letter: Record, from origin: ByteString?, group: ByteString) -> Record?
+}
+
+/// Redrives the dead letters of groups for clients, on the leader.
+package struct RedriveOperations {
+    private struct Request: RedriveRequest {
+        let group: ByteString
+        let limit: Int
+        let rights: Rights
+        let operations: RedriveOperations
+        let readers: (any RetryProtocol)?
+
+        var user: Principal { rights.client.principal }
+
+        func permit(storesRetries: Bool) throws(SubscriptionError) {
+            if [.read, .delete].contains(where: { rights.mustRefuse($0, .group, group) }) {
+                throw .refused(.notAllowed(.group))
+            }
+            guard storesRetries else { return }
+            if operations.protocols.hasMembers(inGroup: group, besides: readers) {
+                throw .objection("Kafka's consumers use the group, and would not get RocketMQ's dead letters")
+            }
+            if let reason = operations.authorizer.objection(toRetriesOf: group) { throw .objection(reason) }
+        }
+
+        func retry(of letter: Record, from origin: ByteString?) -> Record? {
+            readers?.retry(of: letter, from: origin, group: group)
+        }
+
+        func charge(bytes: Int) { rights.charge(.producerByteRate, bytes: bytes) }
+    }
+
+    private let replica: Replica
+    private let authorizer: Authorizer
+    private let protocols: ProtocolRegistry
+
+    package init(replica: Replica, authorizer: Authorizer, protocols: ProtocolRegistry) {
+        self.replica = replica
+        self.authorizer = authorizer
+        self.protocols = protocols
+    }
+
+    /// See `SubscriptionManager.redrive`. `rights` must allow reading and deleting the group. The client sees no
+    /// message, so it needs no right on their topics. The copies count towards its quota.
+    package func redrive(
+        group: ByteString, limit: Int, for rights: Rights,
+        completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
+    ) {
+        guard let manager = replica.leader?.queues?.subscriptions else { return completion(.failure(.notLeader)) }
+        let readers = protocols.all.compactMap { $0 as? any RetryProtocol }.first
+        manager.redrive(Request(group: group, limit: limit, rights: rights, operations: self, readers: readers)) {
+            completion($0.mapError { OperationError($0) })
+        }
+    }
+
+    /// See `SubscriptionManager.isStoringRetries`.
+    package func isStoringRetries(of group: ByteString) -> Bool {
+        replica.leader?.queues?.subscriptions.isStoringRetries(of: group) == true
+    }
+}
