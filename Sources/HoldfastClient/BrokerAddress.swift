@@ -1,8 +1,11 @@
 /// Host and port at which a broker accepts clients.
 public struct BrokerAddress: Hashable, Sendable, CustomStringConvertible {
+    /// Host name or IP address. An IPv6 address has no brackets.
     public let host: String
+    /// TCP port.
     public let port: UInt16
 
+    /// Makes an address, without resolving `host`.
     public init(host: String, port: UInt16) {
         self.host = host
         self.port = port
@@ -19,5 +22,6 @@ public struct BrokerAddress: Hashable, Sendable, CustomStringConvertible {
         self.init(host: String(host), port: port)
     }
 
+    /// The address as "host:port", with brackets around an IPv6 address.
     public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }

@@ -29,13 +29,16 @@ public struct ClientSettings: Sendable {
     public var reachTimeout = Duration.seconds(5)
     /// Pause before the first retry. It doubles with every further retry, up to `maximumBackoff`.
     public var backoff = Duration.milliseconds(20)
+    /// Longest pause between two retries.
     public var maximumBackoff = Duration.milliseconds(500)
+    /// Maximum size of a Kafka response or of an AMQP message's body, in bytes.
     public var maximumResponseBytes = 128 << 20
     /// Receives events for logs and metrics. It runs on the client's thread, so it must not block.
     public var observer: (@Sendable (ClientEvent) -> Void)?
     /// Reads and writes headers, for traces.
     public var interceptor: (any Interceptor)?
 
+    /// Makes settings with the default timeouts. `Holdfast.init` checks them.
     public init(bootstrap: [String], amqp: [String] = [], tls: TLSSettings? = nil, login: Login? = nil) {
         self.bootstrap = bootstrap
         self.amqp = amqp
@@ -55,6 +58,7 @@ public struct TLSSettings: Hashable, Sendable {
     /// Whether the brokers' certificates are verified. Use false only in tests.
     public var verifiesBrokers = true
 
+    /// Makes settings from file paths. `Holdfast.init` reads the files.
     public init(authorities: String? = nil, certificate: String? = nil, key: String? = nil) {
         self.authorities = authorities
         self.certificate = certificate
@@ -69,6 +73,7 @@ public struct TLSSettings: Hashable, Sendable {
 
 /// User and password for ports that require a login (SASL).
 public struct Login: Sendable {
+    /// A SASL mechanism.
     public struct Mechanism: Hashable, Sendable, CaseIterable {
         /// Name in SASL, such as "SCRAM-SHA-512".
         public let name: String
@@ -77,15 +82,20 @@ public struct Login: Sendable {
         public static let plain = Self(name: "PLAIN")
         /// Proves knowledge of the password without sending it. The broker must prove its identity (RFC 5802, 7677).
         public static let scramSHA256 = Self(name: "SCRAM-SHA-256")
+        /// Like `scramSHA256`, with SHA-512.
         public static let scramSHA512 = Self(name: "SCRAM-SHA-512")
+        /// All mechanisms that the client supports.
         public static let allCases = [plain, scramSHA256, scramSHA512]
     }
 
+    /// Name of the user.
     public var user: String
+    /// Mechanism for Kafka ports. AMQP ports always get the password itself.
     public var mechanism: Mechanism
     /// Returns the password within `ClientSettings.requestTimeout`. Each new connection calls it, so it may change.
     public var password: @Sendable () async throws -> String
 
+    /// Makes a login. The client calls `password` for each new connection.
     public init(user: String, mechanism: Mechanism, password: @escaping @Sendable () async throws -> String) {
         self.user = user
         self.mechanism = mechanism
@@ -97,6 +107,7 @@ public struct Login: Sendable {
         Self(user: user, mechanism: .scramSHA512, password: password)
     }
 
+    /// Logs in by PLAIN, which sends the password itself. Use it only with TLS.
     public static func plain(user: String, password: @escaping @Sendable () async throws -> String) -> Self {
         Self(user: user, mechanism: .plain, password: password)
     }

@@ -21,6 +21,7 @@ public final class Holdfast: Sendable {
     /// Returns a new producer. Keep it: each producer has its own buffer and connections.
     public func producer(acks: Acknowledgement = .quorum) -> Producer { producer(ProducerSettings(acks: acks)) }
 
+    /// Returns a new producer with these settings. Keep it: each producer has its own buffer and connections.
     public func producer(_ settings: ProducerSettings) -> Producer { Producer(runtime, settings) }
 
     /// Returns a producer of transactions (KIP-98). Its first transaction fences earlier transactors with this id.

@@ -4,6 +4,7 @@ import HoldfastKafkaWire
 public struct HoldfastError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Kind of an error. Later versions may add kinds.
     public struct Code: Hashable, Sendable, CustomStringConvertible {
+        /// Name of the code, such as "timedOut".
         public let description: String
 
         init(_ name: String) { description = name }
@@ -16,6 +17,7 @@ public struct HoldfastError: Error, Equatable, Sendable, CustomStringConvertible
         public static let notAuthorized = Code("notAuthorized")
         /// The topic, group, queue, exchange or user does not exist.
         public static let notFound = Code("notFound")
+        /// A topic with this name exists already.
         public static let alreadyExists = Code("alreadyExists")
         /// Another client has taken over the transactional id or the partitions.
         public static let fenced = Code("fenced")
@@ -45,7 +47,9 @@ public struct HoldfastError: Error, Equatable, Sendable, CustomStringConvertible
         public static let shutDown = Code("shutDown")
     }
 
+    /// Kind of the error. Compare this, and not `description`.
     public package(set) var code: Code
+    /// Text for people. It may change between versions.
     public package(set) var description: String
     /// Whether the same call can succeed later.
     public package(set) var isRetriable: Bool
@@ -56,6 +60,7 @@ public struct HoldfastError: Error, Equatable, Sendable, CustomStringConvertible
     /// Name of Kafka's error, such as `MESSAGE_TOO_LARGE`; nil if no broker has returned one.
     public var kafkaErrorName: String? { kafkaCode.isError ? kafkaCode.name : nil }
 
+    /// Makes an error, for example to test an application's error handling.
     public init(_ code: Code, _ description: String, isRetriable: Bool = false, mayBeStored: Bool = false) {
         self.code = code
         self.description = description

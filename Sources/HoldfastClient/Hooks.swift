@@ -2,9 +2,12 @@
 public struct ClientEvent: Sendable, CustomStringConvertible {
     /// Kind of an event. Later versions may add kinds.
     public struct Kind: Hashable, Sendable, CustomStringConvertible {
+        /// Name of the kind, such as "retry".
         public let description: String
 
+        /// A connection to a broker is ready.
         public static let connected = Self(description: "connected")
+        /// A connection to a broker has ended.
         public static let disconnected = Self(description: "disconnected")
         /// An attempt has failed, and will be repeated.
         public static let retry = Self(description: "retry")
@@ -14,6 +17,7 @@ public struct ClientEvent: Sendable, CustomStringConvertible {
         public static let throttled = Self(description: "throttled")
     }
 
+    /// Kind of the event.
     public let kind: Kind
     /// Text for a log line.
     public let description: String
@@ -29,6 +33,7 @@ public struct Statistics: Sendable {
     public internal(set) var recordsFailed = 0
     /// Records and messages that were received from a broker, and their size in bytes.
     public internal(set) var recordsReceived = 0, bytesReceived = 0
+    /// Numbers of opened connections, of repeated attempts, and of changes to a consumer's partitions.
     public internal(set) var connectionsOpened = 0, retries = 0, rebalances = 0
     /// Present size of the buffers of all producers and consumers, in bytes.
     public internal(set) var bufferedBytes = 0
@@ -45,6 +50,8 @@ public protocol Interceptor: Sendable {
 }
 
 extension Interceptor {
+    /// Leaves the headers as they are.
     public func willSend(headers: inout [Header], to destination: String) {}
+    /// Ignores the headers.
     public func didReceive(headers: [Header], from source: String) {}
 }

@@ -21,6 +21,7 @@ nonisolated(unsafe) private var meter = Meter(target.budget, isTimed: getenv("FU
 /// Processor time for making and running long inputs, in nanoseconds.
 nonisolated(unsafe) private var timeOfLongInputs = 0
 
+/// Entry point that libFuzzer calls once, before the first input.
 @_cdecl("LLVMFuzzerInitialize")
 public func initializeFuzzing(_ count: UnsafeMutableRawPointer?, _ words: UnsafeMutableRawPointer?) -> CInt {
     if getenv("FUZZ_LIST") != nil {
@@ -47,6 +48,7 @@ private func write(_ bytes: ByteSlice, to path: String) {
     guard written == bytes.count, fclose(file) == 0 else { fatalError("\(path): errno \(errno)") }
 }
 
+/// Entry point that libFuzzer calls for each input.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func runOneInput(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let start = Cost.threadTime

@@ -6,6 +6,7 @@ extension Admin {
     // MARK: Users
 
     /// Names of the users that log in with a password.
+    /// - Throws: `notAuthorized` unless the caller may describe the cluster.
     public func listUsers() async throws(HoldfastError) -> [String] {
         try await describeUsers().map(\.user.description)
     }
@@ -20,6 +21,7 @@ extension Admin {
 
     #if TLS
         /// Creates a user, or changes the user's password (KIP-554). Only salted hashes are sent, never the password.
+        /// - Throws: `notAuthorized` unless the caller may alter the cluster.
         public func setPassword(of user: String, to password: String) async throws(HoldfastError) {
             typealias Upsertion = AlterUserScramCredentialsRequest.Upsertion
             let upsertions: [Upsertion] = try await runtime.call { [engine = runtime.engine] call in
@@ -75,6 +77,8 @@ extension Admin {
 
     // MARK: Access rules
 
+    /// All access rules.
+    /// - Throws: `notAuthorized` unless the caller may describe the cluster.
     public func listAccessRules() async throws(HoldfastError) -> [AccessRule] {
         let all = KafkaAclFilter.with {
             $0.resourceType = 1
@@ -90,6 +94,7 @@ extension Admin {
     }
 
     /// Adds a rule. If the same rule exists already, the call succeeds and changes nothing.
+    /// - Throws: `notAuthorized` unless the caller may alter the cluster.
     public func addAccessRule(_ rule: AccessRule) async throws(HoldfastError) {
         try await call("adding an access rule", CreateAclsRequest(creations: [rule.acl])) {
             (response: CreateAclsResponse, _) in
@@ -100,6 +105,7 @@ extension Admin {
 
     /// Removes the rule that equals `rule`, and returns whether it existed. Also returns true if the response to an
     /// earlier attempt was lost, because that attempt may have removed the rule.
+    /// - Throws: `notAuthorized` unless the caller may alter the cluster.
     public func removeAccessRule(_ rule: AccessRule) async throws(HoldfastError) -> Bool {
         try await call("removing an access rule", DeleteAclsRequest.with { $0.filters = [rule.filter] }) {
             (response: DeleteAclsResponse, loop) in
@@ -112,6 +118,7 @@ extension Admin {
     // MARK: Quotas
 
     /// All quotas, sorted by owner and name.
+    /// - Throws: the common errors of `Admin`.
     public func listQuotas() async throws(HoldfastError) -> [Quota] {
         try await call("listing the quotas", DescribeClientQuotasRequest()) {
             (response: DescribeClientQuotasResponse, _) in
@@ -127,6 +134,7 @@ extension Admin {
 
     /// Changes the named quotas of one owner; other quotas keep their values. Either all changes succeed or none.
     /// - Parameter changes: names and values, see `Quota.name`. A nil value removes the quota.
+    /// - Throws: `refused` if a name or a value is invalid.
     public func setQuotas(
         of owner: QuotaOwner, _ changes: [(name: String, value: Double?)]
     ) async throws(HoldfastError) {

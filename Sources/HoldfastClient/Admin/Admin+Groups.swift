@@ -3,6 +3,7 @@ import HoldfastKafkaWire
 
 extension Admin {
     /// All groups, sorted by name.
+    /// - Throws: the common errors of `Admin`.
     public func listGroups() async throws(HoldfastError) -> [GroupListing] {
         try await run { kafka, completion in
             RetryLoop(kafka.engine, "listing the groups", attempt: kafka.listGroups, completion: completion)
@@ -57,6 +58,7 @@ extension Admin {
     }
 
     /// Returns the group's committed offsets, by partition. A committed offset is that of the next record to read.
+    /// - Throws: `notAuthorized` unless the caller may describe the group.
     public func committedOffsets(of name: String) async throws(HoldfastError) -> [TopicPartition: Int64] {
         let request = OffsetFetchRequest(groups: [.init(groupId: ByteString(name), topics: nil)])
         return try await call("reading the offsets of group '\(name)'", request, to: .group(name)) {

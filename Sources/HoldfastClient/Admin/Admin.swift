@@ -4,6 +4,8 @@ import HoldfastKafkaWire
 /// Administers a cluster: topics and their settings, groups, users, access rules and quotas.
 ///
 /// After a temporary error a request is repeated, for at most `ClientSettings.operationTimeout`.
+/// Every call can throw `unreachable`, `timedOut`, `loginRefused`, `notAuthorized`, `cancelled` or `shutDown`. Its own
+/// description names further errors. `HoldfastError.mayBeStored` tells whether a failed change may have been made.
 public struct Admin: Sendable {
     let runtime: ClientRuntime
     private let kafka: KafkaClient
@@ -51,6 +53,7 @@ public struct Admin: Sendable {
     }
 
     /// Raises the number of partitions to `total`. Keys then go to other partitions than before.
+    /// - Throws: `notFound` if there is no such topic, and `refused` if it has more partitions already.
     public func addPartitions(to name: String, total: Int32) async throws(HoldfastError) {
         let request = CreatePartitionsRequest(
             topics: [.init(name: ByteString(name), count: total, assignments: nil)], timeoutMs: brokerTimeout,
@@ -70,10 +73,13 @@ public struct Admin: Sendable {
     }
 
     /// All topics, sorted by name.
+    /// - Throws: the common errors of `Admin`.
     public func listTopics() async throws(HoldfastError) -> [TopicDescription] {
         try await describe(nil, "listing the topics")
     }
 
+    /// Partitions and replicas of a topic.
+    /// - Throws: `notFound` if there is no such topic.
     public func describeTopic(_ name: String) async throws(HoldfastError) -> TopicDescription {
         try await describe([.init(name: ByteString(name))], "describing topic '\(name)'").first.required(
             "topic '\(name)'")
@@ -93,6 +99,7 @@ public struct Admin: Sendable {
     }
 
     /// Returns the range of stored offsets for each partition of the topic, in partition order.
+    /// - Throws: `notFound` if there is no such topic.
     public func offsets(of topic: String) async throws(HoldfastError) -> [OffsetRange] {
         var ranges: [OffsetRange] = []
         for partition in try await describeTopic(topic).partitions {
@@ -110,11 +117,13 @@ public struct Admin: Sendable {
 
     /// Offset of the first record that is not older than `timestamp`, or else the end of the partition.
     /// - Parameter timestamp: milliseconds since 1970.
+    /// - Throws: `notFound` if there is no such partition.
     public func offset(of key: TopicPartition, at timestamp: Int64) async throws(HoldfastError) -> Int64 {
         try await run { $0.offset(of: key, at: timestamp, $1) }
     }
 
     /// All settings of a topic, defaults included, sorted by name.
+    /// - Throws: `notFound` if there is no such topic.
     public func topicConfigs(_ name: String) async throws(HoldfastError) -> [TopicConfig] {
         let request = DescribeConfigsRequest(
             resources: [.init(resourceType: 2, resourceName: ByteString(name), configurationKeys: nil)])
@@ -131,6 +140,7 @@ public struct Admin: Sendable {
 
     /// Changes the named settings of a topic; other settings keep their values. Either all changes succeed or none.
     /// - Parameter changes: names and values of Kafka's topic settings. A nil value restores the default.
+    /// - Throws: `notFound` if there is no such topic, and `refused` if a name or a value is invalid.
     public func setTopicConfigs(
         _ name: String, _ changes: [(name: String, value: String?)]
     ) async throws(HoldfastError) {
@@ -152,6 +162,8 @@ public struct Admin: Sendable {
 
     // MARK: Cluster
 
+    /// Id, controller and brokers of the cluster.
+    /// - Throws: the common errors of `Admin`.
     public func describeCluster() async throws(HoldfastError) -> ClusterDescription {
         try await call("describing the cluster", MetadataRequest(topics: []), to: .any) {
             [engine = runtime.engine] (response: MetadataResponse, _) in

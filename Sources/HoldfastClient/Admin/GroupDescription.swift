@@ -3,6 +3,7 @@ import HoldfastKafkaWire
 
 /// One consumer group in the result of `Admin.listGroups`.
 public struct GroupListing: Equatable, Sendable {
+    /// Name of the group, which Kafka calls `group.id`.
     public let name: String
     /// "consumer" for a group of consumers; empty for a group that has only committed offsets.
     public let protocolType: String
@@ -10,12 +11,17 @@ public struct GroupListing: Equatable, Sendable {
     public let state: String
 }
 
+/// Result of `Admin.describeGroup`.
 public struct GroupDescription: Equatable, Sendable {
+    /// A consumer that has joined the group.
     public struct Member: Equatable, Sendable {
+        /// Member id, which is unique in the group.
         public let id: String
         /// `group.instance.id` of a static member (KIP-345); nil for other members.
         public let instance: String?
+        /// The consumer's `client.id`.
         public let client: String
+        /// Address of the consumer, as the broker sees it.
         public let host: String
         /// Partitions assigned to the member. Empty during a rebalance, and for members that are not Kafka consumers.
         public let partitions: [TopicPartition]
@@ -23,6 +29,7 @@ public struct GroupDescription: Equatable, Sendable {
 
     /// Position of the group in one partition.
     public struct Progress: Equatable, Sendable {
+        /// Partition that the offsets belong to.
         public let partition: TopicPartition
         /// Committed offset: the offset of the next record to read. Nil if the group has committed none.
         public let committed: Int64?
@@ -35,11 +42,15 @@ public struct GroupDescription: Equatable, Sendable {
         public var lag: Int64? { unsettled ?? committed.map { max(end - $0, 0) } }
     }
 
+    /// Name of the group, which Kafka calls `group.id`.
     public let name: String
+    /// State of the group; see `GroupListing.state`.
     public let state: String
+    /// Kind of the group; see `GroupListing.protocolType`.
     public let protocolType: String
     /// Name of the assignment strategy, such as "range". Empty during a rebalance.
     public let assignor: String
+    /// Current members; empty if all consumers have stopped.
     public let members: [Member]
     /// Positions in the partitions that are assigned or have a committed offset, sorted by topic and partition.
     public let progress: [Progress]
@@ -47,14 +58,18 @@ public struct GroupDescription: Equatable, Sendable {
 
 /// One partition of a topic. Partitions are numbered from 0.
 public struct TopicPartition: Hashable, Comparable, Sendable {
+    /// Name of the topic.
     public let topic: String
+    /// Number of the partition, from 0.
     public let partition: Int32
 
+    /// Names a partition, without checking that it exists.
     public init(topic: String, partition: Int32) {
         self.topic = topic
         self.partition = partition
     }
 
+    /// Orders by topic, and then by partition number.
     public static func < (left: TopicPartition, right: TopicPartition) -> Bool {
         (left.topic, left.partition) < (right.topic, right.partition)
     }

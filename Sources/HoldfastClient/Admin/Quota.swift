@@ -4,10 +4,12 @@ import HoldfastKafkaWire
 /// Clients that a quota applies to (KIP-55): all clients of a user, all with a certain client id, or only those of a
 /// user that have a certain client id. A client without a login or a certificate counts as the user `ANONYMOUS`.
 public struct QuotaOwner: Hashable, Sendable {
+    /// A user name or a client id, or the default for all others.
     public struct Name: Hashable, Sendable {
         /// The name; nil for `anyOther`.
         public let text: String?
 
+        /// Exactly this user or client id.
         public static func named(_ text: String) -> Self { Self(text: text) }
         /// Kafka's default quota: it applies to every name without a quota of its own, to each name separately.
         public static let anyOther = Self(text: nil)
@@ -18,6 +20,7 @@ public struct QuotaOwner: Hashable, Sendable {
     /// Client id that the quota applies to; nil for all client ids.
     public let client: Name?
 
+    /// Makes an owner. Give a user, a client id, or both.
     public init(user: Name? = nil, client: Name? = nil) {
         self.user = user
         self.client = client
@@ -26,10 +29,12 @@ public struct QuotaOwner: Hashable, Sendable {
 
 /// A limit for the clients of `owner`. It applies to each node separately.
 public struct Quota: Equatable, Sendable {
+    /// Clients that share the limit.
     public let owner: QuotaOwner
     /// Kafka's name for the quota: "producer_byte_rate" or "consumer_byte_rate" (bytes per second), or
     /// "request_percentage" (percentage of a node's time that requests may take).
     public let name: String
+    /// The limit, in the unit that `name` implies.
     public let value: Double
 }
 

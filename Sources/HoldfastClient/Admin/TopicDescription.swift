@@ -1,7 +1,10 @@
 import HoldfastKafkaWire
 
+/// A topic and the placement of its partitions.
 public struct TopicDescription: Equatable, Sendable {
+    /// Leader and replicas of one partition.
     public struct Partition: Equatable, Sendable {
+        /// Number of the partition, from 0.
         public let number: Int32
         /// Broker id of the leader; nil while there is none.
         public let leader: Int32?
@@ -9,14 +12,17 @@ public struct TopicDescription: Equatable, Sendable {
         public let leaderEpoch: Int32
         /// Ids of the brokers that hold a copy of the partition.
         public let replicas: [Int32]
+        /// Ids of the replicas that keep up with the leader.
         public let inSyncReplicas: [Int32]
     }
 
+    /// Name of the topic.
     public let name: String
     /// Topic id (KIP-516), as Kafka's tools print it: 22 characters of URL-safe Base64.
     public let id: String
     /// True for topics that the brokers write themselves, such as `__consumer_offsets`.
     public let isInternal: Bool
+    /// All partitions of the topic.
     public let partitions: [Partition]
 
     init(_ name: String, _ topic: ClusterMetadata.Topic) {
@@ -31,7 +37,9 @@ public struct TopicDescription: Equatable, Sendable {
     }
 }
 
+/// One setting in the result of `Admin.topicConfigs`.
 public struct TopicConfig: Equatable, Sendable {
+    /// Kafka's name of the setting, such as `retention.ms`.
     public let name: String
     /// Nil if the setting has no value, or if the value is secret.
     public let value: String?
@@ -41,19 +49,26 @@ public struct TopicConfig: Equatable, Sendable {
 
 /// Offsets that a partition stores: `start ..< end`. `end` is the offset after the last committed record.
 public struct OffsetRange: Equatable, Sendable {
+    /// First offset that is not deleted (the log start offset).
     public let start: Int64
+    /// Offset after the last committed record (the high watermark).
     public let end: Int64
 
     /// Number of offsets. Compacted topics can have fewer records than offsets.
     public var count: Int64 { max(end - start, 0) }
 }
 
+/// Result of `Admin.describeCluster`.
 public struct ClusterDescription: Equatable, Sendable {
+    /// One node of the cluster.
     public struct Broker: Equatable, Sendable {
+        /// Broker id, as the descriptions of partitions use it.
         public let id: Int32
+        /// Address that the broker advertises to this client.
         public let address: BrokerAddress
     }
 
+    /// Id of the cluster, for `ClientSettings.clusterID`; empty if the broker reports none.
     public let clusterID: String
     /// Broker id of the controller, which in Holdfast is the Raft leader. Nil during an election.
     public let controller: Int32?

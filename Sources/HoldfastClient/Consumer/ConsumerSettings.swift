@@ -10,8 +10,11 @@ public struct ReadStart: Hashable, Sendable {
     let kind: Kind
     var exceptions: [Int32: Int64] = [:]
 
+    /// The oldest record that is still stored.
     public static let earliest = Self(kind: .lookup(OffsetLookup.earliest))
+    /// The end of the partition, so that the loop gets only new records.
     public static let latest = Self(kind: .lookup(OffsetLookup.latest))
+    /// The same offset in every partition. See `ConsumerSettings.outOfRange` for an offset that does not exist.
     public static func offset(_ offset: Int64) -> Self { Self(kind: .offset(offset)) }
     /// Offsets by partition number. The other partitions begin at their earliest record.
     public static func offsets(_ offsets: [Int32: Int64]) -> Self { Self(kind: earliest.kind, exceptions: offsets) }
@@ -27,6 +30,7 @@ public struct ReadStart: Hashable, Sendable {
 public struct ReadEnd: Hashable, Sendable {
     let place: ReadStart
 
+    /// The loop keeps waiting for new records.
     public static let never = offset(.max)
     /// The end that the partition has when the loop begins to read it.
     public static let end = Self(place: .latest)
@@ -53,6 +57,7 @@ public struct CommitMode: Hashable, Sendable {
     public static let manual = Self(interval: nil)
 }
 
+/// Isolation, memory limits and timeouts of a loop over records.
 public struct ConsumerSettings: Sendable {
     /// Whether the loop also gets the records of open and aborted transactions.
     public var readsUncommitted = false
@@ -77,6 +82,7 @@ public struct ConsumerSettings: Sendable {
     /// Maximum time for the last commit and for leaving the group.
     public var closeTimeout = Duration.seconds(10)
 
+    /// Makes the default settings.
     public init() {}
 }
 

@@ -19,6 +19,7 @@ extension Holdfast {
     ///   - onRevoked: runs after their last record and before their last commit, also when `body` ends. If the group
     ///     has removed this member, others may have the partitions already. After a cancellation, it runs in a new
     ///     task on the same actor, and the call waits for it.
+    /// - Throws: the error of `body` or of a hook, or a `HoldfastError` such as `notAuthorized` or `shutDown`.
     nonisolated(nonsending) public func consume<Value>(
         _ topics: [String], group: String, from: ReadStart = .earliest, until: ReadEnd = .never,
         commit: CommitMode = .automatic, settings: ConsumerSettings = ConsumerSettings(),
@@ -62,9 +63,12 @@ extension Holdfast {
 
 /// Records of a topic. Those of one partition are in order.
 public struct TopicRecords: AsyncSequence, Sendable {
+    /// One loop over records. Only one task may use it.
     public struct AsyncIterator: AsyncIteratorProtocol {
         let loop: ConsumerLoop
 
+        /// Waits for the next record; nil at the end. The previous record then counts as done.
+        /// - Throws: a `HoldfastError` such as `notFound` or `offsetOutOfRange`, or the error of a `PartitionHook`.
         public func next(isolation actor: isolated (any Actor)? = #isolation) async throws -> ConsumedRecord? {
             repeat { if let record = try loop.record() { return record } } while try await loop.step()
             return nil
@@ -73,15 +77,20 @@ public struct TopicRecords: AsyncSequence, Sendable {
 
     let start: @Sendable () -> ConsumerLoop
 
+    /// The same records in batches, which cost less for each record.
     public var batches: ConsumedBatches { ConsumedBatches(start: start) }
+    /// Begins a new loop at the place that `Holdfast.read` has named.
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(loop: start()) }
 }
 
 /// Records in batches. A batch has the records that have arrived; it does not wait for more.
 public struct ConsumedBatches: AsyncSequence {
+    /// One loop over batches. Only one task may use it.
     public struct AsyncIterator: AsyncIteratorProtocol {
         let loop: ConsumerLoop
 
+        /// Waits for the next batch; nil at the end. The previous batch then counts as done.
+        /// - Throws: the errors of `TopicRecords.AsyncIterator.next`.
         public func next(isolation actor: isolated (any Actor)? = #isolation) async throws -> ConsumedBatch? {
             repeat { if let batch = try loop.batch() { return batch } } while try await loop.step()
             return nil
@@ -90,6 +99,7 @@ public struct ConsumedBatches: AsyncSequence {
 
     let start: () -> ConsumerLoop
 
+    /// Begins a loop, as the sequence of single records would.
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(loop: start()) }
 }
 
@@ -98,10 +108,12 @@ public struct ConsumedBatches: AsyncSequence {
 public struct GroupRecords: AsyncSequence {
     let loop: ConsumerLoop
 
+    /// The same records in batches, which cost less for each record.
     public var batches: ConsumedBatches { ConsumedBatches(start: loop.resumed) }
     /// Partitions that the loop reads now.
     public var assignment: [TopicPartition] { loop.assignment.sorted() }
 
+    /// Begins or resumes the member's loop.
     public func makeAsyncIterator() -> TopicRecords.AsyncIterator { .init(loop: loop.resumed()) }
 
     /// Commits a record and all earlier ones of its partition. Throws `fenced` if the member has lost the partition;
@@ -111,6 +123,7 @@ public struct GroupRecords: AsyncSequence {
     }
 
     /// Commits a batch, like its last record.
+    /// - Throws: `fenced` if the member has lost the partition.
     nonisolated(nonsending) public func commit(_ batch: ConsumedBatch) async throws(HoldfastError) {
         try await loop.commit(batch.claim, before: batch.nextOffset)
     }
@@ -124,6 +137,8 @@ extension Transaction {
     ///
     /// A transaction that would pass an uncommitted batch fails, and the loop goes back to that batch. So a batch whose
     /// transaction has failed before this call is not lost. Commit every batch, also one without output.
+    /// - Throws: `invalidArgument` unless the consumer belongs to the same client and commits manually. After any
+    ///   error, the transaction aborts.
     nonisolated(nonsending) public func commit(
         _ batch: ConsumedBatch, of records: GroupRecords
     ) async throws(HoldfastError) {

@@ -9,6 +9,7 @@ extension Holdfast {
     /// done. So the done records behind it can arrive again, too.
     ///
     /// A partition moves to another member after its running handlers have ended. See `consume` for the parameters.
+    /// - Throws: `invalidArgument` if `concurrency` is out of range, and the `HoldfastError`s of `consume`.
     public func process(
         _ topics: [String], group: String, from: ReadStart = .earliest, until: ReadEnd = .never, concurrency: Int = 1,
         backoff: Backoff = Backoff(), settings: ConsumerSettings = ConsumerSettings(),

@@ -12,6 +12,7 @@ extension Queue {
     /// A crash of the process counts as a failed delivery for all messages that it holds. So the call prefetches none.
     /// A message that has failed runs alone, unless this call's handler has thrown for it. If `declareQueue` has given
     /// a delivery limit of 2 or more, a busy call runs a message with only one failure beside others.
+    /// - Throws: `invalidArgument` if `concurrency` is out of range, and the `HoldfastError`s of `consume`.
     public func process(
         concurrency: Int = 1, backoff: Backoff = Backoff(),
         @_inheritActorContext _ handler: @escaping @Sendable (Delivery) async throws -> Void

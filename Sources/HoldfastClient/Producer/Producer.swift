@@ -7,11 +7,14 @@ public protocol RecordSender: Sendable {
 
 extension RecordSender {
     /// Sends a record, and waits until it is delivered. An error's `mayBeStored` says whether it may be stored anyway.
+    /// - Throws: the errors of `enqueue` and of `Receipt.wait`.
     @discardableResult
     nonisolated(nonsending) public func send(_ record: ProducerRecord) async throws(HoldfastError) -> RecordPosition {
         try await enqueue(record).wait()
     }
 
+    /// Sends a value to a topic, and waits until it is delivered. The key chooses the partition.
+    /// - Throws: the errors of `enqueue` and of `Receipt.wait`.
     @discardableResult
     nonisolated(nonsending) public func send(
         _ value: some PayloadConvertible, key: (any PayloadConvertible)? = nil, headers: [Header] = [], to topic: String
@@ -19,6 +22,8 @@ extension RecordSender {
         try await enqueue(value, key: key, headers: headers, to: topic).wait()
     }
 
+    /// Buffers a value for a topic, and waits only for buffer space. The key chooses the partition.
+    /// - Throws: the errors of `enqueue(_:)`. The record is not sent then.
     @discardableResult
     nonisolated(nonsending) public func enqueue(
         _ value: some PayloadConvertible, key: (any PayloadConvertible)? = nil, headers: [Header] = [], to topic: String
@@ -43,6 +48,9 @@ public final class Producer: RecordSender {
 
     deinit { runtime.post { [buffer] in buffer.beginShutdown() } }
 
+    /// Buffers a record, and waits only for buffer space. The receipt or `flush` reports its outcome.
+    /// - Throws: `timedOut` if the buffer stays full, `invalidArgument`, `cancelled` or `shutDown`. The record is not
+    ///   sent then.
     @discardableResult
     nonisolated(nonsending) public func enqueue(_ record: ProducerRecord) async throws(HoldfastError) -> Receipt {
         if runtime.isShuttingDown { throw .shutDown }

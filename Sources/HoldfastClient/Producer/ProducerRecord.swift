@@ -1,15 +1,19 @@
 /// A record to send.
 public struct ProducerRecord: Sendable {
+    /// Name of the topic.
     public var topic: String
     /// Nil chooses by the hash of the key, like Kafka's Java client. Without a key, batches go to all partitions.
     public var partition: Int32?
+    /// Key of the record; nil for none. Records with the same key go to the same partition, unless `partition` is set.
     public var key: Payload?
     /// Nil makes a tombstone, which deletes the key in a compacted topic.
     public var value: Payload?
+    /// Headers, which consumers get in this order.
     public var headers: [Header]
     /// Milliseconds since 1970; nil takes the current time.
     public var timestamp: Int64?
 
+    /// Makes a record. `timestamp` is in milliseconds since 1970.
     public init(
         topic: String, partition: Int32? = nil, key: Payload? = nil, value: Payload?, headers: [Header] = [],
         timestamp: Int64? = nil
@@ -32,6 +36,7 @@ public struct ProducerRecord: Sendable {
 
 /// Place of a delivered record.
 public struct RecordPosition: Hashable, Sendable {
+    /// Number of the partition, from 0.
     public let partition: Int32
     /// Offset of the record. It is -1 with `Acknowledgement.none`, and for a duplicate whose offset the broker lacks.
     public let offset: Int64

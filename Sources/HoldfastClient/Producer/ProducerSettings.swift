@@ -11,10 +11,13 @@ public struct Acknowledgement: Hashable, Sendable {
     public static let quorum = Self(code: -1)
 }
 
+/// Durability, batching and memory limits of a producer.
 public struct ProducerSettings: Sendable {
+    /// Condition under which a record counts as delivered.
     public var acks: Acknowledgement
     /// Whether each record is stored once despite retries (KIP-98). Needs `Acknowledgement.quorum`.
     public var isIdempotent = true
+    /// Codec for each batch.
     public var compression: RecordCompression
     /// Maximum size of a batch before compression, in bytes. A larger record gets a batch of its own.
     public var batchBytes = 512 << 10
@@ -35,6 +38,7 @@ public struct ProducerSettings: Sendable {
     /// Whether records pass through `ClientSettings.interceptor`. A queue has called it already.
     var isIntercepted = true
 
+    /// Makes settings with the default limits.
     public init(acks: Acknowledgement = .quorum, compression: RecordCompression = .none) {
         self.acks = acks
         self.compression = compression

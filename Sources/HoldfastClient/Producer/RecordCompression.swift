@@ -8,11 +8,17 @@ public struct RecordCompression: Hashable, CaseIterable, Sendable {
     public let name: String
     private let codec: CompressionCodec
 
+    /// No compression.
     public static let none = Self(name: "none", codec: .none)
+    /// gzip, with the trait `Gzip`.
     public static let gzip = Self(name: "gzip", codec: .gzip)
+    /// Snappy, with the trait `Snappy`.
     public static let snappy = Self(name: "snappy", codec: .snappy)
+    /// LZ4, with the trait `LZ4`.
     public static let lz4 = Self(name: "lz4", codec: .lz4)
+    /// Zstandard, with the trait `Zstandard`.
     public static let zstd = Self(name: "zstd", codec: .zstd)
+    /// All codecs, including those whose trait is turned off.
     public static let allCases = [none, gzip, snappy, lz4, zstd]
 
     /// Compresses a batch that is not yet compressed.

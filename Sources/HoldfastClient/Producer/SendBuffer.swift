@@ -300,6 +300,7 @@ public struct Receipt: Sendable {
     public var result: Result<RecordPosition, HoldfastError>? { buffer.result(of: self) }
 
     /// Waits for the outcome. Cancellation ends the wait, but the record may still be stored.
+    /// - Throws: the cause of the record's failure, such as `timedOut` or `refused`. See `HoldfastError.mayBeStored`.
     @discardableResult
     nonisolated(nonsending) public func wait() async throws(HoldfastError) -> RecordPosition {
         try await buffer.wait(for: self)

@@ -51,6 +51,8 @@ public struct Transaction: RecordSender {
     let service: TransactionService
     let buffer: SendBuffer
 
+    /// Buffers a record of this transaction, and waits only for buffer space.
+    /// - Throws: the errors of `Producer.enqueue`. The transaction then aborts, even if the error is caught.
     @discardableResult
     nonisolated(nonsending) public func enqueue(_ record: ProducerRecord) async throws(HoldfastError) -> Receipt {
         do {

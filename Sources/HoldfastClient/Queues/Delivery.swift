@@ -4,12 +4,16 @@ import HoldfastRecords
 
 /// The messages of a queue, inside `Queue.consume` or `Queue.take`. If several tasks loop, each message goes to one.
 public struct Deliveries: AsyncSequence, AsyncIteratorProtocol, Sendable {
+    /// A received message.
     public typealias Element = Delivery
 
     let buffer: DeliveryBuffer
 
+    /// Returns the sequence itself, so all loops share its messages.
     public func makeAsyncIterator() -> Self { self }
 
+    /// Waits for the next message; nil at the end.
+    /// - Throws: `notFound` if the queue is deleted, or another error that has ended the subscription.
     public func next(isolation: isolated (any Actor)? = #isolation) async throws(HoldfastError) -> Delivery? {
         try await buffer.next()
     }
@@ -17,6 +21,7 @@ public struct Deliveries: AsyncSequence, AsyncIteratorProtocol, Sendable {
 
 /// A received message. It stays in its queue until it is acknowledged or rejected; only the first such call counts.
 public struct Delivery: Sendable {
+    /// The message with its properties.
     public let message: Message
     /// Exchange and routing key with which the message was published.
     public let exchange: String, routingKey: String
@@ -47,7 +52,9 @@ public struct Delivery: Sendable {
         }
     }
 
+    /// Body of `message`.
     public var body: Payload { message.body }
+    /// Headers of `message`.
     public var headers: [Header] { message.headers }
 
     /// Removes the message from its queue. Throws `deliveryLost` if its connection or its scope has ended.
@@ -56,11 +63,13 @@ public struct Delivery: Sendable {
     nonisolated(nonsending) public func ack() async throws(HoldfastError) { try settle(.ack) }
 
     /// Counts a failed delivery. Without `requeue`, the message goes to the dead-letter exchange, or is dropped.
+    /// - Throws: `deliveryLost` if the delivery's connection or scope has ended.
     nonisolated(nonsending) public func reject(requeue: Bool) async throws(HoldfastError) {
         try settle(.reject(requeue: requeue))
     }
 
     /// Returns the message to its queue without counting a failed delivery.
+    /// - Throws: `deliveryLost` if the delivery's connection or scope has ended.
     nonisolated(nonsending) public func release() async throws(HoldfastError) { try settle(.release) }
 
     private func settle(_ settlement: SubscriptionMachine.Settlement) throws(HoldfastError) {

@@ -37,6 +37,7 @@ extension Holdfast {
     }
 
     /// Deletes an exchange with its bindings.
+    /// - Throws: `notAuthorized` unless the user may delete it.
     public func deleteExchange(_ name: String) async throws(HoldfastError) {
         let method = AMQPMethod.exchangeDelete(name: try shortString(name, "the exchange's name"), ifUnused: false)
         try await queues.call("deleting exchange '\(name)'", method)
@@ -47,12 +48,16 @@ extension Holdfast {
     /// The client repeats the message after a failed connection, which can add a copy. A message without an id gets a
     /// random one. The exchange "" routes to the queue whose name is the routing key.
     /// - Parameter isMandatory: whether a message that reaches no queue throws `unroutable`, or is dropped.
+    /// - Throws: `notFound` if the exchange does not exist, `unroutable`, or `timedOut`. See
+    ///   `HoldfastError.mayBeStored`.
     nonisolated(nonsending) public func publish(
         _ message: Message, exchange: String, routingKey: String = "", isMandatory: Bool = true
     ) async throws(HoldfastError) {
         try await publish(all: [message], exchange: exchange, routingKey: routingKey, isMandatory: isMandatory)[0].get()
     }
 
+    /// Publishes a body with headers, and waits until all its queues have stored it.
+    /// - Throws: the same errors as publishing a `Message`.
     nonisolated(nonsending) public func publish(
         _ body: some PayloadConvertible, headers: [Header] = [], exchange: String, routingKey: String = "",
         isMandatory: Bool = true
@@ -62,6 +67,8 @@ extension Holdfast {
     }
 
     /// Publishes messages in order, without waiting in between. Returns the outcome of each.
+    /// - Throws: `invalidArgument` if a message cannot be encoded, `cancelled` or `shutDown`. Other errors are
+    ///   outcomes.
     nonisolated(nonsending) public func publish(
         all messages: [Message], exchange: String, routingKey: String = "", isMandatory: Bool = true
     ) async throws(HoldfastError) -> [Result<Void, HoldfastError>] {
@@ -90,11 +97,13 @@ extension Holdfast {
 
 /// Rule by which an exchange matches messages with bindings.
 public struct ExchangeType: Hashable, Sendable {
+    /// AMQP's name of the type.
     public let name: String
 
     /// A type by its name, such as "x-consistent-hash".
     public init(_ name: String) { self.name = name }
 
+    /// AMQP's standard types. They match by an equal routing key, always, by a key pattern, and by headers.
     public static let direct = Self("direct"), fanout = Self("fanout"), topic = Self("topic"), headers = Self("headers")
 }
 

@@ -3,20 +3,26 @@ import HoldfastRecords
 
 /// A message of a queue, with the properties of AMQP 0-9-1. Each text and each header's name has at most 255 bytes.
 public struct Message: Sendable {
+    /// Content of the message.
     public var body: Payload
     /// Headers are sent as texts. Received numbers, lists and tables become texts, too.
     public var headers: [Header]
     /// Id by which consumers, and queues with deduplication, recognise a copy.
     public var id: String?
+    /// MIME type and encoding of the body, such as "application/json" and "gzip".
     public var contentType: String?, contentEncoding: String?
+    /// Id that ties a reply to its request, and the queue for that reply.
     public var correlationID: String?, replyTo: String?
+    /// The application's name for the kind of message, and the name of the application.
     public var type: String?, appID: String?
+    /// Priority in a queue that has priorities. Higher values are delivered first.
     public var priority: UInt8?
     /// Time after which the message expires in its queue; at most ten years.
     public var timeToLive: Swift.Duration?
     /// Milliseconds since 1970. AMQP keeps only whole seconds.
     public var timestamp: Int64?
 
+    /// Makes a message without further properties.
     public init(_ body: some PayloadConvertible, headers: [Header] = [], id: String? = nil) {
         self.body = body.payload
         self.headers = headers
@@ -97,11 +103,17 @@ public struct Argument: Equatable, Sendable, ExpressibleByStringInterpolation, E
 {
     fileprivate let value: FieldValue
 
+    /// A text argument.
     public init(_ text: String) { value = .text(ByteString(text)) }
+    /// A 64-bit integer argument.
     public init(_ number: Int) { value = .int64(Int64(number)) }
+    /// A Boolean argument.
     public init(_ flag: Bool) { value = .bool(flag) }
+    /// A text argument from a literal.
     public init(stringLiteral text: String) { self.init(text) }
+    /// An integer argument from a literal.
     public init(integerLiteral number: Int) { self.init(number) }
+    /// A Boolean argument from a literal.
     public init(booleanLiteral flag: Bool) { self.init(flag) }
 }
 

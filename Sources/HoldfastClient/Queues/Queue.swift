@@ -4,6 +4,7 @@ import HoldfastRecords
 
 /// A queue in the client's virtual host. `Holdfast.declareQueue` and `Holdfast.queue` return one.
 public struct Queue: Sendable {
+    /// Name of the queue in its virtual host.
     public let name: String
     let queues: QueueClients
     /// Method that declares the queue again after a reconnection.
@@ -35,6 +36,7 @@ public struct Queue: Sendable {
     /// Stores a message in the queue. It goes to the Kafka port by an idempotent producer, so retries add no copies.
     ///
     /// If the queue is full, the call waits for space until `ClientSettings.operationTimeout`.
+    /// - Throws: `notFound` if the queue does not exist, or `timedOut`. See `HoldfastError.mayBeStored`.
     nonisolated(nonsending) public func send(_ message: Message) async throws(HoldfastError) {
         var message = message
         queues.runtime.engine.settings.interceptor?.willSend(headers: &message.headers, to: name)
@@ -49,6 +51,8 @@ public struct Queue: Sendable {
         try await queues.producers.send(ProducerRecord(topic: topic, value: message.body, headers: headers))
     }
 
+    /// Stores a body with headers in the queue.
+    /// - Throws: the same errors as sending a `Message`.
     nonisolated(nonsending) public func send(
         _ body: some PayloadConvertible, headers: [Header] = []
     ) async throws(HoldfastError) {
@@ -62,6 +66,8 @@ public struct Queue: Sendable {
     /// When `body` ends, all unsettled messages return to the queue. Those that it has seen count as failed deliveries,
     /// unless the task is cancelled or the client shuts down. After a crash, the prefetched ones count, too.
     /// - Parameter prefetch: maximum number of unsettled messages, from 1 to 65,535. It bounds the client's memory.
+    /// - Throws: the error of `body`, `notFound` if the queue does not exist, or `invalidArgument` for a wrong
+    ///   `prefetch`.
     nonisolated(nonsending) public func consume<Value>(
         prefetch: Int = 20, _ body: nonisolated(nonsending) (Deliveries) async throws -> Value
     ) async throws -> Value {
@@ -105,6 +111,7 @@ public struct Queue: Sendable {
     // MARK: Administration
 
     /// Numbers of the ready messages and of the consumers.
+    /// - Throws: `notFound` if the queue does not exist.
     public func counts() async throws(HoldfastError) -> (messages: Int, consumers: Int) {
         let reply = try await queues.call("finding queue '\(name)'", .queueDeclare(name: wireName, options: .passive))
         guard case .queueDeclareOk(_, let messages, let consumers) = reply else { throw .malformed("no counts") }
@@ -112,6 +119,7 @@ public struct Queue: Sendable {
     }
 
     /// Routes the matching messages of `exchange` to this queue.
+    /// - Throws: `notFound` if the queue or the exchange does not exist.
     public func bind(
         to exchange: String, routingKey: String = "", arguments: [String: Argument] = [:]
     ) async throws(HoldfastError) {
@@ -122,6 +130,8 @@ public struct Queue: Sendable {
                 key: shortString(routingKey, "the routing key"), arguments: FieldTable(arguments: arguments)))
     }
 
+    /// Removes the binding with this key and these arguments. A missing binding is not an error.
+    /// - Throws: `notAuthorized` unless the user may change the binding.
     public func unbind(
         from exchange: String, routingKey: String = "", arguments: [String: Argument] = [:]
     ) async throws(HoldfastError) {
@@ -133,6 +143,7 @@ public struct Queue: Sendable {
     }
 
     /// Deletes the queue with its messages. The loops of its consumers throw `notFound`.
+    /// - Throws: `refused` if `onlyIfEmpty` is true and the queue has messages.
     public func delete(onlyIfEmpty: Bool = false) async throws(HoldfastError) {
         let method = AMQPMethod.queueDelete(name: try wireName, ifUnused: false, ifEmpty: onlyIfEmpty)
         try await queues.call("deleting queue '\(name)'", method)
