@@ -48,7 +48,8 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "AdminAPI", dependencies: ["Definitions", "CPageAccess"]),
         .target(name: "ManagementAPI", dependencies: ["AdminAPI"]),
         .target(name: "WebPage", exclude: ["files"]),
-        .target(name: "AdminCore", dependencies: ["GatewayCore", "SystemIO"]),
+        .target(name: "Reports", dependencies: ["Bytes"]),
+        .target(name: "AdminCore", dependencies: ["GatewayCore", "SystemIO", "Reports"]),
         .target(
             name: "Configuration",
             dependencies: [
@@ -59,7 +60,7 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "Definitions", dependencies: ["Monitoring"]),
         .target(name: "Server", dependencies: ["ManagementAPI"]),
         .target(name: "Spool", dependencies: ["Server", "HoldfastClient"]),
-        .target(name: "CLICore", dependencies: ["SystemIO", "HoldfastClient"]),
+        .target(name: "CLICore", dependencies: ["SystemIO", "HoldfastClient", "Reports"]),
         .target(name: "CLI", dependencies: ["Spool", "CLICore"]),
         .executableTarget(name: "holdfast", dependencies: ["CLI"]),
     ],
@@ -163,7 +164,7 @@ let alwaysOptimised = ["Bytes", "Records", "SimulatedIO", "TidyTests"]
 // These modules are not on the path of a message.
 let optimisedForSize = [
     "AdminCore", "Configuration", "Listeners", "Monitoring", "Definitions", "AdminAPI", "ManagementAPI", "Server",
-    "CLICore", "CLI", "holdfast", "ObjectStorage",
+    "CLICore", "CLI", "holdfast", "ObjectStorage", "Reports",
 ]
 
 for target in package.targets where target.type != .system {

@@ -20,7 +20,7 @@ enum Layers {
     static let program = [
         "AdminCore", "Configuration", "Listeners", "Monitoring", "Definitions", "AdminAPI", "ManagementAPI", "Server",
     ]
-    private static let belowProgram = cores.union(services).union(["SystemIO", "Digests"])
+    private static let belowProgram = cores.union(services).union(["SystemIO", "Digests", "Reports"])
 
     private static func program(below module: String) -> [String] { program.prefix { $0 != module } }
 
@@ -71,6 +71,7 @@ enum Layers {
         "ObjectStorage": ["CCurl", "COpenSSL", "SystemIO", "Digests", "Bytes", "Ports"],
         "HTTP2": ["CNghttp2", "RocketMQWire", "Bytes"],
         "ClientSockets": ["HTTP2", "SystemIO", "GatewayCore", "Access", "Node", "Ports", "Bytes"],
+        "Reports": ["Bytes"],
         "AdminCore": belowProgram,
         "Configuration": belowProgram.union(gateways).union([
             "AdminCore", "NamePatterns", "ClientSockets", "ObjectStorage",
@@ -88,17 +89,17 @@ enum Layers {
         "CPosix": [],
         "HoldfastClient": codecs.union(["CPosix", "COpenSSL", "Digests", "Compression", "Bytes", "Records"]),
         "Spool": cores.union(codecs).union(gateways).union(services).union([
-            "Compression", "SystemIO", "Configuration", "Server", "HoldfastClient",
+            "Compression", "SystemIO", "Configuration", "Server", "HoldfastClient", "Reports",
         ]),
         "SimulatedIO": ["Bytes", "Ports", "LogStore"],
         "Simulator": cores.union(codecs).union(gateways).union(services).union(["Compression", "SimulatedIO"]),
         "SpoolSimulator": cores.union(codecs).union(gateways).union(services).union([
-            "SimulatedIO", "Simulator", "Configuration", "Spool", "HoldfastClient", "SystemIO",
+            "SimulatedIO", "Simulator", "Configuration", "Spool", "HoldfastClient", "SystemIO", "Reports",
         ]),
-        "CLICore": codecs.union(["Digests", "HoldfastClient", "SystemIO", "Records", "Bytes"]),
+        "CLICore": codecs.union(["Digests", "HoldfastClient", "SystemIO", "Records", "Reports", "Bytes"]),
         "CLI": cores.union(codecs).union([
             "CLICore", "Compression", "Configuration", "AdminAPI", "Server", "Spool", "SystemIO", "HoldfastClient",
-            "ObjectStorage",
+            "ObjectStorage", "Reports",
         ]),
         "holdfast": ["CLI", "CLICore"],
         "holdfast-devtools": [

@@ -56,6 +56,10 @@ import Testing
         expectNone(repository.files.flatMap(StructureRule.checkMemoryWrites))
     }
 
+    @Test func reportsAreTyped() {
+        expectNone(repository.files.flatMap(StructureRule.checkReports))
+    }
+
     @Test func rightsAreMadeInFewPlaces() {
         expectNone(repository.files.flatMap(StructureRule.checkRights))
         expectNone(StructureRule.checkNodeRights(repository.files))

@@ -32,6 +32,10 @@ enum StructureRule {
         "storeBytes", "copyMemory", "initializeMemory", "assumingMemoryBound", "unsafeUninitializedCapacity",
         "withUnsafeTemporaryAllocation", "storage.bytes", "memcpy",
     ]
+    /// Parts of the paths of the files that read JSON or field tables from users, or in RabbitMQ's form.
+    private static let readersOfInput = [
+        "/Definitions/", "/ManagementAPI/", "/MembershipRequest", "/MessageInput", "/AMQPConfiguration+Messages",
+    ]
     /// Files of gateways that may use `nodeRights`, each with the work that no client has requested.
     static let usersOfNodeRights: [String: String] = [
         "Sources/Protocols/Kafka/KafkaGateway/Groups/GroupCoordinator.swift":
@@ -119,6 +123,18 @@ enum StructureRule {
         guard let module = file.module, module != "Access", !Layers.services.contains(module) else { return [] }
         return members(in: file).filter { $0.text == "authorizer.rights" }.map {
             file.violation($0.line, "rights", "only the services below the gateways may call `authorizer.rights`")
+        }
+    }
+
+    /// The programs read their own JSON through `Report`, and not by string.
+    static func checkReports(_ file: SourceFile) -> [Violation] {
+        guard file.isSwift, file.path.hasPrefix("Sources/Programs/"),
+            !readersOfInput.contains(where: file.path.contains)
+        else { return [] }
+        let lookups = ["int", "text", "name", "flag", "elements"].map { "\"]?." + $0 }
+        return file.lines.enumerated().filter { _, line in line.contains("?") && lookups.contains { line.contains($0) }
+        }.map {
+            file.violation($0.offset + 1, "report", "looks a field up by string: declare it in `Reports`")
         }
     }
 

@@ -67,6 +67,11 @@ import Testing
         #expect(StructureRule.checkMemoryWrites(file(text, "Base/Bytes/ByteWriter.swift")).isEmpty)
     }
 
+    @Test func reportsAreTyped() {
+        #expect(StructureRule.checkReports(file(#"queue["ready"]?.int"#, "Programs/CLICore/A.swift")).count == 1)
+        #expect(StructureRule.checkReports(file("queue.ready", "Programs/CLICore/A.swift")).isEmpty)
+    }
+
     @Test func onlyTheCoreMakesRights() {
         let call = "hub.authorizer.rights(of: client)"
         for module in ["AMQPGateway", "Server", "Simulator"] {

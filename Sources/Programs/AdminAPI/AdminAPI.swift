@@ -8,6 +8,7 @@ import HoldfastMonitoring
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Router of `/api/v1/`. It runs each request on the node that its `AdminRoute` names. Only the event loop uses it.
@@ -147,8 +148,8 @@ package final class AdminAPI: AdminHandler {
                 respond(response)
             }
             guard response.status == 200, let leader = replica.leaderID, leader != localID else { return finish() }
-            context.forwarder.gather("/entry", [:], from: [leader]) { [self] documents in
-                let index = UInt64(clamping: documents[0]?["applied"]?.int ?? 0)
+            context.forwarder.gather("/entry", [:], from: [leader], as: PeerFields.self) { [self] documents in
+                let index = UInt64(clamping: documents[0]?.applied ?? 0)
                 hub.acknowledgements.whenApplied(index, deadline: hub.now + Self.applyTimeout) { _ in finish() }
             }
         }

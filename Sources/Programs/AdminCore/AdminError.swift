@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
 import HoldfastRaft
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Error response of the admin port. `message` is for people; `code` is for programs, and never changes.
@@ -103,8 +104,8 @@ package struct AdminError: Error {
     }
 
     package var response: HTTPResponse {
-        let document = JSONValue.object([("error", .string(message)), ("code", .string(code))])
-        return .json(document.encoded + "\n", status: status)
+        let report: Report<ErrorFields> = [\.error: message, \.code: code]
+        return .json(report.jsonValue.encoded + "\n", status: status)
     }
 }
 

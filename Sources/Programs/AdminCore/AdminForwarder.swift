@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Carries requests of the admin API between nodes, over the peer links.
@@ -79,6 +80,16 @@ package final class AdminForwarder {
             } else if !send(path, body, to: peer, timeout: timeout, collect) {
                 collect(nil)
             }
+        }
+    }
+
+    /// Like the other `gather`, for responses whose members this node reads.
+    package func gather<Fields>(
+        _ path: ByteString, _ parameters: Document, from nodes: [NodeID], timeout: Duration = reportTimeout,
+        as: Fields.Type, _ completion: @escaping ([Report<Fields>?]) -> Void
+    ) {
+        gather(path, parameters, from: nodes, timeout: timeout) {
+            completion($0.map { $0.flatMap(Report.init(reading:)) })
         }
     }
 

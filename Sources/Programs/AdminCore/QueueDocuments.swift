@@ -2,12 +2,9 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastQueues
 import HoldfastRecords
+import HoldfastReports
 
 // Queues and exchanges as the admin port shows them.
-
-extension QueueName {
-    fileprivate var members: [(ByteString, JSONValue)] { [("name", name.jsonValue), ("vhost", host.jsonValue)] }
-}
 
 /// Statistics that exist both for one queue and for the sum of all queues.
 package protocol QueueStatistics {
@@ -24,21 +21,13 @@ package protocol QueueStatistics {
 }
 
 extension QueueStatistics {
-    package var statistics: [(ByteString, JSONValue)] {
-        let gauges: [(ByteString, Int)] = [
-            ("ready", ready), ("unacked", unacked), ("deadLettersWaiting", deadLettersWaiting),
-            ("waitingForRoom", waitingForRoom), ("consumers", consumers),
-            ("publishedPerSecond", publishedPerSecond), ("deliveredPerSecond", deliveredPerSecond),
-        ]
-        let counts: [(ByteString, UInt64)] = [
-            ("published", counters.published), ("delivered", counters.delivered), ("acked", counters.acked),
-            ("redelivered", counters.redelivered), ("deadLettered", UInt64(clamping: losses.dead)),
-            ("dropped", UInt64(clamping: losses.droppedCount)),
-        ]
-        let numbers = gauges.map { ($0.0, $0.1.jsonValue) } + counts.map { ($0.0, $0.1.jsonValue) }
-        return numbers + [
-            ("drops", losses.dropped.json),
-            ("oldestMilliseconds", oldestMilliseconds.map { .integer($0) } ?? .null),
+    package func statistics<Fields: QueueStatisticFields>() -> Report<Fields> {
+        [
+            \.ready: ready, \.unacked: unacked, \.deadLettersWaiting: deadLettersWaiting,
+            \.waitingForRoom: waitingForRoom, \.consumers: consumers, \.publishedPerSecond: publishedPerSecond,
+            \.deliveredPerSecond: deliveredPerSecond, \.published: counters.published, \.delivered: counters.delivered,
+            \.acked: counters.acked, \.redelivered: counters.redelivered, \.deadLettered: losses.dead,
+            \.dropped: losses.droppedCount, \.drops: losses.dropped.json, \.oldestMilliseconds: oldestMilliseconds,
         ]
     }
 }
@@ -54,58 +43,63 @@ extension [DropReason: Int64] {
 extension QueueTotals: QueueStatistics {}
 
 extension QueueReport: QueueStatistics {
-    package var members: [(ByteString, JSONValue)] { members(with: declaration.arguments) }
+    package var row: Report<QueueFields> { row(with: declaration.arguments) }
 
-    private func members(with arguments: FieldTable) -> [(ByteString, JSONValue)] {
-        declaration.name.members + [
-            ("topic", isExclusive ? .null : .name(declaration.name.topicName)),
-            ("durable", .bool(declaration.isDurable)), ("autoDelete", .bool(declaration.isAutoDelete)),
-            ("exclusive", .bool(isExclusive)), ("arguments", arguments.json), ("policy", (policy?.name).jsonValue),
-            ("muted", .bool(isMuted)),
-            ("alarm", alarm.map { .string("This queue \($0.text). \($0.advice)") } ?? .null),
-        ] + statistics
+    private func row(with arguments: FieldTable) -> Report<QueueFields> {
+        let name = declaration.name
+        let topic: JSONValue = isExclusive ? .null : .name(name.topicName)
+        let warning = alarm.map { "This queue \($0.text). \($0.advice)" }
+        let head: Report<QueueFields> = [
+            \.name: name.name, \.vhost: name.host, \.topic: topic, \.durable: declaration.isDurable,
+            \.autoDelete: declaration.isAutoDelete, \.exclusive: isExclusive, \.arguments: arguments.json,
+            \.policy: policy?.name, \.muted: isMuted, \.alarm: warning,
+        ]
+        return head + statistics()
     }
 
-    /// Row for a list of queues. Like `members`, but with at most 32 arguments, and without table or array values.
-    package var listing: Document {
+    /// Row for a list of queues. Like `row`, but with at most 32 arguments, and without table or array values.
+    package var listing: Report<QueueFields> {
         var arguments = FieldTable()
         arguments.fields = declaration.arguments.fields.prefix(32).filter {
             $0.value.table == nil && $0.value.array == nil
         }
-        return Document(members(with: arguments))
+        return row(with: arguments)
     }
 }
 
 extension ExchangeDeclaration {
-    package var members: [(ByteString, JSONValue)] {
-        name.members + [
-            ("type", .name(type.name)), ("durable", .bool(isDurable)), ("autoDelete", .bool(isAutoDelete)),
-            ("internal", .bool(isInternal)), ("arguments", arguments.json),
+    package var row: Report<ExchangeFields> {
+        [
+            \.name: name.name, \.vhost: name.host, \.type: type.name, \.durable: isDurable, \.autoDelete: isAutoDelete,
+            \.internal: isInternal, \.arguments: arguments.json,
         ]
     }
 }
 
 extension BindingRequest {
     package var json: JSONValue {
-        let kind = target == .queue ? "queue" : "exchange"
-        return .object([
-            ("source", source.name.jsonValue), (kind, destination.jsonValue),
-            ("key", key.jsonValue), ("arguments", arguments.json),
-        ])
+        let kind: Report<BindingFields>.AnyMember =
+            target == .queue ? \BindingFields.Type.queue : \BindingFields.Type.exchange
+        let row: Report<BindingFields> = [
+            \.source: source.name, kind: destination, \.key: key, \.arguments: arguments.json,
+        ]
+        return row.jsonValue
     }
 }
 
 extension BindingPage {
-    /// Returns a function that builds the document on any thread. A binding with an end that the caller may not see
+    /// Returns a function that builds the report on any thread. A binding with an end that the caller may not see
     /// keeps only its row, so that paging works.
-    package func document(for caller: AdminCaller) -> @Sendable () -> Document {
+    package func report<Fields: DeclarationFields>(for caller: AdminCaller, as: Fields.Type)
+        -> @Sendable () -> Report<Fields>
+    {
         let shown = rows.map { row in
             if caller.sees(row.source), caller.sees(row.source.sibling(row.destination)) { return row }
             return BindingRequest(
                 source: row.source.sibling("(hidden)"), target: row.target, destination: "(hidden)", key: "",
                 arguments: [:])
         }
-        return { ["bindings": shown.page(\.json), "bindingCount": total] }
+        return { [\.bindings: shown.page(\.json), \.bindingCount: total] }
     }
 }
 

@@ -3,6 +3,7 @@ import HoldfastCLICore
 import HoldfastClient
 import HoldfastConfiguration
 import HoldfastPorts
+import HoldfastReports
 import HoldfastSpool
 import HoldfastSystemIO
 
@@ -136,10 +137,10 @@ extension Command {
         let report = ClusterStatus.query([address], token: nil, timeoutMilliseconds: 5_000)[0]
         if case .unreachable(_, let reason) = report { throw .failed("no spool answers: \(reason)") }
         if case .refused(_, let response) = report { throw .failed(response.message) }
-        guard let spool = report.document?["spool"], spool != .null else {
+        guard let spool = report.document?.spool else {
             throw .failed("\(address) is a node of a cluster, not a spool; use 'holdfast status'")
         }
-        try Output.printAll(arguments.has("json") ? spool.encoded + "\n" : SpoolText.page(spool))
-        return spool["delivering"]?.flag == true && spool["full"]?.flag == false ? 0 : 1
+        try Output.printAll(arguments.has("json") ? spool.jsonValue.encoded + "\n" : SpoolText.page(spool))
+        return spool.delivering && !spool.full ? 0 : 1
     }
 }

@@ -1,11 +1,12 @@
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Adds the status and the metrics of a spool to the responses of the admin port.
 package protocol SpoolReporter: AnyObject {
     /// The member "spool" of `/status`.
-    var document: JSONValue { get }
+    var report: Report<SpoolFields> { get }
     func addMetrics(to page: inout MetricsPage)
 }
 

@@ -2,6 +2,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastObjectStorage
 import HoldfastPorts
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Settings of a node whose cluster has several shards.
@@ -136,8 +137,8 @@ private final class SystemShardCalls: ShardCalls {
         }
         var reason = "HTTP \(status)"
         do {
-            let message = try JSONValue(parsing: body.text, maximumValues: 16)["error"]?.name
-            if let message { reason = message.clipped(to: 200).description.printable }
+            let report = Report<ErrorFields>(json: try JSONValue(parsing: body.text, maximumValues: 16))
+            if let message = report.error { reason = ByteString(message).clipped(to: 200).description.printable }
         } catch {
             reason += ", and it is no admin port"
         }

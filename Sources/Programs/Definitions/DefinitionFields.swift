@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastDigests
 import HoldfastGatewayCore
 import HoldfastRecords
+import HoldfastReports
 
 /// Reads one object in the JSON form of RabbitMQ. Unknown members are ignored, and null counts as missing.
 /// Errors never quote a value, which could be a secret.
@@ -166,14 +167,14 @@ extension Broker {
 }
 
 extension Permission {
-    package var definition: Document { document(name: \.plain) }
+    package var definition: Document { report(name: \.plain).document }
 
-    package func document(name: (ByteString) -> String) -> Document {
+    package func report(name: (ByteString) -> String) -> Report<PermissionFields> {
         // The patterns are not escaped: `\xNN` is a part of their own syntax.
         [
-            "user": name(user), "vhost": name(host), "configure": JSONValue.name(configure),
-            "write": JSONValue.name(write),
-            "read": JSONValue.name(read),
+            \.user: name(user), \.vhost: name(host), \.configure: JSONValue.name(configure),
+            \.write: JSONValue.name(write),
+            \.read: JSONValue.name(read),
         ]
     }
 }

@@ -2,6 +2,7 @@ import HoldfastAdminCore
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastQueues
+import HoldfastReports
 
 package struct ImportOptions: Sendable {
     /// Maximum size of the definitions, as JSON.
@@ -31,7 +32,7 @@ package struct ImportReport: Sendable {
     /// Reason why nothing is imported, or would be; nil if the import is accepted.
     package var refusal: String?
     /// `DefinitionImport.document` of this import; nil if it has not begun.
-    package var progress: Document?
+    package var progress: Report<ImportProgressFields>?
     /// Description of the steps that have failed so far; nil if none has.
     package var failure: String?
     /// Whether the import has begun, and its end is not known.
@@ -73,22 +74,24 @@ package struct ImportReport: Sendable {
         effect.exact = effect.exact && preview.isExact
     }
 
-    package var document: Document {
-        let sections = DefinitionFile.Section.allCases.map { section -> Document in
+    package var document: Report<ImportFields> {
+        let sections = DefinitionFile.Section.allCases.map { section -> Report<ImportSectionFields> in
             let (changed, unchanged) = counts[section] ?? (0, 0)
-            return ["name": section.rawValue, "changed": changed, "unchanged": unchanged]
+            return [\.name: section.rawValue, \.changed: changed, \.unchanged: unchanged]
         }
-        let policies: Document = [
-            "queues": effect.queues, "exchanges": effect.exchanges, "dropped": effect.dropped,
-            "deadLettered": effect.deadLettered, "expiringQueues": effect.expiring, "exact": effect.exact,
+        let policies: Report<PolicyEffectFields> = [
+            \.queues: effect.queues, \.exchanges: effect.exchanges, \.dropped: effect.dropped,
+            \.deadLettered: effect.deadLettered, \.expiringQueues: effect.expiring, \.exact: effect.exact,
         ]
         return [
-            "refusal": refusal, "sections": sections, "problems": problems, "problemCount": problemCount,
-            "notes": notes, "effect": policies, "progress": progress,
+            \.refusal: refusal, \.sections: sections, \.problems: problems, \.problemCount: problemCount,
+            \.notes: notes, \.effect: policies, \.progress: progress,
         ]
     }
 }
 
 extension DefinitionImport {
-    package var document: Document { ["number": number, "remaining": remaining, "failed": failed, "failure": failure] }
+    package var document: Report<ImportProgressFields> {
+        [\.number: number, \.remaining: remaining, \.failed: failed, \.failure: failure]
+    }
 }

@@ -9,6 +9,7 @@ import HoldfastListeners
 import HoldfastMonitoring
 import HoldfastNode
 import HoldfastQueues
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Virtual hosts, policies, users, permissions and definitions. The changes run on the leader.
@@ -166,7 +167,7 @@ extension ManagementAPI {
     func sendDefinitions(_ call: ManagementCall) {
         exportDefinitions(of: call.host) { response in
             if response.status == 200 { return call.respond(response) }
-            call.fail(AdminError(response.status, "refused", response.document?["error"]?.text ?? ""))
+            call.fail(AdminError(response.status, "refused", Report<ErrorFields>(json: response.document).error ?? ""))
         }
     }
 

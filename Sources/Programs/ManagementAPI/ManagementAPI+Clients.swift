@@ -12,6 +12,7 @@ import HoldfastPorts
 import HoldfastQueueSessions
 import HoldfastQueues
 import HoldfastRecords
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Connections, channels and consumers. Each node knows only its own. A key has up to three lines: the name of the
@@ -77,14 +78,14 @@ extension ManagementAPI {
             "level": level.rawValue, "vhost": call.host, "address": address, "user": seesAll ? named : call.user,
         ]
         ask(nodes, for: "clients", question) { [nodes] reports in
-            if reports.values.contains(where: { $0["cut"]?.flag == true }) {
+            if reports.values.contains(where: { $0.cut }) {
                 return call.fail(.badRequest("the list is too long; ask for one virtual host or connection"))
             }
-            if address != nil, reports.values.contains(where: { $0["hidden"]?.flag == true }) {
+            if address != nil, reports.values.contains(where: { $0.hidden }) {
                 return call.fail(.notAuthorised("User not authorised to access object"))
             }
             let parts = nodes.map { node in
-                (reports[node]?["keys"]?.elements ?? []).listItems { key in
+                (reports[node]?.keys ?? []).listItems { key in
                     let lines = Self.lines(of: key)
                     let name = lines.count > 1 ? "\(lines[0]) (\(lines[1]))" : lines[0]
                     return Item(name: ByteString(name), node: node) { key }
@@ -138,7 +139,10 @@ extension ManagementAPI {
             }
         } then: { [self] in
             compute(call.respond) { [keys, bytes, hasHidden] in
-                ["cut": bytes > Self.maximumKeyBytes, "keys": keys, "hidden": hasHidden]
+                let report: Report<ManagementPeerFields> = [
+                    \.cut: bytes > Self.maximumKeyBytes, \.keys: keys, \.hidden: hasHidden,
+                ]
+                return report.document
             }
         }
     }

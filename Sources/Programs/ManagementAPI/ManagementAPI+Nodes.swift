@@ -11,6 +11,7 @@ import HoldfastMonitoring
 import HoldfastNode
 import HoldfastPorts
 import HoldfastQueues
+import HoldfastReports
 import HoldfastSystemIO
 
 /// The cluster, its nodes and their health.
@@ -52,26 +53,28 @@ extension ManagementAPI {
         // The totals cover all virtual hosts.
         guard call.has(.monitoring) else { return call.send(product) }
         ask(nodes, for: "node", ["totals": true]) { [self] reports in
-            guard let totals = replica.leaderID.flatMap({ reports[$0]?["totals"] }), totals != .null else {
+            guard let totals = replica.leaderID.flatMap({ reports[$0]?.totals }) else {
                 return call.fail(.notReady)
             }
-            let sum = { (field: String) in reports.values.reduce(Int64(0)) { $0 + ($1[field]?.int ?? 0) } }
+            let sum = { (field: Report<ManagementPeerFields>.Member<Int64?>) in
+                reports.values.reduce(Int64(0)) { $0 + ($1[field] ?? 0) }
+            }
             let objects: Document = [
-                "connections": sum("connections"), "channels": sum("channels"), "queues": totals["queues"],
-                "consumers": totals["consumers"],
+                "connections": sum(\.connections), "channels": sum(\.channels), "queues": totals.queues,
+                "consumers": totals.consumers,
             ]
             let unroutable = rates.details(
                 [
-                    ("return_unroutable", Int(sum("returned"))),
-                    ("drop_unroutable", Int(sum("unroutable") - sum("returned"))),
+                    ("return_unroutable", Int(sum(\.returned))),
+                    ("drop_unroutable", Int(sum(\.unroutable) - sum(\.returned))),
                 ],
                 row: "unroutable", isTotal: true, now: hub.now)
             // Tools that keep one port for each protocol take the last one.
             let order = nodes.filter { $0 != localID } + [localID]
             let figures: Document = [
-                "queue_totals": totals["counts"], "message_stats": Document(totals["stats"]) + unroutable,
+                "queue_totals": totals.counts, "message_stats": Document(totals.stats) + unroutable,
                 "statistics_db_event_queue": 0, "contexts": [String](),
-                "listeners": order.flatMap { reports[$0]?["listeners"]?.elements ?? [] },
+                "listeners": order.flatMap { reports[$0]?.listeners ?? [] },
             ]
             var exchanges = 0
             scans.run(virtualHosts(call), { exchanges += self.broker.routing.exchangeCount(in: $0) }) {
@@ -87,7 +90,7 @@ extension ManagementAPI {
                 let isLeaving = self.replica.membership.isLeaving(node)
                 let known: Document = ["name": Self.name(of: node), "type": "disc", "running": reports[node] != nil]
                 return Item(name: ByteString(Self.name(of: node))) {
-                    known + ["being_drained": isLeaving] + Document(reports[node]?["row"])
+                    known + ["being_drained": isLeaving] + Document(reports[node]?.row)
                 }
             }
             call.attempt { () throws(AdminError) in try list(call, isSingle: !call.names.isEmpty, items) }
@@ -125,27 +128,27 @@ extension ManagementAPI {
                 "socket_opts": [String](), "tls": ["amqp/ssl", "https"].contains(name),
             ]
         }
-        let report: Document = [
-            "row": row + Self.erlangFields, "raft": raft, "unroutable": amqp?.metrics.unroutable,
-            "returned": amqp?.metrics.returned, "listeners": ports, "connections": amqp?.metrics.connections,
-            "channels": amqp?.metrics.channels,
+        let report: Report<ManagementPeerFields> = [
+            \.row: row + Self.erlangFields, \.raft: raft, \.unroutable: amqp?.metrics.unroutable,
+            \.returned: amqp?.metrics.returned, \.listeners: ports, \.connections: amqp?.metrics.connections,
+            \.channels: amqp?.metrics.channels, \.residentBytes: ProcessMetrics.residentBytes,
         ]
         guard call.fields["totals"] != nil else { return call.send(report) }
         totals.read { [self] totals in
-            let sums: Document? = totals.map {
+            let sums: Report<ManagementTotalFields>? = totals.map {
                 [
-                    "queues": $0.queues, "consumers": $0.consumers,
-                    "counts": messageCounts(ready: $0.ready, unacked: $0.unacked - $0.unackedInStreams, row: ""),
-                    "stats": messageStats($0, row: ""),
+                    \.queues: $0.queues, \.consumers: $0.consumers,
+                    \.counts: messageCounts(ready: $0.ready, unacked: $0.unacked - $0.unackedInStreams, row: ""),
+                    \.stats: messageStats($0, row: ""),
                 ]
             }
-            call.send(report + ["totals": sums])
+            call.send(report + [\.totals: sums])
         }
     }
 
     func showMemory(_ call: ManagementCall) {
         ask(nodes(named: call.names[0]), for: "node") { reports in
-            guard let bytes = reports.first?.value["row"]?["mem_used"] else { return call.fail(.objectNotFound) }
+            guard let bytes = reports.first?.value.residentBytes else { return call.fail(.objectNotFound) }
             let memory: Document =
                 call.segments.last == "relative"
                 ? ["total": 100] : ["strategy": "rss", "total": ["rss": bytes] as Document]
@@ -157,7 +160,7 @@ extension ManagementAPI {
     /// Responds with the state of Raft on each node that answers. It is the same for all queues.
     func showReplicas(_ call: ManagementCall) throws(AdminError) {
         try find(call.name, isExchange: false, call)
-        ask(nodes, for: "node") { [nodes] reports in call.send(nodes.compactMap { reports[$0]?["raft"] }) }
+        ask(nodes, for: "node") { [nodes] reports in call.send(nodes.compactMap { reports[$0]?.raft }) }
     }
 
     func checkHealth(_ call: ManagementCall) throws(AdminError) {

@@ -12,6 +12,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
 import HoldfastQueues
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Translates RabbitMQ's management HTTP API into our own operations. Only the event loop uses it.
@@ -204,16 +205,16 @@ package final class ManagementAPI: AdminHandler {
     /// Asks `nodes` for a report, in parallel. `completion` gets the reports of those that have responded.
     func ask(
         _ nodes: [NodeID], for report: ByteString, _ question: Document = [:], within timeout: Duration = .seconds(3),
-        _ completion: @escaping ([NodeID: JSONValue]) -> Void
+        _ completion: @escaping ([NodeID: Report<ManagementPeerFields>]) -> Void
     ) {
-        var reports = [NodeID: JSONValue]()
+        var reports = [NodeID: Report<ManagementPeerFields>]()
         var missing = nodes.count
         if nodes.isEmpty { completion(reports) }
         let body = question.members.isEmpty ? .empty : question.response.body
         for node in nodes {
             send(["", ByteString(ManagementRoute.peerMethod), report], body, to: node, timeout) { [self] response in
                 replica.compute({ response?.status == 200 ? response?.document : nil }) {
-                    reports[node] = $0
+                    reports[node] = $0.flatMap(Report.init(reading:))
                     missing = missing - 1
                     if missing == 0 { completion(reports) }
                 }
@@ -224,7 +225,7 @@ package final class ManagementAPI: AdminHandler {
     /// Waits until this node has applied all that is committed now. `completion` gets false if no leader responds.
     private func catchUp(_ completion: @escaping (Bool) -> Void) {
         ask(replica.leaderID.map { [$0] } ?? [], for: "index", within: Self.leaderTimeout) { [self] reports in
-            guard let index = reports.first?.value["index"]?.int else { return completion(false) }
+            guard let index = reports.first?.value.index else { return completion(false) }
             hub.acknowledgements.whenApplied(UInt64(clamping: index), deadline: hub.now + Self.leaderTimeout) { done in
                 self.context.loop.soon { completion(done) }
             }
@@ -233,7 +234,7 @@ package final class ManagementAPI: AdminHandler {
 
     func reportIndex(_ call: ManagementCall) throws(AdminError) {
         try manager().whenStored { [self] isLeader in
-            isLeader ? call.send(["index": replica.appliedIndex] as Document) : call.fail(.notReady)
+            isLeader ? call.send([\.index: replica.appliedIndex] as Report<ManagementPeerFields>) : call.fail(.notReady)
         }
     }
 
@@ -256,7 +257,8 @@ package final class ManagementAPI: AdminHandler {
 
     func reportRows(_ call: ManagementCall) {
         rows(for: call.fields["keys"]?.elements ?? []) { [self] rows in
-            if let rows { compute(call.respond) { ["rows": rows] } } else { call.fail(.notReady) }
+            guard let rows else { return call.fail(.notReady) }
+            compute(call.respond) { ([\.rows: rows] as Report<ManagementPeerFields>).document }
         }
     }
 }

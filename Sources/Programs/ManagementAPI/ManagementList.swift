@@ -4,6 +4,7 @@ import HoldfastMonitoring
 import HoldfastNamePatterns
 import HoldfastNode
 import HoldfastPorts
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Responds with a list, by RabbitMQ's parameters for filtering, sorting, paging and columns. It builds and sends one
@@ -130,7 +131,7 @@ final class ManagementList {
             }
             if node == api.localID { return api.rows(for: keys, fill) }
             api.ask([node], for: "rows", ["keys": keys], within: ManagementAPI.leaderTimeout) {
-                fill($0[node]?["rows"]?.elements)
+                fill($0[node]?.rows)
             }
         }
         api.scans.run(batch, { rows.append($0.value().jsonValue) }, then: askNextNode)

@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 import HoldfastQueues
+import HoldfastReports
 
 /// The server's verdict on the account of a queue or a group. The page and the command line only show it.
 package enum AccountState: String {
@@ -67,28 +68,30 @@ package enum AccountState: String {
 
 extension MessageAccount.Blocker {
     /// A transactional id is left out unless the caller may describe it.
-    fileprivate func document(for caller: AdminCaller) -> Document {
+    fileprivate func document(for caller: AdminCaller) -> Report<BlockerFields> {
         switch self {
         case .transaction(let name):
             let shown = caller.sees(.transactionalID, name) ? name.abbreviated : nil
             let subject = shown.map { "The open transaction '\($0.escaped)'" } ?? "An open transaction"
-            return ["kind": "transaction", "text": "\(subject) holds back the later messages.", "transaction": shown]
-        case .deadLetters(let reason): return ["kind": "dead-letters", "text": "Dead letters wait: \(reason)."]
-        case .full: return ["kind": "full", "text": "The queue is at its length limit."]
-        case .diskShare: return ["kind": "disk-share", "text": "The queue's owner has used up its share of the disk."]
+            return [\.kind: "transaction", \.text: "\(subject) holds back the later messages.", \.transaction: shown]
+        case .deadLetters(let reason): return [\.kind: "dead-letters", \.text: "Dead letters wait: \(reason)."]
+        case .full: return [\.kind: "full", \.text: "The queue is at its length limit."]
+        case .diskShare: return [\.kind: "disk-share", \.text: "The queue's owner has used up its share of the disk."]
         case .unacknowledged:
-            return ["kind": "unacknowledged", "text": "A partition has too many unacknowledged messages."]
-        case .noConsumer: return ["kind": "no-consumer", "text": "No consumer is connected."]
+            return [\.kind: "unacknowledged", \.text: "A partition has too many unacknowledged messages."]
+        case .noConsumer: return [\.kind: "no-consumer", \.text: "No consumer is connected."]
         }
     }
 }
 
 extension AdminHandler {
     /// The member `account` of a queue.
-    package func accountDocument(of report: QueueReport, for caller: AdminCaller) -> Document {
+    package func accountDocument(of report: QueueReport, for caller: AdminCaller) -> Report<QueueFields> {
         // A stream keeps its messages, so they say nothing about its consumers.
         let age = report.isStream ? 0 : report.oldestMilliseconds
-        return accountDocument(report.account, of: .queue(report.number), ageMilliseconds: age, for: caller)
+        return [
+            \.account: accountDocument(report.account, of: .queue(report.number), ageMilliseconds: age, for: caller)
+        ]
     }
 
     /// The member `account` of a queue or a group. `ageMilliseconds` is the age of the oldest waiting message, if that
@@ -96,24 +99,22 @@ extension AdminHandler {
     package func accountDocument(
         _ account: MessageAccount, of subject: RecentLosses.Subject, ageMilliseconds: Int64?, isComplete: Bool = true,
         for caller: AdminCaller
-    ) -> Document {
+    ) -> Report<MessageCountFields> {
         let isLate = account.unfinished > 0 && ageMilliseconds ?? .max >= AccountState.usualDelay.wholeMilliseconds
         let loss = broker.losses.recent.entries(of: subject).first(where: raisesAlarm)?.kind
         let state =
             replica.isLeader ? AccountState(account, loss: loss, isLate: isLate, isComplete: isComplete) : .unknown
-        let verdict: Document = [
-            "state": state.rawValue, "text": state.text, "level": state.level, "late": isLate,
-            "blocker": account.blocker?.document(for: caller),
+        let verdict: Report<MessageCountFields> = [
+            \.state: state.rawValue, \.text: state.text, \.level: state.level, \.late: isLate,
+            \.blocker: account.blocker?.document(for: caller),
         ]
-        let figures: [(ByteString, Int64)] = [
-            ("stored", account.stored), ("done", account.done), ("waiting", account.waiting),
-            ("inFlight", account.inFlight), ("retrying", account.retrying), ("deadPending", account.deadPending),
-            ("waitingForRoom", account.waitingForRoom), ("dead", account.dead), ("dropped", account.droppedCount),
-            ("missed", account.missed), ("skipped", account.skipped), ("unverified", account.unverified),
-            ("autoAcked", account.autoAcked),
-            ("refused", account.refused),
+        let figures: Report<MessageCountFields> = [
+            \.stored: account.stored, \.done: account.done, \.waiting: account.waiting, \.inFlight: account.inFlight,
+            \.retrying: account.retrying, \.deadPending: account.deadPending, \.waitingForRoom: account.waitingForRoom,
+            \.dead: account.dead, \.dropped: account.droppedCount, \.missed: account.missed, \.skipped: account.skipped,
+            \.unverified: account.unverified, \.autoAcked: account.autoAcked, \.refused: account.refused,
+            \.drops: account.dropped.json,
         ]
-        let numbers = Document(figures.map { ($0.0, $0.1.jsonValue) } + [("drops", account.dropped.json)])
-        return ["account": verdict + numbers]
+        return verdict + figures
     }
 }

@@ -6,6 +6,7 @@ import HoldfastConfiguration
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastReports
 
 /// Reports of the continuous backup.
 extension AdminHandler {
@@ -13,15 +14,15 @@ extension AdminHandler {
     var continuousBackupAge: Int64? { replica.continuousBackup?.age?.wholeSeconds }
 
     /// Nil on a node without a bucket.
-    var continuousBackupDocument: Document? {
+    var continuousBackupDocument: Report<ContinuousBackupFields>? {
         guard let backup = replica.continuousBackup else { return nil }
         let history = broker.backups.history
         let error = backup.failure ?? backup.sweepFailure
         return [
-            "bucket": context.configuration.bucket.map { "\($0)" }, "history": history?.id.text, "mark": history?.mark,
-            "ageSeconds": continuousBackupAge, "bases": history?.bases.count ?? 0,
-            "restorableFromMs": history?.bases.first?.base.timeMs, "error": error?.description,
-            "verifiedSecondsAgo": backup.verificationAge?.wholeSeconds,
+            \.bucket: context.configuration.bucket.map { "\($0)" }, \.history: history?.id.text, \.mark: history?.mark,
+            \.ageSeconds: continuousBackupAge, \.bases: history?.bases.count ?? 0,
+            \.restorableFromMs: history?.bases.first?.base.timeMs, \.error: error?.description,
+            \.verifiedSecondsAgo: backup.verificationAge?.wholeSeconds,
         ]
     }
 

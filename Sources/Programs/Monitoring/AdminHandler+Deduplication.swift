@@ -3,15 +3,16 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastReports
 
 /// Reports of deduplication by message id.
 extension AdminHandler {
     /// State of a topic's window; nil if deduplication is off.
-    package func dedupDocument(ofTopic number: UInt32) -> Document? {
+    package func dedupDocument(ofTopic number: UInt32) -> Report<DedupFields>? {
         guard let window = broker.dedup[number] else { return nil }
         return [
-            "windowMilliseconds": window.settings.milliseconds, "ids": window.count, "bytes": window.bytes,
-            "repeats": window.repeatCount, "shortened": window.isShortened,
+            \.windowMilliseconds: window.settings.milliseconds, \.ids: window.count, \.bytes: window.bytes,
+            \.repeats: window.repeatCount, \.shortened: window.isShortened,
         ]
     }
 

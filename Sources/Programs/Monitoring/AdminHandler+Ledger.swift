@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
+import HoldfastReports
 
 /// Reports of the `Ledger`.
 extension AdminHandler {
@@ -74,47 +75,47 @@ extension AdminHandler {
     package func listLimits(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
         let nodes = nodes
-        context.forwarder.gather("/node/limits", [:], from: nodes) { documents in
-            let all = documents.flatMap { $0?["limits"]?.elements ?? [] }
+        context.forwarder.gather("/node/limits", [:], from: nodes, as: ListFields.self) { documents in
+            let all = documents.flatMap { $0?.limits ?? [] }
             let rows = (Resource.allCases.map(\.definition.name) + [Self.diskLimit]).compactMap { name in
-                all.filter { $0["name"]?.text == name }
-                    .max { $0["used"]?.int ?? 0 < $1["used"]?.int ?? 0 }
+                all.filter { $0.name == name }
+                    .max { $0.used < $1.used }
             }
             let missing = zip(nodes, documents).filter { $0.1 == nil }.map { $0.0 }
-            respond((["limits": rows, "missing": missing] as Document).response)
+            respond(([\.limits: rows, \.missing: missing] as Report<ListFields>).response)
         }
     }
 
     package func listLocalLimits(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let limits = replica.ledger.limits
-        let rows = Resource.allCases.map { resource -> Document in
+        let rows = Resource.allCases.map { resource -> Report<LimitFields> in
             let definition = resource.definition
             let usage = replica.ledger.usage(of: resource)
-            let largest = usage.owners.sorted { usage[$0] > usage[$1] }.prefix(10).map { owner -> Document in
+            let largest = usage.owners.sorted { usage[$0] > usage[$1] }.prefix(10).map { owner -> Report<UsageFields> in
                 let use = ResourceUse(total: usage.total, own: usage[owner])
                 // Message ids have no share: the largest owner loses ids when the limit is reached.
                 let share = resource == .deduplication ? nil : limits.share(of: resource, for: owner, use)
-                return ["owner": owner.text, "used": use.own, "share": share]
+                return [\.owner: owner.text, \.used: use.own, \.share: share]
             }
             return [
-                "name": definition.name, "contents": definition.contents, "scope": definition.scope.rawValue,
-                "unit": definition.unit.rawValue, "limit": limits[resource], "used": usage.total, "node": localID,
-                "largestOwners": largest, "alarm": hasAlarm(resource),
+                \.name: definition.name, \.contents: definition.contents, \.scope: definition.scope.rawValue,
+                \.unit: definition.unit.rawValue, \.limit: limits[resource], \.used: usage.total, \.node: localID,
+                \.largestOwners: largest, \.alarm: hasAlarm(resource),
             ]
         }
-        respond((["limits": hasDiskAlarm ? rows + [diskRow] : rows] as Document).response)
+        respond(([\.limits: hasDiskAlarm ? rows + [diskRow] : rows] as Report<ListFields>).response)
     }
 
-    private var diskRow: Document {
+    private var diskRow: Report<LimitFields> {
         let shares = replica.diskShares
         let usage = replica.diskShares.usage
-        let largest = usage.owners.sorted { usage[$0] > usage[$1] }.prefix(10).map { owner -> Document in
-            ["owner": owner.text, "used": usage[owner], "share": shares.share(of: owner)]
+        let largest = usage.owners.sorted { usage[$0] > usage[$1] }.prefix(10).map { owner -> Report<UsageFields> in
+            [\.owner: owner.text, \.used: usage[owner], \.share: shares.share(of: owner)]
         }
         return [
-            "name": Self.diskLimit, "contents": "stored messages", "scope": Resource.Scope.cluster.rawValue,
-            "unit": Resource.Unit.bytes.rawValue, "limit": usage.total + shares.freeBytes, "used": usage.total,
-            "node": localID, "largestOwners": largest, "alarm": hasDiskAlarm,
+            \.name: Self.diskLimit, \.contents: "stored messages", \.scope: Resource.Scope.cluster.rawValue,
+            \.unit: Resource.Unit.bytes.rawValue, \.limit: usage.total + shares.freeBytes, \.used: usage.total,
+            \.node: localID, \.largestOwners: largest, \.alarm: hasDiskAlarm,
         ]
     }
 }

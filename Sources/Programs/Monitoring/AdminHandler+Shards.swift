@@ -5,6 +5,7 @@ import HoldfastConfiguration
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastReports
 
 /// One shard, as this node sees it.
 private struct ShardRow {
@@ -19,14 +20,14 @@ private struct ShardRow {
 
     var workingCount: Int? { status?.voters.count(where: \.works) }
 
-    var document: Document {
-        let identity: Document = [
-            "shard": shard, "own": watch == nil, "state": state.rawValue, "cluster": status?.cluster.description,
-            "term": status?.term, "leader": status?.leader,
+    var document: Report<ShardFields> {
+        let identity: Report<ShardFields> = [
+            \.shard: shard, \.own: watch == nil, \.state: state.rawValue, \.cluster: status?.cluster.description,
+            \.term: status?.term, \.leader: status?.leader,
         ]
-        let rest: Document = [
-            "nodes": status?.voters.count, "working": workingCount, "topics": status.map { _ in topicCount },
-            "admin": watch?.addresses ?? [], "error": watch?.refusal ?? watch?.failure,
+        let rest: Report<ShardFields> = [
+            \.nodes: status?.voters.count, \.working: workingCount, \.topics: status.map { _ in topicCount },
+            \.admin: watch?.addresses ?? [], \.error: watch?.refusal ?? watch?.failure,
         ]
         return identity + rest
     }
@@ -50,7 +51,7 @@ extension AdminHandler {
         return (others + [own]).sorted { $0.shard < $1.shard }
     }
 
-    package var shardDocuments: [Document] { shardRows.map(\.document) }
+    package var shardDocuments: [Report<ShardFields>] { shardRows.map(\.document) }
 
     /// Numbers of the shards that have a topic of this shard, ascending.
     package func shards(with topic: Topic) -> [Int] {

@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
+import HoldfastReports
 
 /// Reports of subscriptions: Kafka's share groups, and RocketMQ's gRPC and POP consumers.
 extension AdminHandler {
@@ -49,7 +50,7 @@ extension AdminHandler {
     }
 
     /// The settings that apply to a group's subscriptions, in the form of a topic's settings; empty if it uses none.
-    package func subscriptionSettings(ofGroup name: ByteString) -> Document {
+    package func subscriptionSettings(ofGroup name: ByteString) -> Report<GroupFields> {
         let group = broker.record(ofGroup: name)
         guard let kind = group.kind?.subscriptionKind else { return [:] }
         let own = group.settings
@@ -60,24 +61,24 @@ extension AdminHandler {
             "holdfast.ordered": "\(settings.isOrdered)", "holdfast.delivery.limit": limit,
             "share.delivery.count.limit": limit,
         ]
-        let rows = ConfigCatalog.ofSubscriptions.compactMap { setting -> Document? in
+        let rows = ConfigCatalog.ofSubscriptions.compactMap { setting -> Report<SettingFields>? in
             let value = own.first { $0.name == setting.name }?.value
             guard value != nil || setting.name.hasPrefix(prefix) else { return nil }
             return [
-                "name": setting.name, "value": value ?? derived[setting.name] ?? setting.defaultValue,
-                "default": setting.defaultValue, "help": setting.documentation,
+                \.name: setting.name, \.value: value ?? derived[setting.name] ?? setting.defaultValue,
+                \.default: setting.defaultValue, \.help: setting.documentation,
             ]
         }
-        return ["settings": Document(own.map { ($0.name, .name($0.value)) }), "allSettings": rows]
+        return [\.settings: Document(own.map { ($0.name, .name($0.value)) }), \.allSettings: rows]
     }
 }
 
 extension SubscriptionCounts: JSONConvertible {
     package var jsonValue: JSONValue {
-        let document: Document = [
-            "waiting": waiting, "inFlight": inFlight, "retrying": retrying, "deadPending": deadPending,
-            "filtered": filtered,
-            "deleted": deleted, "atLimit": isAtLimit, "deadLetterProblem": deadLetterProblem,
+        let document: Report<SubscriptionFields> = [
+            \.waiting: waiting, \.inFlight: inFlight, \.retrying: retrying, \.deadPending: deadPending,
+            \.filtered: filtered,
+            \.deleted: deleted, \.atLimit: isAtLimit, \.deadLetterProblem: deadLetterProblem,
         ]
         return document.jsonValue
     }

@@ -4,14 +4,15 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
+import HoldfastReports
 
 /// Reports of delayed and half messages.
 extension AdminHandler {
     /// Numbers of the waiting messages.
-    package var waitingDocument: Document {
+    package var waitingDocument: Report<WaitingFields> {
         let counts = hub.waitingCounts
         return [
-            "delayed": counts.delayed, "open": counts.open, "parked": counts.parked, "oldestOpen": counts.oldestOpen,
+            \.delayed: counts.delayed, \.open: counts.open, \.parked: counts.parked, \.oldestOpen: counts.oldestOpen,
         ]
     }
 

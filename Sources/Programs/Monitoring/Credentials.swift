@@ -4,6 +4,7 @@ import HoldfastConfiguration
 import HoldfastGatewayCore
 import HoldfastListeners
 import HoldfastPorts
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Keeps the certificates and the cluster key of a running node up to date, and reports on them.
@@ -41,9 +42,10 @@ package final class Credentials {
     /// it without a proof would let a thief of the old key stay.
     private func requestProof(from peer: NodeID) {
         let request: Document = ["node": context.configuration.node]
-        context.forwarder.gather(Self.proofPath, request, from: [peer], timeout: Self.proofTimeout) { [self] in
+        context.forwarder.gather(Self.proofPath, request, from: [peer], timeout: Self.proofTimeout, as: PeerFields.self)
+        { [self] in
             asked.remove(peer)
-            links.renew(peer, proof: $0[0]?["proof"]?.text ?? "")
+            links.renew(peer, proof: $0[0]?.proof ?? "")
         }
     }
 

@@ -5,6 +5,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Lag of a consumer group, summed over some of its partitions.
@@ -14,7 +15,7 @@ package struct GroupLag {
     /// Age of the oldest unread batch; nil if the age in one of the partitions is not known yet.
     package var milliseconds: Int64? = 0
     /// Messages of the partitions that have a subscription; nil if none has.
-    var shared: SubscriptionCounts?
+    package var shared: SubscriptionCounts?
     /// Account of the partitions. Dead letters belong to the whole group, so here they count as done.
     package var account = MessageAccount()
     /// False if members read partitions in which the group has no position. Its lag there is unknown.
@@ -32,12 +33,14 @@ package struct GroupLag {
             isComplete: left.isComplete && right.isComplete)
     }
 
-    package var document: Document {
+    package func report<Fields: GroupStateFields>() -> Report<Fields> {
         let lag = isComplete || records > 0 ? records : nil
-        return ["committed": end - records, "end": end, "lag": lag, "lagMilliseconds": milliseconds] + sharedDocument
+        let sums: Report<Fields> = [
+            \.committed: end - records, \.end: end, \.lag: lag, \.lagMilliseconds: milliseconds,
+        ]
+        guard let shared else { return sums }
+        return sums + [\.shared: shared]
     }
-
-    package var sharedDocument: Document { shared.map { ["shared": $0] } ?? [:] }
 }
 
 /// Computes the lag of consumer groups from the state that this node has applied. It never waits for the disk.

@@ -2,6 +2,7 @@ import HoldfastAdminCore
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastReports
 
 /// A consumer group as operators see it: its state in the log, and what the gateways know besides.
 package struct GroupView {
@@ -17,11 +18,11 @@ package struct GroupView {
     package var memberCount: Int { (stored?.memberCount ?? 0) + (report?.memberCount ?? 0) }
 
     /// Numbers of retries and dead letters; empty if the group's protocol has none. `retrying` adds to the retries.
-    package func failures(retrying: Int = 0) -> Document {
+    package func failures<Fields: GroupSummaryFields>(retrying: Int = 0) -> Report<Fields> {
         guard let report else { return [:] }
         return [
-            "retries": report.retries + Int64(retrying), "deadLetters": report.deadLetters,
-            "deadLetterTopic": report.deadLetterTopic,
+            \.retries: report.retries + Int64(retrying), \.deadLetters: report.deadLetters,
+            \.deadLetterTopic: report.deadLetterTopic,
         ]
     }
 }

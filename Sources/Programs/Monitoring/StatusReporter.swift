@@ -8,6 +8,7 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
 import HoldfastQueues
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Describes this node for `/status` and `/health/ready`.
@@ -29,10 +30,10 @@ package final class StatusReporter: AdminHandler {
     }
     private lazy var clusterRequests = RequestCoalescer { [unowned self] respond in
         context.forwarder.gather("/node/status", [:], from: nodes) { [self, nodes] documents in
-            let members = zip(nodes, documents).map { id, document -> Document in
-                ["id": id, "connected": node.connectedPeers.contains(id), "status": document]
+            let members = zip(nodes, documents).map { id, document -> Report<MemberStatusFields> in
+                [\.id: id, \.connected: node.connectedPeers.contains(id), \.status: document]
             }
-            send(["members": members], respond)
+            send(([\.members: members] as Report<StatusFields>).document, respond)
         }
     }
 
@@ -45,7 +46,9 @@ package final class StatusReporter: AdminHandler {
     package func respond(_ respond: @escaping Responder) { requests.request(respond) }
 
     /// The part of `/status` that needs no right.
-    package var role: Document { ["node": localID, "role": "\(node.status.role)", "term": node.status.term] }
+    package var role: Report<StatusFields> {
+        [\.node: localID, \.role: "\(node.status.role)", \.term: node.status.term]
+    }
 
     /// Responds with the status of every member.
     package func respondForAll(_ respond: @escaping Responder) { clusterRequests.request(respond) }
@@ -68,89 +71,91 @@ package final class StatusReporter: AdminHandler {
     }
 
     /// State of this node, as both `/status` and the API show it.
-    package var nodeDocument: Document {
+    package var nodeDocument: Report<StatusFields> {
         let status = node.status
-        let disk = status.diskSpace.map { disk -> Document in
+        let disk = status.diskSpace.map { disk -> Report<DiskFields> in
             [
-                "free": disk.space.free, "total": disk.space.total, "minimum": replica.diskSpace.watermark,
-                "low": disk.isLow, "missing": replica.diskSpace.missingBytes,
+                \.free: disk.space.free, \.total: disk.space.total, \.minimum: replica.diskSpace.watermark,
+                \.low: disk.isLow, \.missing: replica.diskSpace.missingBytes,
             ]
         }
-        let state: Document = [
-            "role": "\(status.role)", "term": status.term, "leader": status.leader, "ready": context.isReady,
-            "rejoining": status.isRejoining, "version": Version.text, "level": replica.level.rawValue,
-            "maxLevel": node.settings.levels.upperBound.rawValue, "oldCopy": replica.isOldCopy, "disk": disk,
-            "intakeStopped": status.areWritesBlocked, "first": status.firstIndex, "last": status.lastIndex,
-            "flushed": status.flushedIndex, "commit": status.commitIndex, "applied": status.appliedIndex,
-            "possibleLoss": replica.witnesses.possibleLoss.map { "\($0). \($0.advice)" },
+        let state: Report<StatusFields> = [
+            \.role: "\(status.role)", \.term: status.term, \.leader: status.leader, \.ready: context.isReady,
+            \.rejoining: status.isRejoining, \.version: Version.text, \.level: replica.level.rawValue,
+            \.maxLevel: node.settings.levels.upperBound.rawValue, \.oldCopy: replica.isOldCopy, \.disk: disk,
+            \.intakeStopped: status.areWritesBlocked, \.first: status.firstIndex, \.last: status.lastIndex,
+            \.flushed: status.flushedIndex, \.commit: status.commitIndex, \.applied: status.appliedIndex,
+            \.possibleLoss: replica.witnesses.possibleLoss.map { "\($0). \($0.advice)" },
         ]
         let addresses = hub.gateways.map {
             (ByteString($0.descriptor.name), (context.listeners.address(of: $0)?.description).jsonValue)
         }
-        let links = context.peers.contacts.map { peer, isHeard -> Document in
-            ["node": peer, "heard": isHeard, "cut": context.peers.links.cuts.contains(peer)]
+        let links = context.peers.contacts.map { peer, isHeard -> Report<LinkFields> in
+            [\.node: peer, \.heard: isHeard, \.cut: context.peers.links.cuts.contains(peer)]
         }
-        let process: Document = [
-            "connections": hub.connectionCount, "resident": ProcessMetrics.residentBytes ?? 0,
-            "uptimeMilliseconds": (context.loop.now - context.started.monotonic).wholeMilliseconds,
-            "listeners": context.listeners.documents, "links": links, "build": Version.build,
+        let process: Report<StatusFields> = [
+            \.connections: hub.connectionCount, \.resident: ProcessMetrics.residentBytes ?? 0,
+            \.uptimeMilliseconds: (context.loop.now - context.started.monotonic).wholeMilliseconds,
+            \.listeners: context.listeners.documents, \.links: links, \.build: Version.build,
         ]
-        return state + Document(addresses.sorted { $0.0 < $1.0 }) + process
+        return state + Report(Document(addresses.sorted { $0.0 < $1.0 })) + process
     }
 
     /// The other members as the leader sees them; empty on other nodes.
-    package var followersDocument: [Document] {
+    package var followersDocument: [Report<FollowerFields>] {
         let status = node.status
-        return status.followers.map { follower -> Document in
-            let copy = follower.copy.map { copy -> Document in
-                ["source": copy.source.rawValue, "done": copy.done, "total": copy.total]
+        return status.followers.map { follower -> Report<FollowerFields> in
+            let copy = follower.copy.map { copy -> Report<CopyFields> in
+                [\.source: copy.source.rawValue, \.done: copy.done, \.total: copy.total]
             }
             return [
-                "node": follower.node, "matched": follower.matchedIndex,
-                "lag": status.lastIndex - min(follower.matchedIndex, status.lastIndex),
-                "connected": follower.isConnected, "answers": follower.answers, "inSync": follower.isInSync,
-                "lagMilliseconds": follower.lagMilliseconds, "copy": copy,
+                \.node: follower.node, \.matched: follower.matchedIndex,
+                \.lag: status.lastIndex - min(follower.matchedIndex, status.lastIndex),
+                \.connected: follower.isConnected, \.answers: follower.answers, \.inSync: follower.isInSync,
+                \.lagMilliseconds: follower.lagMilliseconds, \.copy: copy,
             ]
         }
     }
 
-    private func document(_ queues: QueueTotals?, groups: [Document]) -> Document {
+    private func document(_ queues: QueueTotals?, groups: [Report<GroupStatusFields>]) -> Report<StatusFields> {
         let status = node.status
         let broker = broker
-        let topics = firstTopics(limit: Self.maximumRows).compactMap(broker.topic(number:)).map { topic -> Document in
+        let topics = firstTopics(limit: Self.maximumRows).compactMap(broker.topic(number:)).map {
+            topic -> Report<TopicStatusFields> in
             let size = broker.size(ofTopic: topic.number)
             return [
-                "name": topic.name, "partitions": topic.partitions.count, "records": size.records, "bytes": size.bytes,
-                "copies": requiredCopies(of: topic), "leaderAcks": topic.settings.allowsLeaderAcks,
-                "flush": topic.settings.usesAsyncFlush ? "async" : "sync",
+                \.name: topic.name, \.partitions: topic.partitions.count, \.records: size.records, \.bytes: size.bytes,
+                \.copies: requiredCopies(of: topic), \.leaderAcks: topic.settings.allowsLeaderAcks,
+                \.flush: topic.settings.usesAsyncFlush ? "async" : "sync",
             ]
         }
-        let identity: Document = ["cluster": "\(node.identity.cluster)", "node": status.node]
-        let rest: Document = [
-            "snapshot": status.snapshotIndex, "lastTerm": replica.log.lastTerm, "voters": status.voters,
-            "learners": status.learners, "configuration": status.configurationIndex, "member": status.isMember,
-            "inTouch": replica.membership.activeVoterCount, "followers": followersDocument, "topics": topics,
-            "topicCount": broker.topicCount - broker.queueCount, "groups": groups, "groupCount": groupCount,
-            "queues": queuesDocument(queues), "waiting": waitingDocument, "spool": context.spool?.document,
-            "continuousBackup": continuousBackupDocument, "shards": shardDocuments,
+        let identity: Report<StatusFields> = [\.cluster: "\(node.identity.cluster)", \.node: status.node]
+        let rest: Report<StatusFields> = [
+            \.snapshot: status.snapshotIndex, \.lastTerm: replica.log.lastTerm, \.voters: status.voters,
+            \.learners: status.learners, \.configuration: status.configurationIndex, \.member: status.isMember,
+            \.inTouch: replica.membership.activeVoterCount, \.followers: followersDocument, \.topics: topics,
+            \.topicCount: broker.topicCount - broker.queueCount, \.groups: groups, \.groupCount: groupCount,
+            \.queues: queuesDocument(queues), \.waiting: waitingDocument, \.spool: context.spool?.report,
+            \.continuousBackup: continuousBackupDocument, \.shards: shardDocuments,
         ]
-        let testMark: Document = broker.testMark.map { ["testMark": $0] } ?? [:]
-        return identity + nodeDocument + rest + testMark + (context.credentials?.document ?? [:])
+        let testMark: Report<StatusFields> = broker.testMark.map { [\.testMark: $0] } ?? [:]
+        let credentials = Report<StatusFields>(context.credentials?.document ?? [:])
+        return identity + nodeDocument + rest + testMark + credentials
     }
 
     /// Totals of all queues, and the first queues by name; nil on a node that does not lead.
-    private func queuesDocument(_ totals: QueueTotals?) -> Document? {
+    private func queuesDocument(_ totals: QueueTotals?) -> Report<QueueTotalFields>? {
         guard let totals, let manager = replica.leader?.queues else { return nil }
         let first = manager.reports(host: nil, from: "", limit: Self.maximumQueues).map {
-            Document($0.members) + accountDocument(of: $0, for: AdminCaller())
+            $0.row + accountDocument(of: $0, for: AdminCaller())
         }
-        let count: Document = ["count": totals.queues]
-        let rest: Document = ["first": first, "expiryHeld": broker.backups.expiryHold != nil]
-        return count + Document(totals.statistics) + rest
+        let count: Report<QueueTotalFields> = [\.count: totals.queues]
+        let rest: Report<QueueTotalFields> = [\.first: first, \.expiryHeld: broker.backups.expiryHold != nil]
+        return count + totals.statistics() + rest
     }
 
     /// Calls `completion` with one row for each of the first `maximumRows` groups in name order.
-    private func listGroups(_ completion: @escaping ([Document]) -> Void) {
+    private func listGroups(_ completion: @escaping ([Report<GroupStatusFields>]) -> Void) {
         guard groupCount > 0 || hub.gateways.contains(where: { !$0.groupsWithUnloggedMembers.isEmpty }) else {
             return completion([])
         }
@@ -165,10 +170,10 @@ package final class StatusReporter: AdminHandler {
                     groups.enumerated().map { index, group in
                         let generation = group.stored.map { $0.membership?.epoch ?? $0.generation.number } ?? 0
                         let isUnknown = group.memberCount > 0 && sums[index].partitions == 0
-                        let row: Document = [
-                            "name": group.name.abbreviated, "generation": generation, "members": group.memberCount,
-                            "partitions": sums[index].partitions,
-                            "lag": isUnknown ? Int64?.none : sums[index].lag.records,
+                        let row: Report<GroupStatusFields> = [
+                            \.name: group.name.abbreviated, \.generation: generation, \.members: group.memberCount,
+                            \.partitions: sums[index].partitions,
+                            \.lag: isUnknown ? Int64?.none : sums[index].lag.records,
                         ]
                         return row + group.failures(retrying: sums[index].lag.shared?.retrying ?? 0)
                     })

@@ -6,6 +6,7 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastRaft
 import HoldfastRecords
+import HoldfastReports
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastSpool
@@ -98,9 +99,9 @@ package final class SpoolRun: BlockingClient {
 
     package func finish() {
         let end = simulation.now + Self.drainMicroseconds
-        while simulation.violation == nil, process?.backlog?.document["waiting"]?["records"]?.int != 0 {
+        while simulation.violation == nil, process?.backlog?.report.waiting?.records != 0 {
             guard simulation.now < end else {
-                let problems = process?.backlog?.document["problems"]?.encoded ?? "it does not start"
+                let problems = process?.backlog?.report.problems.jsonValue.encoded ?? "it does not start"
                 return simulation.fail("spool: records still wait long after all faults have ended: \(problems)")
             }
             step()

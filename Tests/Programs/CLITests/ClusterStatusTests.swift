@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 import HoldfastSystemIO
 import Testing
 
@@ -59,8 +60,8 @@ struct ClusterStatusTests {
             try responded(1, leader: nil, term: 9), try responded(2, leader: 3, term: 5),
             try responded(3, leader: 3, term: 5, role: "leader"),
         ]
-        #expect(NodeReport.mostCurrent(of: reports)?.document?["node"]?.int == 3)
-        #expect(NodeReport.mostCurrent(of: Array(reports.prefix(2)))?.document?["node"]?.int == 2)
+        #expect(NodeReport.mostCurrent(of: reports)?.document?.node == 3)
+        #expect(NodeReport.mostCurrent(of: Array(reports.prefix(2)))?.document?.node == 2)
         let alone = ClusterStatus(nodes: [.silent(1, via: try address(3)), .silent(2, via: try address(3)), reports[2]])
         #expect(alone.leader == 3)
     }

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastPorts
+import HoldfastReports
 import HoldfastSystemIO
 import Testing
 
@@ -14,9 +15,9 @@ import Testing
     /// Reports that node 1 has collected. A node without a document does not answer.
     private func reports(_ documents: [Document?], leader: NodeID?) -> ClusterReports {
         let members = documents.enumerated().map {
-            ClusterReports.Member(id: NodeID(UInt32($0 + 1)), isConnected: false, report: $1?.jsonValue)
+            ClusterReports.Member(id: NodeID(UInt32($0 + 1)), isConnected: false, report: $1.map { Report($0) })
         }
-        return ClusterReports(members: members, collector: NodeID(1), leader: leader, best: documents[0].jsonValue)
+        return ClusterReports(members: members, collector: NodeID(1), leader: leader, best: Report(documents[0] ?? [:]))
     }
 
     @Test func theAlarmsOfEachNodeCountButOnlyTheLeadersAlarmsAboutTheCluster() {
@@ -25,7 +26,7 @@ import Testing
         let follower: Document = ["nodeAlarms": [full], "clusterAlarms": [alarm(.backupOverdue)]]
         let health = ClusterHealth(reports([leader, follower], leader: NodeID(1)).alarms, nodeCount: 2)
             .document.jsonValue
-        let alarms = Alarm.list(in: health["alarms"])
+        let alarms = Alarm.list(in: Report<OverviewFields>(json: health).alarms)
         #expect(health["health"]?.text == "red")
         #expect(alarms.map(\.code) == [.intakeStopped, .shareUsedUp])
         #expect(alarms.map(\.node) == [nil, NodeID(2)])
@@ -72,9 +73,9 @@ import Testing
         for time: Int64 in 0..<150 {
             events.update([alarm(.unroutable), alarm(.queueGrows, queue: "\(time)")], time: time)
         }
-        let all = RecentEvents.merge(events.documents.map(\.jsonValue))
+        let all = RecentEvents.merge(events.documents)
         #expect(all.count == RecentEvents.maximumCount + 2)
-        #expect(all.last?["code"]?.text == "unroutable")
+        #expect(all.last?.code == "unroutable")
     }
 
     @Test func aDiscardRaisesAnAlarmForAWhile() {
@@ -88,7 +89,7 @@ import Testing
 
     @Test func aSubjectWithAnOddNameArrivesAtAnotherNode() {
         let sent = alarm(.hungConsumer, queue: ByteString(escaped: #"a\xFF\x5Cx41"#))
-        #expect(Alarm.list(in: [sent].jsonValue).map(\.subject) == [sent.subject])
+        #expect(Alarm.list(in: [sent.report]).map(\.subject) == [sent.subject])
     }
 
     @Test func theAlarmsOfLowDisksSayHowManyBytesAreMissing() {

@@ -5,6 +5,7 @@ import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastNode
 import HoldfastRecords
+import HoldfastReports
 import HoldfastTestTiers
 import Testing
 
@@ -84,7 +85,7 @@ struct KeptRecordTests {
 
         /// Number of operations that the cluster's access rules have refused.
         var refusalCount: UInt64 { cluster?.authorizer.refusalCount ?? 0 }
-        var problems: String { run.process?.backlog?.document["problems"]?.encoded ?? "" }
+        var problems: String { run.process?.backlog?.report.problems.jsonValue.encoded ?? "" }
 
         /// Breaks each connection of the spool once, at its first use for which `isDue` returns true.
         func breakConnections(when isDue: @escaping () -> Bool) {

@@ -37,6 +37,7 @@ TESTED_WITH = {
     "Operations": "GatewayCore",
     "LeaderProxy": "GatewayCore",
     "AdminCore": "Server",
+    "Reports": "Server",
     "Configuration": "Server",
     "Listeners": "Server",
     "Monitoring": "Server",

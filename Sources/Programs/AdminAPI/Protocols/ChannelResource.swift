@@ -6,6 +6,7 @@ import HoldfastGatewayCore
 import HoldfastMonitoring
 import HoldfastPorts
 import HoldfastQueueSessions
+import HoldfastReports
 
 /// Lists the channels of AMQP clients, and closes their connections.
 package final class ChannelResource: AdminHandler {
@@ -23,13 +24,15 @@ package final class ChannelResource: AdminHandler {
         let search = try NameSearch(&parameters)
         let nodes = nodes
         try parameters.finish()
-        context.forwarder.gather("/client/channels", ["search": JSONValue.name(search.text)], from: nodes) {
+        context.forwarder.gather(
+            "/client/channels", ["search": JSONValue.name(search.text)], from: nodes, as: ListFields.self
+        ) {
             [self] documents in
-            let rows = documents.flatMap { $0?["rows"]?.elements ?? [] }
+            let rows = documents.flatMap { $0?.channels ?? [] }
             let missing = zip(nodes, documents).filter { $0.1 == nil }.map { $0.0 }
-            let isCut = documents.contains { $0?["cut"]?.flag == true }
-            makePage(rows.count, paging, weigh: { rows[$0]["unacked"]?.int }, row: { Document(rows[$0]) }) {
-                self.send(["total": $0, "missing": missing, "cut": isCut, "channels": $1], respond)
+            let isCut = documents.contains { $0?.cut == true }
+            makePage(rows.count, paging, weigh: { rows[$0].unacked }, row: { rows[$0] }) {
+                self.send(list: [\.total: $0, \.missing: missing, \.cut: isCut, \.channels: $1], respond)
             }
         }
     }
@@ -45,20 +48,20 @@ package final class ChannelResource: AdminHandler {
             if fields.contains(where: { search.matches($0) }) { all += one.channels }
         } then: { [self] in
             makePage(all.count, paging, weigh: { Int64(all[$0].queues.unackedCount) }, row: { self.row(all[$0]) }) {
-                self.send(["cut": $0 > $1.count, "rows": $1], respond)
+                self.send(list: [\.cut: $0 > $1.count, \.channels: $1], respond)
             }
         }
     }
 
-    private func row(_ channel: AMQPChannelView) -> Document {
+    private func row(_ channel: AMQPChannelView) -> Report<ChannelFields> {
         let connection = channel.connection
         let queues = Set(channel.consumers.values.prefix(Self.maximumQueues).map { $0.queueName.name })
         return [
-            "node": localID, "connection": connection.address, "number": channel.number,
-            "client": connection.link.summary.name ?? "", "user": connection.user, "vhost": connection.host,
-            "prefetch": channel.prefetch, "globalPrefetch": channel.queues.sharedPrefetch,
-            "unacked": channel.queues.unackedCount, "consumers": channel.consumers.count, "queues": queues.sorted(),
-            "confirms": channel.isConfirming, "transactional": channel.queues.isTransactional,
+            \.node: localID, \.connection: connection.address, \.number: channel.number,
+            \.client: connection.link.summary.name ?? "", \.user: connection.user, \.vhost: connection.host,
+            \.prefetch: channel.prefetch, \.globalPrefetch: channel.queues.sharedPrefetch,
+            \.unacked: channel.queues.unackedCount, \.consumers: channel.consumers.count, \.queues: queues.sorted(),
+            \.confirms: channel.isConfirming, \.transactional: channel.queues.isTransactional,
         ]
     }
 
@@ -71,8 +74,10 @@ package final class ChannelResource: AdminHandler {
         guard let owner = nodes.first(where: { $0.rawValue == number }) else {
             throw AdminError(404, "not-a-member", "node \(number) is not a member")
         }
-        context.forwarder.gather("/client/close", ["connection": address, "reason": reason], from: [owner]) {
-            switch $0[0]?["closed"]?.flag {
+        context.forwarder.gather(
+            "/client/close", ["connection": address, "reason": reason], from: [owner], as: PeerFields.self
+        ) {
+            switch $0[0]?.closed {
             case true?: respond(Document([]).response)
             case false?: respond(AdminError(404, "not-found", "node \(owner) has no connection \(address)").response)
             case nil: respond(AdminError(504, "no-answer", "node \(owner) did not answer").response)
@@ -85,7 +90,7 @@ package final class ChannelResource: AdminHandler {
         let reason = try parameters.text("reason") ?? ""
         let found = amqp?.connections.first { ByteString($0.address) == address }
         found?.close(reason: reason.description)
-        respond((["closed": found != nil] as Document).response)
+        respond(([\.closed: found != nil] as Report<PeerFields>).response)
     }
 }
 

@@ -7,6 +7,7 @@ import HoldfastKafkaGateway
 import HoldfastListeners
 import HoldfastMonitoring
 import HoldfastNode
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Names the node's cluster and ports before any login, so that the command line needs only one address.
@@ -14,26 +15,26 @@ package struct PortDirectory {
     package static let path: ByteString = "/ports"
 
     private let cluster: String
-    private var ports: [(name: String, document: Document)] = []
+    private var ports: [(name: String, document: Report<PortFields>)] = []
 
     package init(_ context: AdminContext) {
         cluster = "\(context.hub.node.identity.cluster)"
         let own = context.configuration
-        ports = [("admin", ["port": Int(own.adminListen.port), "tls": own.trust.adminFiles != nil])]
+        ports = [("admin", [\.port: Int(own.adminListen.port), \.tls: own.trust.adminFiles != nil])]
         for gateway in context.hub.gateways where gateway is KafkaGateway || gateway.descriptor.name == "amqp" {
             ports += context.listeners.configurations(of: gateway).map { port in
-                let document: Document = [
-                    "port": Int(port.address.port), "advertised": port.advertised?.description,
-                    "tls": port.listener.usesTLS, "login": port.listener.needsLogin,
+                let document: Report<PortFields> = [
+                    \.port: Int(port.address.port), \.advertised: port.advertised?.description,
+                    \.tls: port.listener.usesTLS, \.login: port.listener.needsLogin,
                 ]
                 return (gateway.descriptor.name, document)
             }
         }
     }
 
-    package func document(without name: String? = nil) -> Document {
-        let rows = ports.filter { $0.name != name }.map { (["protocol": $0.name] as Document) + $0.document }
-        return ["cluster": cluster, "ports": rows]
+    package func document(without name: String? = nil) -> Report<PortListFields> {
+        let rows = ports.filter { $0.name != name }.map { ([\.protocol: $0.name] as Report<PortFields>) + $0.document }
+        return [\.cluster: cluster, \.ports: rows]
     }
 
     /// Lets the Kafka ports name the others. They leave out their own kind, which would reveal internal host names.

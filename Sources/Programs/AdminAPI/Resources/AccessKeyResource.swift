@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastMonitoring
 import HoldfastOperations
+import HoldfastReports
 
 /// Requests about the access keys with which clients sign their requests. No response and no log line has a secret.
 final class AccessKeyResource: AdminHandler {
@@ -13,7 +14,7 @@ final class AccessKeyResource: AdminHandler {
 
     func list(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
-        let document: Document = ["users": broker.usersWithAccessKeys]
+        let document: Report<AccessKeyFields> = [\.users: broker.usersWithAccessKeys]
         respond(document.response)
     }
 

@@ -6,6 +6,7 @@ import HoldfastMonitoring
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Requests that change the membership, the leader or the cluster level (the format version that all nodes use).
@@ -46,7 +47,7 @@ package final class ClusterResource: AdminHandler {
             throw AdminError(409, "needs-recovery", "this would delete intact entries, too. \(loss.advice)")
         }
         if !isDryRun { replica.witnesses.acceptLoss() }
-        respond((["loss": "\(loss)", "absent": loss.absent] as Document).response)
+        respond(([\.loss: "\(loss)", \.absent: loss.absent] as Report<ChangeFields>).response)
     }
 
     /// Whether `member` has one of these addresses.

@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastMonitoring
 import HoldfastNode
+import HoldfastReports
 
 /// Lists the connections of clients. Connections that differ only in their ports share one row.
 package final class ConnectionResource: AdminHandler {
@@ -20,14 +21,16 @@ package final class ConnectionResource: AdminHandler {
         let isByName = try parameters.choice("sort", "count", "name") == "name"
         try parameters.finish()
         let nodes = nodes
-        context.forwarder.gather("/clients", ["search": JSONValue.name(search.text)], from: nodes) { [self] documents in
-            let all = documents.flatMap { $0?["rows"]?.elements ?? [] }
+        context.forwarder.gather("/clients", ["search": JSONValue.name(search.text)], from: nodes, as: ListFields.self)
+        { [self] documents in
+            let all = documents.flatMap { $0?.connections ?? [] }
             let missing = zip(nodes, documents).filter { $0.1 == nil }.map { $0.0 }
-            let isCut = documents.contains { $0?["cut"]?.flag == true }
-            replica.compute({ all.sorted { ($0["client"]?.name ?? "") < ($1["client"]?.name ?? "") } }) { [self] rows in
-                let weigh = { (position: Int) -> Int64? in isByName ? 0 : rows[position]["count"]?.int }
-                makePage(rows.count, paging, weigh: weigh, row: { Document(rows[$0]) }) {
-                    self.send(["total": $0, "missing": missing, "cut": isCut, "connections": $1], respond)
+            let isCut = documents.contains { $0?.cut == true }
+            replica.compute({ all.map { (ByteString($0.client), $0) }.sorted { $0.0 < $1.0 }.map { $0.1 } }) {
+                [self] rows in
+                let weigh = { (position: Int) -> Int64? in isByName ? 0 : rows[position].count }
+                makePage(rows.count, paging, weigh: weigh, row: { rows[$0] }) {
+                    self.send(list: [\.total: $0, \.missing: missing, \.cut: isCut, \.connections: $1], respond)
                 }
             }
         }
@@ -49,12 +52,12 @@ package final class ConnectionResource: AdminHandler {
             rows.append([link])
         } then: { [self] in
             let largest = rows.sorted { $0.count > $1.count }.prefix(Self.maximumRows)
-            send(["cut": rows.count > largest.count, "rows": largest.map(row)], respond)
+            send(list: [\.cut: rows.count > largest.count, \.connections: largest.map(row)], respond)
         }
     }
 
     /// Makes the row for connections that differ only in their ports. `links` has the oldest first.
-    private func row(_ links: [ClientLink]) -> Document {
+    private func row(_ links: [ClientLink]) -> Report<ConnectionFields> {
         let client = links[0].client
         let summary = links[0].summary
         let gateway = hub.gateways.first { $0.protocolID == links[0].protocolID }
@@ -66,10 +69,10 @@ package final class ConnectionResource: AdminHandler {
             sent += link.summary.sentBytes
         }
         return [
-            "node": localID, "protocol": gateway?.descriptor.name,
-            "listener": client.listener.name, "tls": client.listener.usesTLS, "client": summary.name ?? "",
-            "user": client.user, "host": client.host, "count": links.count, "since": summary.openedAt,
-            "bytesIn": received, "bytesOut": sent, "risks": risks.map(\.description.code.rawValue).sorted(),
+            \.node: localID, \.protocol: gateway?.descriptor.name,
+            \.listener: client.listener.name, \.tls: client.listener.usesTLS, \.client: summary.name ?? "",
+            \.user: client.user, \.host: client.host, \.count: links.count, \.since: summary.openedAt,
+            \.bytesIn: received, \.bytesOut: sent, \.risks: risks.map(\.description.code.rawValue).sorted(),
         ]
     }
 }

@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastMonitoring
 import HoldfastQueueSessions
 import HoldfastQueues
+import HoldfastReports
 
 /// Requests about exchanges and their bindings.
 package final class ExchangeResource: AdminHandler {
@@ -28,11 +29,11 @@ package final class ExchangeResource: AdminHandler {
                 let reports = names[rows.clamped(to: names.indices)].compactMap {
                     manager.report(ofExchange: $0, rows: 0..<0)
                 }
-                compute(respond) { [names] in
+                computeList(respond) { [names] in
                     let rows = reports.page {
-                        (Document($0.declaration.members) + ["bindingCount": $0.bindings.total]).jsonValue
+                        ($0.declaration.row + [\.bindingCount: $0.bindings.total]).jsonValue
                     }
-                    return ["exchanges": rows, "exchangeCount": names.count]
+                    return [\.exchanges: rows, \.exchangeCount: names.count]
                 }
             }
         }
@@ -43,9 +44,9 @@ package final class ExchangeResource: AdminHandler {
         let rows = try parameters.rows()
         try readQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
             guard let report = manager.report(ofExchange: name, rows: rows) else { throw .missing("exchange", name) }
-            let policy: Document = ["policy": manager.policy(ofExchange: name)?.name]
-            let bindings = report.bindings.document(for: caller)
-            compute(respond) { Document(report.declaration.members) + policy + bindings() }
+            let policy: Report<ExchangeFields> = [\.policy: manager.policy(ofExchange: name)?.name]
+            let bindings = report.bindings.report(for: caller, as: ExchangeFields.self)
+            compute(respond) { (report.declaration.row + policy + bindings()).document }
         }
     }
 

@@ -7,12 +7,13 @@ import HoldfastMonitoring
 import HoldfastNode
 import HoldfastOperations
 import HoldfastQueues
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Partitions of a group and the members that read them. A worker thread builds the layout, because a group may have
 /// many partitions.
 private struct GroupLayout: Sendable {
-    typealias Member = (id: ByteString, document: Document, partitions: [PartitionKey])
+    typealias Member = (id: ByteString, fields: Report<GroupMemberFields>, partitions: [PartitionKey])
 
     private let names: [UInt32: ByteString]
     /// Partitions of the group, sorted by topic name.
@@ -23,17 +24,20 @@ private struct GroupLayout: Sendable {
     init(_ keys: [PartitionKey], _ members: [Member], names: [UInt32: ByteString]) {
         self.names = names
         self.keys = Set(keys).map { (names[$0.topic] ?? "", $0) }.sorted { $0 < $1 }.map { $0.1 }
-        var rows: [Document] = []
+        var rows: [Report<GroupMemberFields>] = []
         for member in members {
             let id = member.id.abbreviated
             for key in member.partitions { owners[key] = id }
-            let texts = member.document.members.map { ($0.0, $0.1.name.map { .name($0.abbreviated) } ?? $0.1) }
-            rows.append(Document(texts) + ["id": id, "partitions": member.partitions.map(document(for:))])
+            let texts = member.fields.document.members.map { ($0.0, $0.1.name.map { .name($0.abbreviated) } ?? $0.1) }
+            let rest: Report<GroupMemberFields> = [\.id: id, \.partitions: member.partitions.map(document(for:))]
+            rows.append(Report(Document(texts)) + rest)
         }
         self.members = rows.jsonValue
     }
 
-    func document(for key: PartitionKey) -> Document { ["topic": names[key.topic] ?? "", "partition": key.partition] }
+    func document(for key: PartitionKey) -> Report<GroupPartitionFields> {
+        [\.topic: names[key.topic] ?? "", \.partition: key.partition]
+    }
 }
 
 /// Requests about consumer groups. Any node can list the members that the log stores; only the leader has the others.
@@ -121,10 +125,10 @@ final class GroupResource: AdminHandler {
         var shown: [GroupView] = []
         makePage(names.count, paging) {
             weights[$0]
-        } row: { [self] position in
+        } row: { [self] position -> Report<GroupRowFields>? in
             guard let group = group(named: names[position]) else { return nil }
             shown.append(group)
-            return listing(of: group) + ["members": group.memberCount]
+            return listing(of: group) + [\.members: group.memberCount]
         } then: { [self] total, rows in
             var sums = shown.map { _ in (partitions: 0, topics: [UInt32](), lag: GroupLag.zero) }
             scanPositions(ofGroups: shown.map(\.name)) { [self] index, position in
@@ -135,27 +139,29 @@ final class GroupResource: AdminHandler {
                 }
                 if let lag = lags.lag(of: position) { sums[index].lag = sums[index].lag + lag }
             } then: { [self] in
-                var groups: [Document] = []
+                var groups: [Report<GroupRowFields>] = []
                 scans.run(shown.indices) { [self] index in
                     let topics = sums[index].topics.sorted().compactMap(broker.name(ofTopic:))
-                    let counts: Document = ["partitions": sums[index].partitions, "topics": topics]
+                    let counts: Report<GroupRowFields> = [\.partitions: sums[index].partitions, \.topics: topics]
                     let assigned = (shown[index].stored.map(members(of:)) ?? []).flatMap { $0.partitions }
                     let lag = lags.complete(
                         sums[index].lag, of: shown[index], assigned: assigned.filter(isCounted),
                         hasAllTopics: hasAllTopics)
                     groups.append(rows[index] + counts + document(lag, of: shown[index], for: caller))
                 } then: { [self] in
-                    send(["total": total, "groups": groups], respond)
+                    send(list: [\.total: total, \.groups: groups], respond)
                 }
             }
         }
     }
 
-    private func document(_ lag: GroupLag, of group: GroupView, for caller: AdminCaller) -> Document {
-        lag.document
-            + accountDocument(
-                lag.account, of: .group(group.name), ageMilliseconds: lag.milliseconds, isComplete: lag.isComplete,
-                for: caller)
+    private func document<Fields: GroupStateFields>(_ lag: GroupLag, of group: GroupView, for caller: AdminCaller)
+        -> Report<Fields>
+    {
+        let counts = accountDocument(
+            lag.account, of: .group(group.name), ageMilliseconds: lag.milliseconds, isComplete: lag.isComplete,
+            for: caller)
+        return lag.report() + [\.account: counts]
     }
 
     private func shows(_ key: PartitionKey, to caller: AdminCaller) -> Bool {
@@ -174,9 +180,10 @@ final class GroupResource: AdminHandler {
         let locks = broker.locks(ofGroup: name)
         let locked = locks.map { Array($0.locks).filter { isShown($0.key) } } ?? []
         let all = (group.stored.map(members(of:)) ?? []) + unloggedMembers(of: group, locked, parameters.caller)
-        let members: [GroupLayout.Member] = all.map { ($0.id, $0.document, $0.partitions.filter(isShown)) }
+        let members: [GroupLayout.Member] = all.map { ($0.id, $0.fields, $0.partitions.filter(isShown)) }
         let assignor = group.stored.flatMap { $0.membership?.assignor ?? $0.generation.protocolName }
-        let head = listing(of: group) + ["assignor": assignor ?? ""] + subscriptionSettings(ofGroup: name)
+        let assignment: Report<GroupFields> = [\.assignor: assignor ?? ""]
+        let head: Report<GroupFields> = listing(of: group) + assignment + subscriptionSettings(ofGroup: name)
         let keys = offsets.map { $0.key } + members.flatMap { $0.partitions } + locked.map(\.key)
         var names: [UInt32: ByteString] = [:]
         var sum = GroupLag.zero
@@ -186,29 +193,37 @@ final class GroupResource: AdminHandler {
         } then: { [self, caller = parameters.caller] in
             let lag = lags.complete(sum, of: group, assigned: members.flatMap { $0.partitions }, hasAllTopics: true)
             replica.compute({ [names] in GroupLayout(keys, members, names: names) }) { [self] layout in
-                let progress = layout.keys[paging.rows(of: layout.keys.count)].map { key in
-                    layout.document(for: key) + self.progress(of: name, at: key, accounted: offsets)
-                        + ["member": layout.owners[key], "lockedBy": locks?.holder(of: key)?.abbreviated]
+                let progress = layout.keys[paging.rows(of: layout.keys.count)].map {
+                    key -> Report<GroupPartitionFields> in
+                    let readers: Report<GroupPartitionFields> = [
+                        \.member: layout.owners[key], \.lockedBy: locks?.holder(of: key)?.abbreviated,
+                    ]
+                    return layout.document(for: key) + self.progress(of: name, at: key, accounted: offsets) + readers
                 }
-                let rest: Document = ["members": layout.members, "total": layout.keys.count, "progress": progress]
-                send(head + document(lag, of: group, for: caller) + rest, respond)
+                let rest: Report<GroupFields> = [
+                    \.members: layout.members, \.total: layout.keys.count, \.progress: progress,
+                ]
+                send((head + document(lag, of: group, for: caller) + rest).document, respond)
             }
         }
     }
 
-    private func progress(of group: ByteString, at key: PartitionKey, accounted: [GroupPosition]) -> Document {
+    private func progress(of group: ByteString, at key: PartitionKey, accounted: [GroupPosition]) -> Report<
+        GroupPartitionFields
+    > {
         let position = broker.position(ofGroup: group, in: key)
         let assumed = accounted.dropFirst(accounted.lowerBound { $0.key < key }).prefix(1)
         let lag = (position ?? assumed.first { $0.key == key && $0.isKnown }).map { lags.lag(of: [$0]) }
-        let row: Document = [
-            "committed": position?.offset,
-            "end": broker.partition(key)?.endOffset ?? 0, "lag": lag?.records, "lagMilliseconds": lag?.milliseconds,
-            "committedAt": position?.commit?.committedAt,
+        let row: Report<GroupPartitionFields> = [
+            \.committed: position?.offset,
+            \.end: broker.partition(key)?.endOffset ?? 0, \.lag: lag?.records, \.lagMilliseconds: lag?.milliseconds,
+            \.committedAt: position?.commit?.committedAt,
         ]
-        return row + (lag?.sharedDocument ?? [:])
+        guard let shared = lag?.shared else { return row }
+        return row + [\.shared: shared]
     }
 
-    private func listing(of group: GroupView) -> Document {
+    private func listing<Fields: GroupStateFields>(of group: GroupView) -> Report<Fields> {
         var kind = group.stored.map { $0.membership == nil ? $0.generation.protocolType : "consumer" } ?? ""
         var state = group.stored.flatMap { stored in firstReport { $0.state(of: stored) } }
         if let report = group.report, group.stored?.memberCount ?? 0 == 0 {
@@ -216,7 +231,8 @@ final class GroupResource: AdminHandler {
             kind = group.kind?.subscriptionKind == nil ? other : "share"
             state = report.memberCount > 0 ? "Stable" : "Empty"
         }
-        return ["name": group.name.abbreviated, "state": state, "protocol": kind.abbreviated] + group.failures()
+        let head: Report<Fields> = [\.name: group.name.abbreviated, \.state: state, \.protocol: kind.abbreviated]
+        return head + group.failures()
     }
 
     /// Members that only a gateway knows. They divide the partitions among themselves, so only their locks are known.
@@ -226,11 +242,11 @@ final class GroupResource: AdminHandler {
         let held = Dictionary(grouping: locks, by: \.client)
         return group.gateways.flatMap { $0.members(ofGroup: group.name) }.map { member in
             let subscriptions = member.subscriptions.filter { caller.sees(.topic, $0.topic) }.map {
-                ["topic": $0.topic.abbreviated, "filter": $0.filter.abbreviated] as Document
+                [\.topic: $0.topic.abbreviated, \.filter: $0.filter.abbreviated] as Report<FilterFields>
             }
-            let fields: Document = [
-                "instance": ByteString?.none, "client": member.id, "host": member.host, "mode": member.mode,
-                "subscriptions": subscriptions,
+            let fields: Report<GroupMemberFields> = [
+                \.instance: ByteString?.none, \.client: member.id, \.host: member.host, \.mode: member.mode,
+                \.subscriptions: subscriptions,
             ]
             return (member.id, fields, held[member.id]?.map(\.key) ?? [])
         }
@@ -240,13 +256,13 @@ final class GroupResource: AdminHandler {
         guard let membership = group.membership else {
             return group.generation.members.map { member in
                 let keys = hub.gateways.flatMap { $0.partitions(inAssignment: member.assignment) }
-                let fields: Document = ["instance": member.instance, "client": member.clientID]
-                return (member.id, fields + ["host": member.clientHost], keys)
+                let fields: Report<GroupMemberFields> = [\.instance: member.instance, \.client: member.clientID]
+                return (member.id, fields + [\.host: member.clientHost], keys)
             }
         }
         return membership.members.map {
             let held = $0.held.filter { broker.hasTopic($0.topic) }
-            return ($0.id, ["instance": $0.instance, "client": $0.clientID, "host": $0.clientHost], held)
+            return ($0.id, [\.instance: $0.instance, \.client: $0.clientID, \.host: $0.clientHost], held)
         }
     }
 
@@ -281,7 +297,7 @@ final class GroupResource: AdminHandler {
         guard let report = group.report else {
             throw .badRequest("group '\(name)' is not a RocketMQ group or a share group, so it has no dead letters")
         }
-        if report.deadLetterTopic == nil { return respond((["moved": 0, "left": 0] as Document).response) }
+        if report.deadLetterTopic == nil { return respond(([\.moved: 0, \.left: 0] as Report<ChangeFields>).response) }
         if group.kind == .consumer, report.deadLetters > 0 {
             let message =
                 "the dead letters stay, because Kafka's consumers use or have used group '\(name)', and would not get "
@@ -293,7 +309,8 @@ final class GroupResource: AdminHandler {
         try requireQuota(.producerByteRate, of: parameters.caller.owner)
         hub.redrives.redrive(group: name, limit: limit, for: try parameters.caller.rights(in: hub)) { result in
             switch result {
-            case .success(let counts): respond((["moved": counts.moved, "left": counts.left] as Document).response)
+            case .success(let counts):
+                respond(([\.moved: counts.moved, \.left: counts.left] as Report<ChangeFields>).response)
             case .failure(.refused(.entryFull)):
                 let message =
                     "another redrive of the group is under way, the group has too many unacknowledged "

@@ -6,6 +6,7 @@ import HoldfastLeaderProxy
 import HoldfastMonitoring
 import HoldfastOperations
 import HoldfastQueues
+import HoldfastReports
 
 /// Requests that list half messages, and that end the parked ones. They run on the leader.
 final class HalfMessageResource: AdminHandler {
@@ -32,17 +33,18 @@ final class HalfMessageResource: AdminHandler {
             switch result {
             case .success(let found):
                 let next = found.dropFirst(limit).first?.offset
-                send(["messages": found.prefix(limit).map(row), "next": next], respond)
+                let page: Report<HalfMessagePageFields> = [\.messages: found.prefix(limit).map(row), \.next: next]
+                send(page.document, respond)
             case .failure(let error): respond((error == .notLeader ? .notReady : AdminError(error)).response)
             }
         }
     }
 
-    private func row(_ message: HalfMessageSummary) -> Document {
+    private func row(_ message: HalfMessageSummary) -> Report<HalfMessageFields> {
         [
-            "offset": message.offset, "topic": broker.name(ofTopic: message.target.topic),
-            "partition": message.target.partition, "producerGroup": message.producerGroup,
-            "transactionId": message.transactionID, "time": message.timestamp, "checks": message.checks,
+            \.offset: message.offset, \.topic: broker.name(ofTopic: message.target.topic),
+            \.partition: message.target.partition, \.producerGroup: message.producerGroup,
+            \.transactionId: message.transactionID, \.time: message.timestamp, \.checks: message.checks,
         ]
     }
 
@@ -64,8 +66,8 @@ final class HalfMessageResource: AdminHandler {
         let deadline = hub.now + Self.endTimeout
         hub.halfMessages.endParked(offset: Int64(offset), transactionID: id, decision, deadline: deadline) { result in
             switch result {
-            case .success(.ended): respond((["topicDeleted": false] as Document).response)
-            case .success(.targetDeleted): respond((["topicDeleted": true] as Document).response)
+            case .success(.ended): respond(([\.topicDeleted: false] as Report<ChangeFields>).response)
+            case .success(.targetDeleted): respond(([\.topicDeleted: true] as Report<ChangeFields>).response)
             case .success(.notFound):
                 let message = "no parked message has offset \(offset); it may have been ended already"
                 respond(AdminError(404, "not-found", message).response)

@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastMonitoring
 import HoldfastNode
+import HoldfastReports
 
 /// The last minutes of topics and groups, with which their charts begin. The limits keep the memory below 10 MiB.
 final class HistoryResource: AdminHandler {
@@ -100,8 +101,9 @@ final class HistoryResource: AdminHandler {
         let name = try parameters.required("name")
         let kind = try parameters.choice("kind", "topic", "group")
         try parameters.finish()
-        context.forwarder.gather("/samples/named", ["name": name, "kind": kind], from: nodes) { documents in
-            respond((["nodes": documents.compactMap { $0?["samples"] }] as Document).response)
+        context.forwarder.gather("/samples/named", ["name": name, "kind": kind], from: nodes, as: SampleFields.self) {
+            documents in
+            respond((["nodes": documents.compactMap { $0?.samples }] as Document).response)
         }
     }
 
@@ -110,6 +112,6 @@ final class HistoryResource: AdminHandler {
         let kind = try parameters.choice("kind", "topic", "group")
         let all = (kind == "group" ? groups[name] : broker.topicNumber(named: name).flatMap { topics[$0] }) ?? []
         let samples = stride(from: 0, to: all.count, by: Self.columns).map { Array(all[$0..<$0 + Self.columns]) }
-        respond((["samples": samples] as Document).response)
+        respond(([\.samples: samples] as Report<SampleFields>).response)
     }
 }

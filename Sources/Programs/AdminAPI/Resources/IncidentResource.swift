@@ -6,6 +6,7 @@ import HoldfastMonitoring
 import HoldfastNode
 import HoldfastPorts
 import HoldfastQueues
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Requests that help to explain an incident: the last minutes of traffic, the route of a key, and muting.
@@ -37,14 +38,14 @@ final class IncidentResource: AdminHandler {
     }
 
     private func sample(time: Int64) {
-        let traffic = totalTraffic.jsonValue
+        let traffic = totalTraffic
         let commits = context.commitTimes.snapshot()
-        let counts = ["messagesIn", "messagesOut", "bytesIn", "bytesOut"].map { traffic[$0] ?? .integer(0) }
+        let counts = [traffic.recordsIn, traffic.recordsOut, traffic.bytesIn, traffic.bytesOut].map(\.jsonValue)
         let waited = commits.sum.converted(from: .nanoseconds, to: .microseconds)
         let new = JSONValue.array([time.jsonValue] + counts + [commits.count.jsonValue, waited.jsonValue])
         let last = samples[Int64(localID.rawValue)]?.last
-        let latest: Document = ["node": localID, "samples": [last, new].compactMap { $0 }]
-        merge([latest.jsonValue])
+        let latest: Report<SampleFields> = [\.node: localID, \.samples: [last, new].compactMap { $0 }]
+        merge([latest])
         // A node without traffic sends nothing.
         if let last, Array(last.elements.dropFirst().prefix(counts.count)) != counts {
             context.forwarder.gather(Self.copyPath, ["nodes": [latest]], from: nodes.filter { $0 != localID }) { _ in }
@@ -54,8 +55,8 @@ final class IncidentResource: AdminHandler {
     }
 
     /// Adds the samples of some nodes, and forgets those that are too old.
-    private func merge(_ series: [JSONValue]) {
-        for one in series { samples[one["node"]?.int ?? 0, default: []] += one["samples"]?.elements ?? [] }
+    private func merge(_ series: [Report<SampleFields>]) {
+        for one in series { samples[one.node, default: []] += one.samples }
         let oldest = hub.agreedMilliseconds - Self.sampleMilliseconds * Int64(Self.maximumSamples)
         let time = { (sample: JSONValue) in sample.elements.first?.int ?? 0 }
         samples = samples.compactMapValues { all in
@@ -64,12 +65,15 @@ final class IncidentResource: AdminHandler {
         }
     }
 
-    private var samplesDocument: Document {
-        ["nodes": nodes.map { ["node": $0, "samples": samples[Int64($0.rawValue)] ?? []] as Document }]
+    private var samplesDocument: Report<SampleFields> {
+        let series = nodes.map { node -> Report<SampleFields> in
+            [\.node: node, \.samples: samples[Int64(node.rawValue)] ?? []]
+        }
+        return [\.nodes: series]
     }
 
     func receiveSamples(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        merge(parameters.take("nodes")?.elements ?? [])
+        merge(parameters.take("nodes")?.elements.map(Report.init(json:)) ?? [])
         respond(Document([]).response)
     }
 
@@ -79,24 +83,24 @@ final class IncidentResource: AdminHandler {
 
     func history(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
-        context.forwarder.gather("/samples", [:], from: nodes) { [self] documents in
-            merge(documents.flatMap { $0?["nodes"]?.elements ?? [] })
+        context.forwarder.gather("/samples", [:], from: nodes, as: SampleFields.self) { [self] documents in
+            merge(documents.flatMap { $0?.nodes ?? [] })
             respond(samplesDocument.response)
         }
     }
 
     func reportEvents(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        send(["events": context.alarms.events.documents], respond)
+        send(list: [\.events: context.alarms.events.documents], respond)
     }
 
     func listEvents(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try parameters.finish()
         let nodes = nodes
         let caller = parameters.caller
-        context.forwarder.gather("/node/events", [:], from: nodes) { [self] documents in
-            let all = documents.flatMap { $0?["events"]?.elements ?? [] }
+        context.forwarder.gather("/node/events", [:], from: nodes, as: ListFields.self) { [self] documents in
+            let all = documents.flatMap { $0?.events ?? [] }
             let events = RecentEvents.merge(all.compactMap { RecentEvents.redact($0, for: caller) })
-            send(["missing": zip(nodes, documents).filter { $0.1 == nil }.map(\.0), "events": events], respond)
+            send(list: [\.missing: zip(nodes, documents).filter { $0.1 == nil }.map(\.0), \.events: events], respond)
         }
     }
 
@@ -121,7 +125,9 @@ final class IncidentResource: AdminHandler {
             try AdminError.converting { () throws(QueueError) in
                 let names = try manager.queues(reachedFrom: name, key: key, headers: headers)
                     .filter { caller.sees(name.sibling($0)) }
-                let document: Document = ["queues": names.prefix(Self.maximumQueues).sorted(), "total": names.count]
+                let document: Report<RouteFields> = [
+                    \.queues: names.prefix(Self.maximumQueues).sorted(), \.total: names.count,
+                ]
                 respond(document.response)
             }
         }
@@ -140,13 +146,13 @@ final class IncidentResource: AdminHandler {
 
     func listMuted(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try readQueues(parameters, respond) { [self] _ in
-            compute(respond) { [hosts = broker.virtualHosts.all] in
+            computeList(respond) { [hosts = broker.virtualHosts.all] in
                 let all = hosts.flatMap { host in host.muted.map { (host.name, $0) } }
                 let rows = all.page { host, one in
                     let kind = one.isExchange ? "exchange" : "queue"
-                    return (["kind": kind, "name": one.name, "vhost": host] as Document).jsonValue
+                    return ([\.kind: kind, \.name: one.name, \.vhost: host] as Report<SubjectFields>).jsonValue
                 }
-                return ["muted": rows]
+                return [\.muted: rows]
             }
         }
     }

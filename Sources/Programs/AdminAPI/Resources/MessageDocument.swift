@@ -5,6 +5,7 @@ import HoldfastConfiguration
 import HoldfastDigests
 import HoldfastOperations
 import HoldfastRecords
+import HoldfastReports
 
 /// One message as `/messages` shows it.
 struct MessageDocument {
@@ -18,7 +19,7 @@ struct MessageDocument {
     private var record: Record { stored.record }
     private var batch: RecordBatchHeader { stored.batch }
 
-    func document(_ transactions: PartitionTransactions) -> Document {
+    func document(_ transactions: PartitionTransactions) -> Report<MessageFields> {
         let maximumBytes = query.maximumBytes
         let all = headers
         var whole = record
@@ -28,15 +29,16 @@ struct MessageDocument {
         let visible = (all ?? []).filter { !hidden.contains($0.name) }
         let sequence = (Int64(batch.baseSequence) + record.offset - batch.baseOffset) & Int64(Int32.max)
         let producer: Document = ["id": batch.producerId, "epoch": batch.producerEpoch, "sequence": sequence]
-        let common: Document = [
-            "offset": record.offset, "timestamp": record.timestamp, "key": Self.document(record.key, maximumBytes),
-            "value": Self.document(record.value, maximumBytes),
-            "headers": visible.map { ["name": $0.name, "value": Self.document($0.value, .max)] as Document },
-            "headersCut": all == nil, "compression": "\(batch.codec ?? .none)",
-            "transaction": transactions.state(of: record.offset, in: batch),
-            "producer": batch.hasProducer ? producer : Document?.none,
+        let shown = visible.map { ["name": $0.name, "value": Self.document($0.value, .max)] as Document }
+        let common: Report<MessageFields> = [
+            \.offset: record.offset, \.timestamp: record.timestamp, \.key: Self.document(record.key, maximumBytes),
+            \.value: Self.document(record.value, maximumBytes),
+            \.headers: shown,
+            \.headersCut: all == nil, \.compression: "\(batch.codec ?? .none)",
+            \.transaction: transactions.state(of: record.offset, in: batch),
+            \.producer: batch.hasProducer ? producer : Document?.none,
         ]
-        return details.reduce(common) { $0 + $1.fields }
+        return details.reduce(common) { $0 + Report($1.fields) }
     }
 
     /// Headers of the record; nil if they are too large or too many, or if a name is not UTF-8.
@@ -56,18 +58,18 @@ struct MessageDocument {
         return stored.decoded().flatMap { $0.headers.count <= Self.maximumHeaders ? $0.headers : nil }
     }
 
-    private static func document(_ bytes: ByteSlice?, _ maximum: Int) -> Document? {
+    private static func document(_ bytes: ByteSlice?, _ maximum: Int) -> Report<PayloadFields>? {
         guard let bytes else { return nil }
         let shown = bytes.slice(0, min(bytes.count, maximum))
-        let sizes: Document = ["size": bytes.count, "cut": shown.count < bytes.count]
+        let sizes: Report<PayloadFields> = [\.size: bytes.count, \.cut: shown.count < bytes.count]
         // Show the bytes as text if they are UTF-8 with few control characters, each of which takes six bytes in JSON.
         // Truncation may have split the last character, so try dropping up to three trailing bytes.
         let controls = shown.withUnsafeBytes { $0.count { $0 < 32 && $0 != 9 && $0 != 10 && $0 != 13 } }
         for dropped in 0...(shown.count < bytes.count ? min(3, shown.count / 2) : 0) where controls <= 1024 {
             let text = shown.withUnsafeBytes { String(validating: $0.dropLast(dropped), as: UTF8.self) }
-            if let text { return sizes + ["encoding": "utf8", "data": text] }
+            if let text { return sizes + [\.encoding: "utf8", \.data: text] }
         }
-        return sizes + ["encoding": "base64", "data": Base64.encode(shown)]
+        return sizes + [\.encoding: "base64", \.data: Base64.encode(shown)]
     }
 }
 

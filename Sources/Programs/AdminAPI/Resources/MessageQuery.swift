@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastOperations
 import HoldfastRecords
+import HoldfastReports
 
 /// Filter and limits of a request for `/messages`.
 struct MessageQuery: SearchQuery {
@@ -69,21 +70,23 @@ struct MessageQuery: SearchQuery {
             } == true
     }
 
-    func message(_ match: SearchCandidate, in key: PartitionKey, _ transactions: PartitionTransactions) -> Document {
-        ["partition": key.partition] + MessageDocument(stored: match, query: self).document(transactions)
+    func message(_ match: SearchCandidate, in key: PartitionKey, _ transactions: PartitionTransactions) -> Report<
+        MessageFields
+    > {
+        [\.partition: key.partition] + MessageDocument(stored: match, query: self).document(transactions)
     }
 
     /// The messages, and the offsets that they cover in each of `ranges`.
-    func page(of result: SearchResult<Message>, in ranges: [SearchRange]) -> Document {
+    func page(of result: SearchResult<Message>, in ranges: [SearchRange]) -> Report<MessagePageFields> {
         let rests = result.remainders.map(\.offsets)
         let covered = zip(ranges, rests).map { range, rest in
             isNewestFirst ? (rest.upperBound, range.offsets.upperBound) : (range.offsets.lowerBound, rest.lowerBound)
         }
         let failedReads = result.remainders.count { $0.hasFailed }
         return [
-            "messages": result.messages, "from": covered.map { "\($0.0)" }.joined(separator: ","),
-            "before": covered.map { "\($0.1)" }.joined(separator: ","), "more": rests.contains { !$0.isEmpty },
-            "unreadable": failedReads + result.skipped, "skipped": result.skipped,
+            \.messages: result.messages, \.from: covered.map { "\($0.0)" }.joined(separator: ","),
+            \.before: covered.map { "\($0.1)" }.joined(separator: ","), \.more: rests.contains { !$0.isEmpty },
+            \.unreadable: failedReads + result.skipped, \.skipped: result.skipped,
         ]
     }
 }

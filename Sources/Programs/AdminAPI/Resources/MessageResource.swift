@@ -12,6 +12,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastRaft
 import HoldfastRecords
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Requests that search, trace and produce single messages.
@@ -106,7 +107,10 @@ package final class MessageResource: AdminHandler {
                 case .success(let found):
                     let leftOut = requested.count - bounds.count
                     let page = query.page(of: found, in: ranges)
-                    send(page + ["topic": name, "partitions": bounds, "partitionsLeftOut": leftOut]) { response in
+                    let scope: Report<MessagePageFields> = [
+                        \.topic: name, \.partitions: bounds, \.partitionsLeftOut: leftOut,
+                    ]
+                    send((page + scope).document) { response in
                         if isUser { grant.charge(bytes: response.body.count) }
                         respond(response)
                     }
@@ -136,13 +140,13 @@ package final class MessageResource: AdminHandler {
         let partition = topic.partitions[try partitions(number, of: topic).lowerBound]
         let key = PartitionKey(topic: topic.number, partition: UInt32(number))
         let isDeleted = offset < partition.logStartOffset
-        let head: Document = [
-            "topic": name, "partition": number, "offset": offset,
-            "state": isDeleted ? "deleted" : offset < partition.endOffset ? "committed" : "absent",
-            "settled": topic.queue.map { isDeleted || $0.settled.contains(offset) },
+        let head: Report<TraceFields> = [
+            \.topic: name, \.partition: number, \.offset: offset,
+            \.state: isDeleted ? "deleted" : offset < partition.endOffset ? "committed" : "absent",
+            \.settled: topic.queue.map { isDeleted || $0.settled.contains(offset) },
         ]
         guard !isDeleted, offset < partition.endOffset else {
-            return traceEntry(nil, head + ["transaction": ByteString?.none], respond)
+            return traceEntry(nil, head + [\.transaction: ByteString?.none], respond)
         }
         replica.reader.browse(key, offset..<offset + 1, fromEnd: false, count: 1) { [self] found in
             guard let found, let batches = found.split()?.all, let transactions = broker.partition(key)?.transactions
@@ -151,28 +155,27 @@ package final class MessageResource: AdminHandler {
             }
             let batch = batches.first { $0.header.baseOffset <= offset && offset <= $0.header.lastOffset }?.header
             let state = batch.flatMap { $0.isControl ? "marker" : transactions.state(of: offset, in: $0) }
-            traceEntry(found.firstIndex, head + ["transaction": state], respond)
+            traceEntry(found.firstIndex, head + [\.transaction: state], respond)
         }
     }
 
     /// Queries all nodes for the log entry at `index`, and responds with which nodes have stored and applied it.
-    private func traceEntry(_ index: UInt64?, _ head: Document, _ respond: @escaping Responder) {
+    private func traceEntry(_ index: UInt64?, _ head: Report<TraceFields>, _ respond: @escaping Responder) {
         let nodes = nodes
         let term = index.flatMap(replica.log.term(at:))
-        context.forwarder.gather("/entry", ["index": index ?? 0], from: nodes) { [self] documents in
-            let rows = zip(nodes, documents).map { node, document -> Document in
+        context.forwarder.gather("/entry", ["index": index ?? 0], from: nodes, as: PeerFields.self) {
+            [self] documents in
+            let rows = zip(nodes, documents).map { node, document -> Report<TracedNodeFields> in
                 let entry = index == nil ? nil : document
-                return [
-                    "id": node, "voter": isVoter(node),
-                    "onDisk": entry.map { term != nil && $0["term"] == term.jsonValue },
-                    "applied": entry?["applied"]?.int.map { $0 >= index ?? 0 },
-                ]
+                let isOnDisk = entry.map { term != nil && $0.term.jsonValue == term.jsonValue }
+                let isApplied = entry.map { UInt64(clamping: $0.applied) >= index ?? 0 }
+                return [\.id: node, \.voter: isVoter(node), \.onDisk: isOnDisk, \.applied: isApplied]
             }
-            let rest: Document = [
-                "index": index, "entryTerm": term, "commit": replica.raft.commitIndex,
-                "majority": replica.raft.membership.voters.count / 2 + 1, "nodes": rows,
+            let rest: Report<TraceFields> = [
+                \.index: index, \.entryTerm: term, \.commit: replica.raft.commitIndex,
+                \.majority: replica.raft.membership.voters.count / 2 + 1, \.nodes: rows,
             ]
-            respond((source + head + rest).response)
+            respond((source.document + (head + rest).document).response)
         }
     }
 
@@ -181,7 +184,9 @@ package final class MessageResource: AdminHandler {
         let index = UInt64(try parameters.integer("index") ?? 0)
         let log = replica.log
         let isOnDisk = index >= log.firstIndex && index <= log.flushedIndex && log.damagedRange(at: index) == nil
-        respond((["applied": replica.appliedIndex, "term": isOnDisk ? log.term(at: index) : nil] as Document).response)
+        respond(
+            ([\.applied: replica.appliedIndex, \.term: isOnDisk ? log.term(at: index) : nil] as Report<PeerFields>)
+                .response)
     }
 }
 

@@ -8,6 +8,7 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastRecords
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Tells whether a message was committed, by its producer's sequence number or by its id.
@@ -49,55 +50,57 @@ final class OutcomeResource: AdminHandler {
 
     /// Responds with an outcome. An application drops its own copy after "committed". So that outcome waits for the
     /// topic's `min.insync.replicas`, as the acknowledgement of a repeat does.
-    private func report(_ outcome: Document, in topic: ByteString, commit: UInt64, _ respond: @escaping Responder) {
-        let source: Document = ["commit": commit, "leader": localID]
-        guard outcome.jsonValue["outcome"]?.text == "committed", let number = broker.topicNumber(named: topic) else {
+    private func report(
+        _ outcome: Report<OutcomeFields>, in topic: ByteString, commit: UInt64, _ respond: @escaping Responder
+    ) {
+        let source: Report<OutcomeFields> = [\.commit: commit, \.leader: localID]
+        guard outcome.outcome == "committed", let number = broker.topicNumber(named: topic) else {
             return respond((outcome + source).response)
         }
         hub.acknowledgements.whenCommitIsCopied(topics: [number]) { [localID] error in
             if error == .notLeader { return respond(AdminError.noLeader(localID).response) }
-            let pending: Document = ["outcome": "pending", "reason": "too-few-copies"]
+            let pending: Report<OutcomeFields> = [\.outcome: "pending", \.reason: "too-few-copies"]
             respond(((error == nil ? outcome : pending) + source).response)
         }
     }
 
-    private func outcome(of id: ByteString, in topic: UInt32, _ leader: Leader) -> Document {
+    private func outcome(of id: ByteString, in topic: UInt32, _ leader: Leader) -> Report<OutcomeFields> {
         guard let hasher = leader.idHasher(ofTopic: topic), let window = broker.dedup[topic] else {
-            return ["outcome": "unknown", "reason": "dedup-off"]
+            return [\.outcome: "unknown", \.reason: "dedup-off"]
         }
         return switch leader.original(of: hasher.digest(id), in: topic) {
-        case .committed(let partition, let offset): ["outcome": "committed", "partition": partition, "offset": offset]
-        case .accepted: ["outcome": "pending"]
-        case .open: ["outcome": "pending", "reason": "open-transaction"]
-        case nil where hasher.source.mayBeGenerated(id): ["outcome": "unknown", "reason": "generated-id"]
-        case nil where window.isShortened: ["outcome": "unknown", "reason": "window-shortened"]
-        case nil: ["outcome": "absent", "windowMilliseconds": window.settings.milliseconds]
+        case .committed(let partition, let offset): [\.outcome: "committed", \.partition: partition, \.offset: offset]
+        case .accepted: [\.outcome: "pending"]
+        case .open: [\.outcome: "pending", \.reason: "open-transaction"]
+        case nil where hasher.source.mayBeGenerated(id): [\.outcome: "unknown", \.reason: "generated-id"]
+        case nil where window.isShortened: [\.outcome: "unknown", \.reason: "window-shortened"]
+        case nil: [\.outcome: "absent", \.windowMilliseconds: window.settings.milliseconds]
         }
     }
 }
 
 extension RecordOutcome {
     /// Members of the JSON response. Unknown values are left out.
-    fileprivate var members: Document {
+    fileprivate var members: Report<OutcomeFields> {
         switch self {
         case .committed(let offset, let entry):
-            ["outcome": "committed", "offset": offset, "index": entry.index, "term": entry.term]
-        case .committedSomewhere(let offset?, let end): ["outcome": "committed", "offset": offset] + end.members
-        case .committedSomewhere(nil, let end): ["outcome": "committed"] + end.members
-        case .pending(let entry?): ["outcome": "pending", "index": entry]
-        case .pending(nil): ["outcome": "pending"]
-        case .never: ["outcome": "never"]
-        case .unknown(let end): ["outcome": "unknown"] + end.members
+            [\.outcome: "committed", \.offset: offset, \.index: entry.index, \.term: entry.term]
+        case .committedSomewhere(let offset?, let end): [\.outcome: "committed", \.offset: offset] + end.members
+        case .committedSomewhere(nil, let end): [\.outcome: "committed"] + end.members
+        case .pending(let entry?): [\.outcome: "pending", \.index: entry]
+        case .pending(nil): [\.outcome: "pending"]
+        case .never: [\.outcome: "never"]
+        case .unknown(let end): [\.outcome: "unknown"] + end.members
         }
     }
 }
 
 extension SearchEnd {
-    fileprivate var members: Document {
+    fileprivate var members: Report<OutcomeFields> {
         switch self {
-        case .deleted(let start): ["reason": "deleted", "from": start]
-        case .bound(let offset): ["reason": "search-bytes", "from": offset]
-        case .unreadable(let offset): ["reason": "unreadable", "from": offset]
+        case .deleted(let start): [\.reason: "deleted", \.from: start]
+        case .bound(let offset): [\.reason: "search-bytes", \.from: offset]
+        case .unreadable(let offset): [\.reason: "unreadable", \.from: offset]
         }
     }
 }

@@ -8,6 +8,7 @@ import HoldfastLogStore
 import HoldfastMonitoring
 import HoldfastNode
 import HoldfastPorts
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Requests about the state of the cluster and of this node.
@@ -84,7 +85,7 @@ package final class OverviewResource: AdminHandler {
     /// Responds to another node with a proof of the cluster key for the link between both.
     func proveKey(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let peer = try parameters.integer("node", in: 1...Int(UInt32.max)).map { NodeID(UInt32($0)) }
-        let document: Document = ["proof": peer.flatMap(context.peers.links.proof)]
+        let document: Report<PeerFields> = [\.proof: peer.flatMap(context.peers.links.proof)]
         respond(document.response)
     }
 
@@ -93,50 +94,52 @@ package final class OverviewResource: AdminHandler {
         gatherReports { [self] reports in
             let best = reports.best
             let documents = reports.members.map(\.report)
-            let health = ClusterHealth(reports.alarms, nodeCount: documents.count, spool: context.spool?.document)
-            let connections = documents.reduce(0) { $0 + ($1?["status"]?["connections"]?.int ?? 0) }
-            let rest: Document = [
-                "cluster": "\(node.identity.cluster)", "servedBy": localID, "leader": reports.leader,
-                "leaderSince": reports.leader == nil ? JSONValue.null : best["since"],
-                "nodes": reports.members.map { row($0, in: reports) },
-                "counts": Document(best["counts"]) + ["connections": connections],
-                "traffic": Traffic.sum(documents.map { $0?["traffic"] }, of: reports.members.map(\.id)),
-                "backup": best["backup"], "commits": best["commits"], "waiting": best["waiting"],
-                "shards": shardDocuments,
+            let health = ClusterHealth(reports.alarms, nodeCount: documents.count, spool: context.spool?.report)
+            let connections = documents.reduce(Int64.zero) { $0 + ($1?.status.connections ?? 0) }
+            let counts = Document(best.counts) + ["connections": connections]
+            let traffic = Traffic.sum(documents.map { $0?.traffic }, of: reports.members.map(\.id))
+            let since = reports.leader == nil ? nil : best.since
+            let rest: Report<OverviewFields> = [
+                \.cluster: "\(node.identity.cluster)", \.servedBy: localID, \.leader: reports.leader,
+                \.leaderSince: since,
+                \.nodes: reports.members.map { row($0, in: reports) },
+                \.counts: counts, \.traffic: traffic,
+                \.backup: best.backup, \.commits: best.commits, \.waiting: best.waiting,
+                \.shards: shardDocuments,
             ]
-            respond((Document(best["source"]) + health.document + rest).response)
+            respond((best.source.document + (health.document + rest).document).response)
         }
     }
 
     private func row(_ member: ClusterReports.Member, in reports: ClusterReports) -> Document {
-        let follower = reports.best["followers"]?.elements.first { $0["node"] == member.id.jsonValue }
+        let follower = reports.best.followers.first { $0.node == Int64(member.id.rawValue) }
         // A new leader does not know the log of a node that has not replied to it.
-        let isLagKnown = follower?["matched"]?.int != 0 || follower?["answers"]?.flag == true
-        let lag = reports.leader == member.id ? 0 : isLagKnown ? follower?["lag"]?.int : nil
+        let isLagKnown = follower?.matched != 0 || follower?.answers == true
+        let lag = reports.leader == member.id ? 0 : isLagKnown ? follower?.lag : nil
         let known: Document = [
             "id": member.id, "reachable": member.isReachable, "voter": isVoter(member.id),
             "peer": context.peers.endpoint(of: member.id)?.description, "lag": lag,
-            "admin": member.report?["admin"], "adminTLS": member.report?["adminTLS"]?.flag == true,
+            "admin": member.report?.admin, "adminTLS": member.report?.adminTLS == true,
         ]
         let standing: Document = [
-            "inSync": follower?["inSync"], "lagMilliseconds": follower?["lagMilliseconds"], "copy": follower?["copy"],
+            "inSync": follower?.inSync, "lagMilliseconds": follower?.lagMilliseconds, "copy": follower?.copy,
         ]
-        return known + standing + Document(member.report?["status"])
+        return known + standing + (member.report?.status.document ?? [:])
     }
 
     /// This node's part of the overview.
-    private var localReport: Document {
+    private var localReport: Report<NodeOverviewFields> {
         let broker = broker
         let counts: Document = [
             "topics": broker.topicCount - broker.queueCount, "partitions": broker.partitionCount - broker.queueCount,
             "queues": broker.queueCount + broker.exclusiveQueues.count, "groups": groupCount,
         ]
         return [
-            "source": source, "status": status.nodeDocument, "since": roleSince, "followers": status.followersDocument,
-            "counts": counts, "traffic": totalTraffic, "commits": commits(), "backup": backupDocument,
-            "waiting": waitingDocument, "admin": "\(context.configuration.adminListen)",
-            "adminTLS": context.configuration.trust.adminFiles != nil,
-            "nodeAlarms": nodeAlarms, "clusterAlarms": context.alarms.alarmsOfCluster(),
+            \.source: source, \.status: status.nodeDocument, \.since: roleSince, \.followers: status.followersDocument,
+            \.counts: counts, \.traffic: totalTraffic, \.commits: commits(), \.backup: backupDocument,
+            \.waiting: waitingDocument, \.admin: "\(context.configuration.adminListen)",
+            \.adminTLS: context.configuration.trust.adminFiles != nil,
+            \.nodeAlarms: nodeAlarms, \.clusterAlarms: context.alarms.alarmsOfCluster(),
         ]
     }
 

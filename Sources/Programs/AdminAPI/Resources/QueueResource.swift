@@ -7,6 +7,7 @@ import HoldfastMonitoring
 import HoldfastNode
 import HoldfastQueueSessions
 import HoldfastQueues
+import HoldfastReports
 
 /// Requests about queues.
 package final class QueueResource: AdminHandler {
@@ -64,9 +65,9 @@ package final class QueueResource: AdminHandler {
             } then: { [self] in
                 guard manager.isOpen else { return respond(AdminError.notReady.response) }
                 let shown = reports.prefix(limit).map { (report: $0, account: accountDocument(of: $0, for: caller)) }
-                compute(respond) { [reports] in
-                    let rows = shown.page { .object($0.report.members + $0.account.members) }
-                    return ["queues": rows, "next": reports.dropFirst(rows.count).first?.declaration.name.topicName]
+                computeList(respond) { [reports] in
+                    let rows = shown.page { ($0.report.row + $0.account).jsonValue }
+                    return [\.queues: rows, \.next: reports.dropFirst(rows.count).first?.declaration.name.topicName]
                 }
             }
         }
@@ -90,22 +91,23 @@ package final class QueueResource: AdminHandler {
     ) throws(AdminError) {
         guard let report = replica.report(ofQueue: name) else { throw .missing("queue", name) }
         let subscribers = replica.leader?.queues?.subscribers(of: name, limit: Self.maximumSubscribers) ?? []
-        let subscriberRows = subscribers.map { one -> Document in
+        let subscriberRows = subscribers.map { one -> Report<SubscriberFields> in
             [
-                "tag": one.tag, "client": one.clientName, "user": one.client.user, "host": one.client.host,
-                "acknowledges": one.acknowledges,
+                \.tag: one.tag, \.client: one.clientName, \.user: one.client.user, \.host: one.client.host,
+                \.acknowledges: one.acknowledges,
             ]
         }
         let bytes = broker.number(ofQueue: name).map { broker.size(ofTopic: $0).bytes }
         let bindings = replica.leader?.queues?.bindings(to: name, rows: rows) ?? BindingPage()
         let dedup = broker.number(ofQueue: name).flatMap(dedupDocument)
-        let usage: Document = [
-            "bytes": bytes ?? 0, "dedup": dedup, "subscribers": subscriberRows, "restoredCopy": report.isRestoredCopy,
-            "effectiveArguments": report.policy?.merged(into: report.declaration.arguments).json,
+        let usage: Report<QueueFields> = [
+            \.bytes: bytes ?? 0, \.dedup: dedup, \.subscribers: subscriberRows, \.restoredCopy: report.isRestoredCopy,
+            \.effectiveArguments: report.policy?.merged(into: report.declaration.arguments).json,
         ]
         let account = accountDocument(of: report, for: caller)
-        compute(respond) { [source, shown = bindings.document(for: caller)] in
-            source + Document(report.members) + account + usage + shown()
+        compute(respond) { [source, shown = bindings.report(for: caller, as: QueueFields.self)] in
+            let queue: Report<QueueFields> = report.row + account + usage + shown()
+            return source.document + queue.document
         }
     }
 
@@ -124,7 +126,7 @@ package final class QueueResource: AdminHandler {
         let name = try parameters.qualifiedName()
         let permit = permit(.purge(name), by: parameters.caller)
         try changeQueues(parameters, respond) { [self] manager in
-            manager.purge(queue: name, by: operatorClient, permit: permit, completion(respond) { ["messages": $0] })
+            manager.purge(queue: name, by: operatorClient, permit: permit, completion(respond) { [\.messages: $0] })
         }
     }
 
@@ -137,7 +139,7 @@ package final class QueueResource: AdminHandler {
             guard manager.report(of: name) != nil else { throw .missing("queue", name) }
             manager.delete(
                 queue: name, ifUnused: ifUnused, ifEmpty: ifEmpty, by: operatorClient, permit: permit,
-                completion(respond) { ["messages": $0] })
+                completion(respond) { [\.messages: $0] })
         }
     }
 
@@ -145,14 +147,14 @@ package final class QueueResource: AdminHandler {
         let name = try parameters.qualifiedName()
         let limit = try parameters.limit()
         try changeQueues(parameters, respond) { [self] manager in
-            manager.redrive(name, limit: limit, completion(respond) { ["moved": $0.moved, "left": $0.left] })
+            manager.redrive(name, limit: limit, completion(respond) { [\.moved: $0.moved, \.left: $0.left] })
         }
     }
 
     /// Lets the queues and messages of a restored backup expire again.
     func resumeExpiry(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try changeQueues(parameters, respond) { [self, caller = parameters.caller] _ throws(AdminError) in
-            let document: Document = ["wasHeld": broker.backups.expiryHold != nil]
+            let document: Report<ChangeFields> = [\.wasHeld: broker.backups.expiryHold != nil]
             hub.submit([.backups(.resumeExpiry)], for: try caller.nodeRights(in: hub)) { [self] _ in
                 respond(broker.backups.expiryHold != nil ? AdminError.noLeader(localID).response : document.response)
             }

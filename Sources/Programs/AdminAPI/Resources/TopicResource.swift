@@ -6,6 +6,7 @@ import HoldfastConfiguration
 import HoldfastGatewayCore
 import HoldfastMonitoring
 import HoldfastOperations
+import HoldfastReports
 
 /// Requests about topics.
 package final class TopicResource: AdminHandler {
@@ -39,11 +40,11 @@ package final class TopicResource: AdminHandler {
             records += size.records
             bytes += size.bytes
             return order == "name" ? 0 : order == "bytes" ? size.bytes : size.records
-        } row: { [self] position in
+        } row: { [self] position -> Report<TopicFields>? in
             guard let topic = broker.topic(number: numbers[position]) else { return nil }
             listed.append(topic.number)
             let isInternal = firstReport { $0.details(of: topic) }?.isInternal ?? false
-            return summary(of: topic) + ["internal": isInternal, "partitions": topic.partitions.count]
+            return summary(of: topic) + [\.internal: isInternal, \.partitions: topic.partitions.count]
         } then: { [self] total, rows in
             addTraffic(of: listed, to: rows) { [self] in
                 send(["total": total, "records": records, "bytes": bytes, "topics": $0], respond)
@@ -71,63 +72,70 @@ package final class TopicResource: AdminHandler {
         }
         let hidesSettings = !parameters.caller.may { $0.allow(.describeConfigs, .topic, name) }
         let overrides = hidesSettings ? [] : topic.overrides
-        let all = hub.gateways.flatMap { hidesSettings ? [] : $0.settings(of: topic) }.map { setting -> Document in
-            ["name": setting.name, "value": setting.value, "default": setting.fallback, "help": setting.help]
+        let all = hub.gateways.flatMap { hidesSettings ? [] : $0.settings(of: topic) }.map {
+            setting -> Report<SettingFields> in
+            [\.name: setting.name, \.value: setting.value, \.default: setting.fallback, \.help: setting.help]
         }
-        let rest: Document = [
-            "total": topic.partitions.count, "partitions": partitions, "dedup": dedupDocument(ofTopic: topic.number),
-            "settings": Document(overrides.map { ($0.name, .name($0.value)) }), "allSettings": all,
-            "transactions": openTransactions(in: topic, for: parameters.caller),
-            "hasLocalLimit": topic.settings.hasLocalLimit,
+        let rest: Report<TopicFields> = [
+            \.total: topic.partitions.count, \.partitions: partitions, \.dedup: dedupDocument(ofTopic: topic.number),
+            \.settings: Document(overrides.map { ($0.name, .name($0.value)) }), \.allSettings: all,
+            \.transactions: openTransactions(in: topic, for: parameters.caller),
+            \.hasLocalLimit: topic.settings.hasLocalLimit,
         ]
         addHolder(ofTopic: topic.number, to: summary(of: topic) + rest, for: parameters.caller) {
             [self, number = topic.number] in
-            addTraffic(of: [number], to: [$0]) { [self] in send($0[0], respond) }
+            addTraffic(of: [number], to: [$0]) { [self] in send($0[0].document, respond) }
         }
     }
 
     /// Adds the group for which the topic keeps the most records. Its name is null if the caller may not describe it.
     private func addHolder(
-        ofTopic number: UInt32, to row: Document, for caller: AdminCaller, _ completion: @escaping (Document) -> Void
+        ofTopic number: UInt32, to row: Report<TopicFields>, for caller: AdminCaller,
+        _ completion: @escaping (Report<TopicFields>) -> Void
     ) {
         guard let watch = context.retentionWatch else { return completion(row) }
         watch.findHolder(ofTopic: number) { holder in
-            let held = holder.map { holder -> Document in
+            let held = holder.map { holder -> Report<HolderFields> in
                 let name = caller.sees(.group, holder.group) ? holder.group : nil
-                return ["group": name, "unread": holder.unread, "beyondRetention": holder.overdue]
+                return [\.group: name, \.unread: holder.unread, \.beyondRetention: holder.overdue]
             }
-            completion(row + ["heldBy": held])
+            completion(row + [\.heldBy: held])
         }
     }
 
     /// Responds to another node with this node's traffic of some topics. `topics` has their numbers, with commas.
     func reportTraffic(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let numbers = try parameters.required("topics").split(separator: ",").compactMap { UInt32($0) }
-        send(["topics": numbers.map(traffic(ofTopic:))], respond)
+        let report: Report<PeerFields> = [\.topics: numbers.map(traffic(ofTopic:))]
+        send(report.document, respond)
     }
 
     /// Adds the traffic at all nodes to the row of each topic. Some protocols count at the client's node.
-    private func addTraffic(of numbers: [UInt32], to rows: [Document], _ completion: @escaping ([Document]) -> Void) {
+    private func addTraffic(
+        of numbers: [UInt32], to rows: [Report<TopicFields>], _ completion: @escaping ([Report<TopicFields>]) -> Void
+    ) {
         if rows.isEmpty { return completion([]) }
         let nodes = nodes
         let list = numbers.map(String.init).joined(separator: ",")
-        context.forwarder.gather("/traffic", ["topics": list], from: nodes, timeout: Self.trafficTimeout) { documents in
-            let reports = documents.map { $0?["topics"]?.elements ?? [] }
+        context.forwarder.gather(
+            "/traffic", ["topics": list], from: nodes, timeout: Self.trafficTimeout, as: PeerFields.self
+        ) { documents in
+            let reports = documents.map { $0?.topics ?? [] }
             completion(
                 rows.enumerated().map { index, row in
-                    row + ["traffic": Traffic.sum(reports.map { $0.dropFirst(index).first }, of: nodes)]
+                    row + [\.traffic: Traffic.sum(reports.map { $0.dropFirst(index).first }, of: nodes)]
                 })
         }
     }
 
-    private func summary(of topic: Topic) -> Document {
+    private func summary(of topic: Topic) -> Report<TopicFields> {
         let size = broker.size(ofTopic: topic.number)
         let id = firstReport { $0.details(of: topic) }?.id
         return [
-            "name": topic.name, "id": id, "records": size.records, "bytes": size.bytes,
-            "remoteBytes": remoteBytes(ofTopic: topic.number), "copies": requiredCopies(of: topic),
-            "compacted": topic.settings.compacts, "shards": shards(with: topic),
-            "retentionMilliseconds": topic.settings.deletesOldRecords ? topic.settings.retentionMilliseconds : -1,
+            \.name: topic.name, \.id: id, \.records: size.records, \.bytes: size.bytes,
+            \.remoteBytes: remoteBytes(ofTopic: topic.number), \.copies: requiredCopies(of: topic),
+            \.compacted: topic.settings.compacts, \.shards: shards(with: topic),
+            \.retentionMilliseconds: topic.settings.deletesOldRecords ? topic.settings.retentionMilliseconds : -1,
         ]
     }
 

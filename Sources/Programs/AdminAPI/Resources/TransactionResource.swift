@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastMonitoring
 import HoldfastOperations
+import HoldfastReports
 
 /// Requests that list open Kafka transactions, and that abort one. They run on the leader.
 final class TransactionResource: AdminHandler {
@@ -28,15 +29,15 @@ final class TransactionResource: AdminHandler {
         } row: { [self] position in
             find(position).map { row($0, for: caller) }
         } then: { [self] total, rows in
-            send(["total": total, "transactions": rows], respond)
+            send(list: [\.total: total, \.transactions: rows], respond)
         }
     }
 
-    private func row(_ open: Transaction, for caller: AdminCaller) -> Document {
+    private func row(_ open: Transaction, for caller: AdminCaller) -> Report<TransactionFields> {
         let numbers = open.partitions.map(\.topic).uniqued { $0 }.prefix(Self.maximumNames)
         let topics = numbers.compactMap { broker.name(ofTopic: $0) }.filter { caller.sees(.topic, $0) }
         let groups = open.groups.prefix(Self.maximumNames).map(\.group).filter { caller.sees(.group, $0) }
-        return summary(of: open) + ["partitions": open.partitions.count, "topics": topics, "groups": groups]
+        return summary(of: open) + [\.partitions: open.partitions.count, \.topics: topics, \.groups: groups]
     }
 
     /// A producer uses its id for one transaction after the other, so `number` must confirm the choice.
@@ -57,15 +58,15 @@ extension AdminHandler {
     /// Maximum number of transactions that the description of a topic has.
     private static var maximumTransactions: Int { 100 }
 
-    fileprivate func summary(of open: Transaction) -> Document {
+    fileprivate func summary(of open: Transaction) -> Report<TransactionFields> {
         [
-            "name": open.name, "number": open.startIndex, "owner": open.owner.text, "producerId": open.producer.id,
-            "ageMilliseconds": age(of: open).wholeMilliseconds, "timeoutMilliseconds": open.timeoutMilliseconds,
+            \.name: open.name, \.number: open.startIndex, \.owner: open.owner.text, \.producerId: open.producer.id,
+            \.ageMilliseconds: age(of: open).wholeMilliseconds, \.timeoutMilliseconds: open.timeoutMilliseconds,
         ]
     }
 
     /// Open transactions that block a partition of the topic, and that the caller may describe; oldest first.
-    func openTransactions(in topic: Topic, for caller: AdminCaller) -> [Document] {
+    func openTransactions(in topic: Topic, for caller: AdminCaller) -> [Report<TransactionFields>] {
         // The first transaction of a partition is the one that its readers wait for.
         let producers = topic.partitions.compactMap { $0.transactions.open.first?.producer }.uniqued { $0 }
         return producers.compactMap { broker.transaction(ofProducer: $0) }.sorted { $0.startIndex < $1.startIndex }

@@ -5,6 +5,7 @@ import HoldfastBytes
 import HoldfastDefinitions
 import HoldfastGatewayCore
 import HoldfastMonitoring
+import HoldfastReports
 
 /// Requests about the tags and permissions of users. No response contains a hash or a key.
 package final class UserResource: AdminHandler {
@@ -22,7 +23,7 @@ package final class UserResource: AdminHandler {
             let accounts = broker.accounts
             let acls = broker.acls
             let settings = hub.settings.access
-            compute(respond) {
+            computeList(respond) {
                 let names = users.names
                 let rules = Dictionary(grouping: acls.bindings, by: \.rule.principal)
                 let page = names[rows.clamped(to: names.indices)].page { name in
@@ -32,17 +33,17 @@ package final class UserResource: AdminHandler {
                     let hasScram = ScramMechanism.allCases.contains {
                         users.credential(of: name, $0)?.isPending == false
                     }
-                    let user: Document = [
-                        "name": name, "tags": accounts[name]?.tags ?? [],
-                        "password": hasScram ? "scram" : accounts[name]?.hash == nil ? "none" : "hash",
-                        "superUser": settings.superUsers.contains(principal),
-                        "permissions": accounts.permissions(of: name).map { $0.document(name: \.escaped) },
-                        "acls": [own, common].joined().prefix(Self.maximumRules).map(\.document),
-                        "aclCount": own.count + common.count,
+                    let user: Report<UserFields> = [
+                        \.name: name, \.tags: accounts[name]?.tags ?? [],
+                        \.password: hasScram ? "scram" : accounts[name]?.hash == nil ? "none" : "hash",
+                        \.superUser: settings.superUsers.contains(principal),
+                        \.permissions: accounts.permissions(of: name).map { $0.report(name: \.escaped) },
+                        \.acls: [own, common].joined().prefix(Self.maximumRules).map(\.document),
+                        \.aclCount: own.count + common.count,
                     ]
                     return user.jsonValue
                 }
-                return ["users": page, "total": names.count, "authorization": settings.isEnforced]
+                return [\.users: page, \.total: names.count, \.authorization: settings.isEnforced]
             }
         }
     }
@@ -74,7 +75,7 @@ package final class UserResource: AdminHandler {
     }
 
     private func reply(_ respond: @escaping Responder) -> UserOperations.Reply {
-        let done: Document = ["authorization": hub.settings.access.isEnforced]
+        let done: Report<ChangeFields> = [\.authorization: hub.settings.access.isEnforced]
         return {
             if case .failure(let error) = $0 { respond(AdminError(error).response) } else { respond(done.response) }
         }

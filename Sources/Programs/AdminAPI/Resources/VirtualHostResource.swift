@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastMonitoring
 import HoldfastQueues
+import HoldfastReports
 
 /// Requests about virtual hosts and their policies.
 package final class VirtualHostResource: AdminHandler {
@@ -15,14 +16,14 @@ package final class VirtualHostResource: AdminHandler {
         try readQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
             try AdminError.converting(manager.requireStoredVirtualHosts)
             let hosts = hosts(for: caller)
-            let page = hosts.dropFirst(rows.lowerBound).prefix(rows.count).map { host -> Document in
+            let page = hosts.dropFirst(rows.lowerBound).prefix(rows.count).map { host -> Report<VirtualHostFields> in
                 [
-                    "name": host.name, "defaultQueueType": host.options.defaultQueueType.name,
-                    "description": host.options.description, "queues": broker.queueCount(in: host.name),
-                    "policies": host.policies.count, "deleting": host.isDeleting,
+                    \.name: host.name, \.defaultQueueType: host.options.defaultQueueType.name,
+                    \.description: host.options.description, \.queues: broker.queueCount(in: host.name),
+                    \.policies: host.policies.count, \.deleting: host.isDeleting,
                 ]
             }
-            compute(respond) { ["vhosts": page.page(\.jsonValue), "total": hosts.count] }
+            computeList(respond) { [\.vhosts: page.page(\.jsonValue), \.total: hosts.count] }
         }
     }
 
@@ -39,7 +40,7 @@ package final class VirtualHostResource: AdminHandler {
             options.description = description ?? options.description
         }
         try changeQueues(parameters, respond) { [self] manager in
-            manager.set(virtualHost: name, change, completion(respond) { ["created": $0] })
+            manager.set(virtualHost: name, change, completion(respond) { [\.created: $0] })
         }
     }
 
@@ -53,7 +54,7 @@ package final class VirtualHostResource: AdminHandler {
                 let advice = "--with-queues deletes all queues and their messages"
                 throw AdminError(409, "conflict", "vhost '\(name.escaped)' has \(queues); \(advice)")
             }
-            manager.delete(virtualHost: name, completion(respond) { ["queues": count] })
+            manager.delete(virtualHost: name, completion(respond) { [\.queues: count] })
         }
     }
 
@@ -64,12 +65,12 @@ package final class VirtualHostResource: AdminHandler {
         let rows = try parameters.rows()
         try readQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
             if let name { try AdminError.converting { () throws(QueueError) in try manager.requireVirtualHost(name) } }
-            compute(respond) { [hosts = hosts(for: caller)] in
+            computeList(respond) { [hosts = hosts(for: caller)] in
                 let all = hosts.filter { $0.name == name ?? $0.name }.flatMap { host in
                     host.policies.map { (host: host.name, policy: $0) }
                 }
                 let page = all[rows.clamped(to: all.indices)].page { $0.policy.document(in: $0.host).jsonValue }
-                return ["policies": page, "total": all.count]
+                return [\.policies: page, \.total: all.count]
             }
         }
     }
@@ -84,7 +85,7 @@ package final class VirtualHostResource: AdminHandler {
             priority: Int64(try parameters.integer("priority", in: Int(Int32.min)...Int(Int32.max)) ?? 0),
             target: try parameters.choice("applyTo", of: Policy.Target.allCases, by: \.name.description) ?? .all,
             definition: try parameters.arguments("definition"))
-        try change(.set(policy), in: name.host, ["policy": policy.document(in: name.host)], &parameters, respond)
+        try change(.set(policy), in: name.host, [\.policy: policy.document(in: name.host)], &parameters, respond)
     }
 
     func deletePolicy(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
@@ -93,13 +94,17 @@ package final class VirtualHostResource: AdminHandler {
     }
 
     private func change(
-        _ change: PolicyChange, in host: ByteString, _ more: Document, _ parameters: inout Parameters,
+        _ change: PolicyChange, in host: ByteString, _ more: Report<PolicyEffectFields>, _ parameters: inout Parameters,
         _ respond: @escaping Responder
     ) throws(AdminError) {
         let isDryRun = try parameters.flag("dryRun")
         let run = { [self] (manager: QueueManager) in
-            let reply: QueueReply<PolicyPreview> = completion(respond) { $0.document + more }
-            changePolicy(change, in: host, isDryRun: isDryRun, manager, reply)
+            changePolicy(change, in: host, isDryRun: isDryRun, manager) { result in
+                switch result {
+                case .success(let preview): respond((preview.document + more).response)
+                case .failure(let error): respond(AdminError(error).response)
+                }
+            }
         }
         if isDryRun { try readQueues(parameters, respond, run) } else { try changeQueues(parameters, respond, run) }
     }
@@ -122,20 +127,20 @@ extension AdminHandler {
 }
 
 extension Policy {
-    package func document(in host: ByteString) -> Document {
+    package func document(in host: ByteString) -> Report<PolicyFields> {
         [
-            "name": name, "vhost": host, "pattern": JSONValue.name(pattern), "priority": priority,
-            "applyTo": target.name,
-            "definition": definition.json, "queueTypes": queueTypes.map(\.name), "ignoredKeys": ignoredKeys,
+            \.name: name, \.vhost: host, \.pattern: JSONValue.name(pattern), \.priority: priority,
+            \.applyTo: target.name,
+            \.definition: definition.json, \.queueTypes: queueTypes.map(\.name), \.ignoredKeys: ignoredKeys,
         ]
     }
 }
 
 extension PolicyPreview {
-    package var document: Document {
+    package var document: Report<PolicyEffectFields> {
         [
-            "queues": queues, "exchanges": exchanges, "dropped": dropped, "deadLettered": deadLettered,
-            "expiringQueues": expiringQueues, "exact": isExact,
+            \.queues: queues, \.exchanges: exchanges, \.dropped: dropped, \.deadLettered: deadLettered,
+            \.expiringQueues: expiringQueues, \.exact: isExact,
         ]
     }
 }

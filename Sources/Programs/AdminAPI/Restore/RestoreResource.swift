@@ -10,6 +10,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastQueues
 import HoldfastRecords
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Requests of `holdfast restore-topic`. A caller may repeat each of them after an unknown outcome.
@@ -231,7 +232,7 @@ package final class RestoreResource: AdminHandler {
             let users = attachment.users.isEmpty ? [.cluster] : attachment.users
             let owned = commands.flatMap { command in users.map { user -> Owned in (command, user) } }
             propose(owned[...], rights, respond) { [self] in
-                respond((["keepsOwnPosition": keepsOwnPosition(attachment)] as Document).response)
+                respond(([\.keepsOwnPosition: keepsOwnPosition(attachment)] as Report<RestoreFields>).response)
             }
         }
     }
@@ -345,7 +346,8 @@ package final class RestoreResource: AdminHandler {
     private func sendPosition(of topic: UInt32, warning: String? = nil, _ respond: Responder) {
         do {
             let position = try verifiedProgress(of: topic).position
-            respond((["topic": Int(topic), "position": position, "warning": warning] as Document).response)
+            respond(
+                ([\.topic: Int(topic), \.position: position, \.warning: warning] as Report<RestoreFields>).response)
         } catch {
             respond(error.response)
         }

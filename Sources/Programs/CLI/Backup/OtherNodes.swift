@@ -3,6 +3,7 @@ import HoldfastBytes
 import HoldfastCLICore
 import HoldfastNode
 import HoldfastPorts
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Status of the other nodes in the cluster of a surviving node. It decides whether `holdfast recover` may turn that
@@ -29,7 +30,7 @@ struct OtherNodes {
                     continue
                 }
                 guard response.status == 200 else { throw BackupError(AdminErrorResponse(response).message) }
-                try check(try JSONValue(parsing: response.body.text), at: address)
+                try check(Report(json: try JSONValue(parsing: response.body.text)), at: address)
             } catch let error as BlockingError where !error.wasConnected && !error.isFailedHandshake {
                 lines.append("\(address): no answer (\(error))")
             } catch {
@@ -46,17 +47,17 @@ struct OtherNodes {
         }
     }
 
-    private mutating func check(_ status: JSONValue, at address: AdminAddress) throws(BackupError) {
-        guard let node = status["node"]?.int, let cluster = status["cluster"]?.text, let last = status["last"]?.int,
-            let term = status["lastTerm"]?.int
+    private mutating func check(_ status: Report<StatusFields>, at address: AdminAddress) throws(BackupError) {
+        guard let node = status.node, let cluster = status.cluster, let last = status.last,
+            let term = status.lastTerm
         else { throw BackupError("the answer is not that of a Holdfast node") }
         guard ClusterID(cluster) == survivor.identity.cluster else {
             return lines.append("\(address): node \(node) of another cluster, \(cluster)")
         }
         lines.append("\(address): node \(node), whose log ends at entry \(last) of term \(term)")
-        if status["member"]?.flag == true { responding.insert(node) }
+        if status.member == true { responding.insert(node) }
         // Object to any other leader, even if few nodes respond: the survivor's list of voters may be out of date.
-        if let leader = status["leader"]?.int, leader != survivor.identity.node.rawValue {
+        if let leader = status.leader, leader != survivor.identity.node.rawValue {
             objections.append("node \(node) says that node \(leader) leads a majority; see 'holdfast status'")
         } else if (UInt64(clamping: term), UInt64(clamping: last)) > (survivor.lastTerm, survivor.image.last) {
             objections.append("node \(node) has a newer log; stop it, and run 'holdfast recover' there")

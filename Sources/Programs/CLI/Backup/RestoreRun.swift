@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastCLICore
 import HoldfastRecords
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Sends one topic or queue of a backup to a cluster, one chunk at a time.
@@ -65,8 +66,9 @@ struct RestoreRun {
         for content in (positions?.attachments ?? []) + bindings {
             let users = content.group.flatMap { positions?.users[$0] } ?? []
             let body = encoded(RestoreAttachment(topic: start.topic, content, users: users))
-            let answer = try JSONValue(parsing: try post("attach", body, type: "octet-stream").text)
-            if let group = content.group, answer["keepsOwnPosition"] == .bool(true) { movedGroups.insert(group) }
+            let answer = Report<RestoreFields>(
+                json: try JSONValue(parsing: try post("attach", body, type: "octet-stream").text))
+            if let group = content.group, answer.keepsOwnPosition { movedGroups.insert(group) }
         }
         _ = try post("end", ByteSlice(utf8: JSONValue.object([("name", .name(plan.name))]).encoded), type: "json")
         return position
@@ -81,11 +83,12 @@ struct RestoreRun {
     private mutating func send(
         _ action: String, _ body: some BinaryCodable
     ) throws -> (topic: UInt32, position: Int64) {
-        let answer = try JSONValue(parsing: try post(action, encoded(body), type: "octet-stream").text)
-        guard let topic = answer["topic"]?.int, let position = answer["position"]?.int else {
+        let answer = Report<RestoreFields>(
+            json: try JSONValue(parsing: try post(action, encoded(body), type: "octet-stream").text))
+        guard let topic = answer.topic, let position = answer.position else {
             throw CommandError.failed("--admin is not the admin port of a Holdfast node")
         }
-        if let warning = answer["warning"]?.text { Console.error("warning: \(warning.printable)") }
+        if let warning = answer.warning { Console.error("warning: \(warning.printable)") }
         return (UInt32(clamping: topic), position)
     }
 

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 /// Error that the admin port has returned. `code` is for programs, `message` for people.
 package struct AdminErrorResponse: Sendable {
@@ -19,8 +20,8 @@ extension AdminErrorResponse {
     package init(_ response: BlockingHTTP.Response) {
         let text = response.body.withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
         do throws(JSONError) {
-            let document = try JSONValue(parsing: text)
-            self.init(code: document["code"]?.text ?? "", message: document["error"]?.text ?? text)
+            let document = Report<ErrorFields>(json: try JSONValue(parsing: text))
+            self.init(code: document.code, message: document.error ?? text)
         } catch {
             self.init(code: "", message: "HTTP status \(response.status): \(text.prefix(200))")
         }

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension AdminNodes {
     /// Encodes text for the query of a URL. Every byte except letters and digits becomes %XX.
@@ -18,9 +19,10 @@ extension AdminNodes {
     /// the request is a POST that changes state, and is never retried if it may have taken effect. A node that has
     /// lost its leader answers reads from its own state. That answer counts only if no other node has a better one.
     /// The same holds for a refusal with the error code `skippedCode`.
-    mutating func request(_ path: String, posting body: JSONValue? = nil, skipping skippedCode: String? = nil)
-        throws(CommandError) -> JSONValue
-    {
+    mutating func request<Fields>(
+        _ path: String, posting body: JSONValue? = nil, skipping skippedCode: String? = nil,
+        as: Fields.Type = ChangeFields.self
+    ) throws(CommandError) -> Report<Fields> {
         restart()
         var last = "no node answers"
         Progress.show("waiting for the cluster")
@@ -36,7 +38,7 @@ extension AdminNodes {
                     isReached = true
                     if response.status == 200 {
                         let document = try Self.document(response)
-                        guard body == nil, mayBeOutdated(document, from: admin) else { return document }
+                        guard body == nil, mayBeOutdated(document, from: admin) else { return Report(json: document) }
                         outdated = outdated ?? document
                         continue
                     }
@@ -57,7 +59,7 @@ extension AdminNodes {
                 }
                 if let refused, outdated == nil { throw refusal(refused) }
             }
-            if let outdated { return outdated }
+            if let outdated { return Report(json: outdated) }
             if let skipped { throw refusal(skipped) }
             try pause(last, isReached: isReached)
         }
@@ -65,7 +67,7 @@ extension AdminNodes {
 
     /// Whether another node may know better, because neither the leader nor a ready node has made the document.
     private func mayBeOutdated(_ document: JSONValue, from admin: AdminAddress) -> Bool {
-        guard addresses.count > 1, document["fromLeader"]?.flag == false else { return false }
+        guard addresses.count > 1, Report<SourceFields>(json: document).fromLeader == false else { return false }
         do {
             return try BlockingHTTP.get(admin, path: "/health/ready", timeoutMilliseconds: 2_000).status != 200
         } catch {

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 /// Response of one node to `/status`, or the reason why the node did not respond.
 package enum NodeReport: Sendable {
@@ -9,22 +10,22 @@ package enum NodeReport: Sendable {
     /// The node runs, but has responded with an error.
     case refused(AdminAddress, AdminErrorResponse)
 
-    package var document: JSONValue? {
+    package var document: Report<StatusFields>? {
         guard case .responded(_, let document) = self else { return nil }
-        return document
+        return Report(json: document)
     }
 
     var isUnreachable: Bool { if case .unreachable = self { true } else { false } }
 
-    var memberIDs: [Int64] { ["voters", "learners"].flatMap { document?[$0]?.elements ?? [] }.compactMap(\.int) }
+    var memberIDs: [Int64] { document.map { $0.voters + $0.learners } ?? [] }
     /// Whether the cluster has no other node, as with `holdfast dev`. The other default addresses then mean nothing.
     var isOnlyMember: Bool { memberIDs.count == 1 }
 
     /// The response of the newest leader, or else of a node that knows it, or else any; nil if no node has responded.
     static func mostCurrent(of reports: [NodeReport]) -> NodeReport? {
         func rank(_ report: NodeReport) -> (Int64, Int) {
-            guard report.document?["leader"]?.int != nil else { return (-1, 0) }
-            return (report.document?["term"]?.int ?? 0, report.document?["role"]?.text == "leader" ? 1 : 0)
+            guard report.document?.leader != nil else { return (-1, 0) }
+            return (report.document?.term ?? 0, report.document?.role == "leader" ? 1 : 0)
         }
         return reports.filter { $0.document != nil }.max { rank($0) < rank($1) }
     }
@@ -43,10 +44,11 @@ package struct ClusterStatus {
     init(nodes: [NodeReport]) {
         self.nodes = nodes
         let documents = nodes.compactMap(\.document)
-        term = documents.compactMap { $0["term"]?.int }.max() ?? 0
+        term = documents.map { $0.term }.max() ?? 0
         var votes: [(leader: Int64, term: Int64, count: Int)] = []
         for document in documents {
-            guard let leader = document["leader"]?.int, let term = document["term"]?.int else { continue }
+            guard let leader = document.leader else { continue }
+            let term = document.term
             if let known = votes.firstIndex(where: { $0.leader == leader && $0.term == term }) {
                 votes[known].count += 1
             } else {
@@ -54,47 +56,39 @@ package struct ClusterStatus {
             }
         }
         let claimant = documents.first { [term] document in
-            document["role"]?.text == "leader" && document["term"]?.int == term
-                && 2 * (document["inTouch"]?.int ?? 0) > document["voters"]?.elements.count ?? 0
+            document.role == "leader" && document.term == term
+                && 2 * (document.inTouch ?? 0) > document.voters.count
         }
-        leader = votes.first { $0.count > nodes.count / 2 }?.leader ?? claimant?["node"]?.int
+        leader = votes.first { $0.count > nodes.count / 2 }?.leader ?? claimant?.node
     }
 
     /// Report of the leader or, if the leader has not responded, of the node that has applied the most entries.
-    private var best: JSONValue? {
+    private var best: Report<StatusFields>? {
         let documents = nodes.compactMap(\.document)
-        return documents.first { $0["node"]?.int == leader && leader != nil }
-            ?? documents.max { ($0["applied"]?.int ?? 0) < ($1["applied"]?.int ?? 0) }
+        return documents.first { $0.node == leader && leader != nil }
+            ?? documents.max { $0.applied < $1.applied }
     }
 
-    private var topics: [JSONValue] { best?["topics"]?.elements ?? [] }
-    private var shards: [JSONValue] { best?["shards"]?.elements ?? [] }
-    private var groups: [JSONValue] { best?["groups"]?.elements ?? [] }
-    /// Statistics of the queues; null if the leader has not responded.
-    private var queues: JSONValue { best?["queues"] ?? .null }
-    private var waiting: JSONValue { best?["waiting"] ?? .null }
+    private var topics: [Report<TopicStatusFields>] { best?.topics ?? [] }
+    private var shards: [Report<ShardFields>] { best?.shards ?? [] }
+    private var groups: [Report<GroupStatusFields>] { best?.groups ?? [] }
 
     // MARK: For programs
 
     var json: JSONValue {
-        let members: [(String, JSONValue)] = [
-            ("nodes", .array(nodes.map(Self.json))), ("leader", leader.map { .integer($0) } ?? .null),
-            ("term", .integer(term)), ("topics", .array(topics)),
-            ("groups", .array(groups)), ("queues", queues), ("waiting", waiting), ("shards", .array(shards)),
+        let own: Document = [
+            "nodes": nodes.map(Self.json), "leader": leader, "term": term, "topics": topics, "groups": groups,
+            "queues": best?.queues, "waiting": best?.waiting, "shards": shards,
         ]
-        return .object(members + (verdict?.members ?? []))
+        return (own + (verdict?.document ?? [:])).jsonValue
     }
 
     private static func json(_ report: NodeReport) -> JSONValue {
         switch report {
         case .responded(let address, let document):
-            var members: [(String, JSONValue)] = [
-                ("id", document["node"] ?? .null), ("address", .string("\(address)")), ("reachable", .bool(true)),
-            ]
-            if case .object(let own) = document {
-                members += own.filter { $0.0 != "node" }.map { ($0.0.description, $0.1) }
-            }
-            return .object(members)
+            let status = Report<StatusFields>(json: document)
+            let head: Document = ["id": status.node, "address": "\(address)", "reachable": true]
+            return (head + status.omitting([\.node]).document).jsonValue
         case .refused(let address, let response):
             return .object([
                 ("id", .null), ("address", .string("\(address)")), ("reachable", .bool(true)),
@@ -121,51 +115,40 @@ package struct ClusterStatus {
         ]
         var text = TextTable(rows: [titles] + nodes.map(row)).text + shardTable
         if !topics.isEmpty {
-            let titles = ["TOPIC", "PARTITIONS", "RECORDS", "BYTES", "COPIES"]
-            text +=
-                "\n"
-                + TextTable(
-                    rows: [titles]
-                        + topics.map { topic in
-                            [
-                                topic["name"]?.text ?? "?", Self.number(topic["partitions"]),
-                                Self.number(topic["records"]),
-                                Self.number(topic["bytes"]), copies(of: topic),
-                            ]
-                        }
-                ).text + hint("topic", shown: topics.count)
+            let columns: [Report<TopicStatusFields>.Column] = [
+                ("TOPIC", \.name), ("PARTITIONS", \.partitions), ("RECORDS", \.records), ("BYTES", \.bytes),
+            ]
+            text += "\n" + TextTable(topics, columns, more: ["COPIES"]) { [copies(of: $0)] }.text
+            text += hint("topic", shown: topics.count, of: best?.topicCount)
         }
         if !groups.isEmpty {
-            var columns = [("MEMBERS", "members"), ("PARTITIONS", "partitions"), ("LAG", "lag")]
-            if groups.contains(where: { $0["retries"] != nil }) {
-                columns += [("RETRIES", "retries"), ("DEAD LETTERS", "deadLetters")]
+            var columns: [Report<GroupStatusFields>.Column] = [
+                ("MEMBERS", \.members), ("PARTITIONS", \.partitions), ("LAG", \.lag),
+            ]
+            if groups.contains(where: { $0.retries != nil }) {
+                columns += [("RETRIES", \.retries), ("DEAD LETTERS", \.deadLetters)]
             }
-            text +=
-                "\n"
-                + TextTable(
-                    rows: [["GROUP"] + columns.map(\.0)]
-                        + groups.map { group in
-                            [Command.shown(group: group["name"]?.text ?? "?")]
-                                + columns.map { Self.number(group[$0.1]) }
-                        }
-                ).text + hint("group", shown: groups.count)
+            let rows = groups.map { group in [Command.shown(group: group.name)] + columns.map { group.cell($0.1) } }
+            let titles = ["GROUP"] + columns.map { $0.0 }
+            text += "\n" + TextTable(rows: [titles] + rows).text
+            text += hint("group", shown: groups.count, of: best?.groupCount)
         }
-        return text + queueTable + GroupText.lines(ofWaiting: waiting) + "\n" + copiesInProgress + backupLine
-            + summary + "\n" + (verdict.map { $0.headline + $0.lines } ?? "")
+        text += queueTable + GroupText.lines(ofWaiting: best?.waiting) + "\n"
+        return text + copiesInProgress + backupLine + summary + "\n" + (verdict.map { $0.headline + $0.lines } ?? "")
     }
 
     /// Table with a line for each shard; empty in a cluster with one shard.
     private var shardTable: String {
         if shards.isEmpty { return "" }
         let rows = shards.map { shard -> [String] in
-            let addresses = (shard["admin"]?.elements ?? []).compactMap(\.text).joined(separator: ",")
+            let addresses = shard.admin.joined(separator: ",")
             // The last status of a silent shard is old: its leader and nodes may be gone.
-            let current: JSONValue? = shard["state"]?.text == "silent" && shard["own"]?.flag != true ? nil : shard
-            let working = current?["nodes"]?.int.map { "\(Self.number(shard["working"])) of \($0)" }
+            let current: Report<ShardFields> = shard.state == "silent" && !shard.own ? [:] : shard
+            let working = current.nodes.map { "\(shard.cell(\.working)) of \($0)" }
             return [
-                Self.number(shard["shard"]) + (shard["own"]?.flag == true ? " (this)" : ""),
-                shard["state"]?.text ?? "?", Self.number(current?["leader"]), Self.number(current?["term"]),
-                working ?? "-", Self.number(shard["topics"]), addresses.isEmpty ? "-" : addresses,
+                shard.cell(\.shard) + (shard.own ? " (this)" : ""),
+                shard.state, current.cell(\.leader), current.cell(\.term),
+                working ?? "-", shard.cell(\.topics), addresses.isEmpty ? "-" : addresses,
             ]
         }
         return "\n" + TextTable(rows: [["SHARD", "STATE", "LEADER", "TERM", "NODES", "TOPICS", "ADMIN"]] + rows).text
@@ -173,48 +156,51 @@ package struct ClusterStatus {
 
     /// Lines about the continuous backup; empty without a bucket. An error shows here before it raises an alarm.
     private var backupLine: String {
-        guard let backup = best?["continuousBackup"], let bucket = backup["bucket"]?.text else { return "" }
-        let failure = backup["error"]?.text.map { "last error of the bucket: \($0.printable)\n" } ?? ""
-        guard let age = backup["ageSeconds"]?.int, backup["bases"]?.int ?? 0 > 0 else {
+        guard let backup = best?.continuousBackup, let bucket = backup.bucket else { return "" }
+        let failure = backup.error.map { "last error of the bucket: \($0.printable)\n" } ?? ""
+        guard let age = backup.ageSeconds, backup.bases > 0 else {
             return "backup to \(bucket.printable): nothing can be restored yet\n" + failure
         }
-        let verified = backup["verifiedSecondsAgo"]?.int.map { "verified \($0) s ago" } ?? "not verified yet"
-        let history = backup["history"]?.text ?? "-"
-        return "backup to \(bucket.printable): \(age) s behind, stored through entry \(Self.number(backup["mark"])), "
+        let verified = backup.verifiedSecondsAgo.map { "verified \($0) s ago" } ?? "not verified yet"
+        let history = backup.history ?? "-"
+        return "backup to \(bucket.printable): \(age) s behind, stored through entry \(backup.cell(\.mark)), "
             + "\(verified), history \(history.printable)\n\(failure)"
     }
 
     /// One line for each node that copies the leader's data.
     private var copiesInProgress: String {
-        (best?["followers"]?.elements ?? []).compactMap(Self.copyText).map { $0 + "\n" }.joined()
+        (best?.followers ?? []).compactMap(Self.copyText).map { $0 + "\n" }.joined()
     }
 
     /// Progress of one of the leader's `followers`; nil unless that node copies data.
-    static func copyText(_ follower: JSONValue) -> String? {
-        guard let copy = follower["copy"], let done = copy["done"]?.int, let total = copy["total"]?.int else {
-            return nil
-        }
+    static func copyText(_ follower: Report<FollowerFields>) -> String? {
+        guard let copy = follower.copy else { return nil }
+        let done = copy.done
+        let total = copy.total
         let amount =
-            copy["source"]?.text == "snapshot"
+            copy.source == "snapshot"
             ? "a snapshot: \(NumberText.bytes(done)) of \(NumberText.bytes(total))"
             : "the log: \(done) of \(total) entries"
         let percent = done &* 100 / max(total, 1)
-        return "node \(number(follower["node"])) copies \(amount), \(percent) %"
+        return "node \(follower.node) copies \(amount), \(percent) %"
     }
 
     /// Line that says where to find the topics or groups that the report leaves out; empty if there are none.
-    private func hint(_ kind: String, shown: Int) -> String {
-        guard let count = best?[kind + "Count"]?.int, count > shown else { return "" }
+    private func hint(_ kind: String, shown: Int, of count: Int64?) -> String {
+        guard let count, count > shown else { return "" }
         return "'holdfast \(kind) list' shows all \(count) \(kind)s\n"
     }
 
     /// Table of the queues in the report, and any warnings. If the report omits queues, a last row has the totals.
     private var queueTable: String {
+        guard let queues = best?.queues else { return "" }
         let warnings = QueueText.warnings(queues)
-        guard case .object(let totals) = queues, let count = queues["count"]?.int, count > 0 else { return warnings }
-        let first = queues["first"]?.elements ?? []
+        let count = queues.count
+        guard count > 0 else { return warnings }
+        let first = queues.first
         guard count > first.count else { return "\n" + QueueText.table(ofQueues: first) + warnings }
-        let sums = JSONValue.object([("name", .string("(all \(count))"))] + totals)
+        var sums = Report<QueueFields>(queues.document)
+        sums.name = "(all \(count))"
         return "\n" + QueueText.table(ofQueues: first + [sums]) + "'holdfast queue list' shows every queue\n"
             + warnings
     }
@@ -231,8 +217,8 @@ package struct ClusterStatus {
     /// than the one in use.
     private var upgradeAdvice: String {
         let documents = nodes.compactMap(\.document)
-        guard let level = best?["level"]?.int else { return "" }
-        let older = documents.filter { $0["maxLevel"]?.int ?? 0 <= level }.map { Self.number($0["node"]) }
+        guard let level = best?.level else { return "" }
+        let older = documents.filter { $0.maxLevel <= level }.map { $0.cell(\.node) }
         if older.count == documents.count { return "" }
         let step =
             older.isEmpty
@@ -248,53 +234,52 @@ package struct ClusterStatus {
             return ["\(id)", "unreachable", "-", "-", "-", "-", "-", "no", "-", "-", "via \(address)"]
         case .unreachable(let address, let reason):
             return ["?", "unreachable", "-", "-", "-", "-", "-", "no", "-", "-", "\(address) (\(reason))"]
-        case .responded(let address, let document):
-            let ready = document["ready"]?.flag == true
+        case .responded(let address, let json):
+            let document = Report<StatusFields>(json: json)
             return [
-                Self.number(document["node"]), role(of: document), Self.number(document["term"]),
-                Self.number(document["leader"]), Self.number(document["commit"]), Self.number(document["applied"]),
-                lag(of: document), ready ? "yes" : "no", heard(by: document), free(of: document),
-                (document["relayed"] == nil ? "" : "via ") + "\(address)",
+                document.cell(\.node), role(of: document), document.cell(\.term),
+                document.cell(\.leader), document.cell(\.commit), document.cell(\.applied),
+                lag(of: document), document.ready ? "yes" : "no", heard(by: document), free(of: document),
+                (document.relayed ? "via " : "") + "\(address)",
             ]
         }
     }
 
-    private func role(of document: JSONValue) -> String {
-        if document["oldCopy"]?.flag == true { return "old copy (waits for the others)" }
-        if document["learners"]?.elements.contains(document["node"] ?? .null) == true { return "learner" }
-        if document["member"]?.flag == false {
+    private func role(of document: Report<StatusFields>) -> String {
+        if document.oldCopy { return "old copy (waits for the others)" }
+        if document.learners.contains(where: { $0 == document.node }) { return "learner" }
+        if document.member == false {
             // A new node learns of its membership only at the end of its copy.
-            return best?["learners"]?.elements.contains(document["node"] ?? .null) == true ? "learner" : "no member"
+            return best?.learners.contains { $0 == document.node } == true ? "learner" : "no member"
         }
-        return (document["role"]?.text ?? "?") + (document["rejoining"]?.flag == true ? " (rejoining)" : "")
+        return document.role + (document.rejoining ? " (rejoining)" : "")
     }
 
     /// Ids of the members that the node hears; "none" if it hears none, and "-" if there are no others.
-    private func heard(by document: JSONValue) -> String {
-        guard let links = document["links"]?.elements, !links.isEmpty else { return "-" }
-        let ids = links.filter { $0["heard"]?.flag == true }.map { Self.number($0["node"]) }
+    private func heard(by document: Report<StatusFields>) -> String {
+        if document.links.isEmpty { return "-" }
+        let ids = document.links.filter { $0.heard }.map { $0.cell(\.node) }
         return ids.isEmpty ? "none" : ids.joined(separator: ",")
     }
 
     /// Free space on the node's disk, with "(low)" if that is less than `min-free-bytes`.
-    private func free(of document: JSONValue) -> String {
-        guard let disk = document["disk"], let free = disk["free"]?.int else { return "-" }
-        return NumberText.bytes(free) + (disk["low"]?.flag == true ? " (low)" : "")
+    private func free(of document: Report<StatusFields>) -> String {
+        guard let disk = document.disk else { return "-" }
+        return NumberText.bytes(disk.free) + (disk.low ? " (low)" : "")
     }
 
     /// Number of log entries that the node does not have on disk yet, according to the leader. If the node is not in
     /// sync, its lag in time follows.
-    private func lag(of document: JSONValue) -> String {
-        guard let leader, let node = document["node"]?.int else { return "-" }
+    private func lag(of document: Report<StatusFields>) -> String {
+        guard let leader, let node = document.node else { return "-" }
         if node == leader { return "0" }
-        let followers = nodes.compactMap(\.document).first { $0["node"]?.int == leader }?["followers"]?.elements
-        guard let follower = followers?.first(where: { $0["node"]?.int == node }), let lag = follower["lag"]?.int else {
-            return "-"
-        }
+        let followers = nodes.compactMap(\.document).first { $0.node == leader }?.followers
+        guard let follower = followers?.first(where: { $0.node == node }) else { return "-" }
+        let lag = follower.lag
         // A new leader assumes an empty log for a node that has not replied to it. That node knows better.
-        if follower["matched"]?.int == 0, follower["answers"]?.flag == false { return "-" }
-        let known = follower["matched"]?.int == 0 ? min(document["commit"]?.int ?? 0, lag) : 0
-        guard follower["inSync"]?.flag == false, let time = follower["lagMilliseconds"]?.int, time > 0 else {
+        if follower.matched == 0, !follower.answers { return "-" }
+        let known = follower.matched == 0 ? min(document.commit, lag) : 0
+        guard follower.inSync == false, case let time = follower.lagMilliseconds, time > 0 else {
             return "\(lag - known)"
         }
         return "\(lag - known) (\(NumberText.fixed(Duration.milliseconds(time).fractional(.seconds), 1)) s)"
@@ -302,13 +287,13 @@ package struct ClusterStatus {
 
     /// Copies of a record, and how many of them acks=all waits for. The text also says if too few nodes are
     /// connected, if a copy in memory is enough, or if acks=1 waits only for the leader.
-    private func copies(of topic: JSONValue) -> String {
-        guard let copies = topic["copies"]?.int, let voters = best?["voters"]?.elements.count else { return "-" }
-        let inTouch = best?["role"]?.text == "leader" ? best?["inTouch"]?.int : nil
+    private func copies(of topic: Report<TopicStatusFields>) -> String {
+        let copies = topic.copies
+        guard let voters = best?.voters.count else { return "-" }
+        let inTouch = best?.role == "leader" ? best?.inTouch : nil
         return "\(voters), ack after \(copies)" + (inTouch.map { $0 < copies ? " (only \($0) in touch)" : "" } ?? "")
-            + (topic["flush"]?.text == "async" ? ", in memory" : "")
-            + (topic["leaderAcks"]?.flag == true ? ", acks=1: leader" : "")
+            + (topic.flush == "async" ? ", in memory" : "")
+            + (topic.leaderAcks ? ", acks=1: leader" : "")
     }
 
-    private static func number(_ value: JSONValue?) -> String { value?.int.map { "\($0)" } ?? "-" }
 }

@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastClient
 import HoldfastKafkaWire
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Finds the ports that a command needs from the addresses that the user has named.
@@ -17,7 +18,7 @@ struct Discovery: Sendable {
         let port: NodePort
         /// Nil for Apache Kafka and RabbitMQ.
         var cluster: String?
-        var others: [JSONValue] = []
+        var others: [Report<PortFields>] = []
         var failure: String?
     }
 
@@ -58,10 +59,10 @@ struct Discovery: Sendable {
         var reason = "the nodes name no such port"
         for greeting in greetings {
             let host = greeting.port.address.host
-            for other in greeting.others.prefix(32) where other["protocol"]?.text == kind.title.lowercased() {
-                guard let number = other["port"]?.int.flatMap(UInt16.init(exactly:)) else { continue }
-                let usesTLS = other["tls"]?.flag == true
-                let needsLogin = other["login"]?.flag == true
+            for other in greeting.others.prefix(32) where other.protocol == kind.title.lowercased() {
+                guard let number = UInt16(exactly: other.port) else { continue }
+                let usesTLS = other.tls
+                let needsLogin = other.login
                 if wantsTLS, !usesTLS {
                     if !reason.hasSuffix("--login") { reason = "port \(number) has no TLS, but you have chosen TLS" }
                     continue
@@ -70,7 +71,7 @@ struct Discovery: Sendable {
                     reason = "port \(number) takes no token, and needs --login"
                     continue
                 }
-                let address = other["advertised"]?.text.flatMap(Address.init) ?? Address(host: host, port: number)
+                let address = other.advertised.flatMap(Address.init) ?? Address(host: host, port: number)
                 let isNear = address.host == host || isLoopback(host) && isLoopback(address.host)
                 let rank = (needsLogin == hasLogin ? 0 : 4) + (usesTLS == wantsTLS ? 0 : 2) + (isNear ? 0 : 1)
                 let port = NodePort(
@@ -107,8 +108,8 @@ struct Discovery: Sendable {
         return ports.mapInThreads { port in
             do {
                 let document = try Self.ask(port, port.usesTLS ? context : nil, limit)
-                let others = document["ports"]?.elements ?? []
-                return Greeting(port: port, cluster: document["cluster"]?.text, others: others)
+                let others = document.ports
+                return Greeting(port: port, cluster: document.cluster, others: others)
             } catch {
                 let reason = error is BlockingError ? "\(error)" : "\(port.address) is no \(port.kind.title) port"
                 return Greeting(port: port, failure: reason)
@@ -116,14 +117,14 @@ struct Discovery: Sendable {
         }
     }
 
-    private static func ask(_ port: NodePort, _ tls: TLSContext?, _ limit: Int) throws -> JSONValue {
+    private static func ask(_ port: NodePort, _ tls: TLSContext?, _ limit: Int) throws -> Report<PortListFields> {
         let host = port.address.host
         let number = port.address.port
         if port.kind == .admin {
             let response = try BlockingHTTP.get(
                 AdminAddress(host: host, port: number, tls: tls), path: "/ports", timeoutMilliseconds: limit)
-            if response.status == 200 { return try JSONValue(parsing: response.body.text) }
-            if response.status == 401 || response.status == 404 { return .null }
+            if response.status == 200 { return Report(json: try JSONValue(parsing: response.body.text)) }
+            if response.status == 401 || response.status == 404 { return [:] }
             throw BlockingError.badResponse("\(port.address) refuses: \(AdminErrorResponse(response).message)")
         }
         let exchange = BlockingExchange(
@@ -142,18 +143,18 @@ struct Discovery: Sendable {
         }
         let response = try ApiVersionsResponse.decode(frame: frame.dropFirst(4), version: 3)
         let names = response.body.supportedFeatures.compactMap { Command.setting($0.name.description) }
-        return try JSONValue(parsing: names.first { $0.name == "holdfast.ports" }?.value ?? "null")
+        return Report(json: try JSONValue(parsing: names.first { $0.name == "holdfast.ports" }?.value ?? "null"))
     }
 
     /// Reads the cluster's id from `connection.start`, the first frame of an AMQP server.
-    private static func askAMQP(_ exchange: BlockingExchange, _ tls: TLSContext?) throws -> JSONValue {
+    private static func askAMQP(_ exchange: BlockingExchange, _ tls: TLSContext?) throws -> Report<PortListFields> {
         let header = ByteSlice(utf8: "AMQP\0\0\u{9}\u{1}")
         let frame = try exchange.run([header], tls: tls) { $0.count >= 8 && $0.array.last == 0xCE }.array
         // The name of the property, its type, and the first three bytes of its length.
         let field = Array("cluster_nameS\0\0\0".utf8)
-        guard let start = frame.indices.first(where: { frame[$0...].starts(with: field) }) else { return .null }
+        guard let start = frame.indices.first(where: { frame[$0...].starts(with: field) }) else { return [:] }
         let rest = frame.dropFirst(start + field.count)
-        return .object([("cluster", .string(ByteSlice(rest.dropFirst().prefix(Int(rest.first ?? 0))).text))])
+        return [\.cluster: ByteSlice(rest.dropFirst().prefix(Int(rest.first ?? 0))).text]
     }
 }
 

@@ -1,23 +1,21 @@
 import HoldfastBytes
+import HoldfastReports
 import HoldfastSystemIO
 
 /// The cluster's colour and its alarms, as a node has judged them. Commands show it, and judge nothing themselves.
 struct Verdict {
-    /// Members of the overview that the verdict consists of.
-    private static let names = ["health", "summary", "alarms", "incidents"]
 
-    let overview: JSONValue
+    let overview: Report<OverviewFields>
 
-    var isRed: Bool { overview["health"]?.text == "red" }
-    var members: [(String, JSONValue)] { Self.names.map { ($0, overview[$0] ?? .null) } }
-    var headline: String { "\(QueueText.cell(overview["health"])): \(QueueText.cell(overview["summary"]))\n" }
+    var isRed: Bool { overview.health == "red" }
+    var document: Document { overview.selecting([\.health, \.summary, \.alarms, \.incidents]).document }
+    var headline: String { "\(overview.cell(\.health)): \(overview.cell(\.summary))\n" }
 
     /// Each alarm and incident with its advice, and its section of the handbook.
     var lines: String {
-        [("ALARM", "alarms"), ("INCIDENT", "incidents")].flatMap { title, name in
-            (overview[name]?.elements ?? []).map { alarm in
-                let cell = { QueueText.cell(alarm[$0]) }
-                return "\(title): \(cell("text")) \(cell("advice")) (handbook: Run/Trouble.md#\(cell("code")))\n"
+        [("ALARM", overview.alarms), ("INCIDENT", overview.incidents)].flatMap { title, alarms in
+            alarms.map {
+                "\(title): \($0.cell(\.text)) \($0.cell(\.advice)) (handbook: Run/Trouble.md#\($0.cell(\.code)))\n"
             }
         }.joined()
     }
@@ -26,7 +24,7 @@ struct Verdict {
     static func ask(_ address: AdminAddress, token: AdminToken?, timeoutMilliseconds: Int) -> Verdict? {
         let path = AdminNodes.apiPrefix + "/overview"
         switch ClusterStatus.query(address, path, token, timeoutMilliseconds) {
-        case .responded(_, let overview): return Verdict(overview: overview)
+        case .responded(_, let overview): return Verdict(overview: Report(json: overview))
         case .refused(_, let response): Console.error("the alarms are not known: \(response.message)")
         case .unreachable(_, let reason): Console.error("the alarms are not known: \(reason)")
         case .silent: break

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Runs one `holdfast cluster` command: sends the request, retries after temporary errors and shows the progress.
@@ -27,7 +28,7 @@ package struct ClusterChange {
     /// responds.
     mutating func upgrade() throws(CommandError) -> Int64? {
         try post("upgrade", [], doneCode: nil)
-        return statuses().compactMap { $0["level"]?.int }.max()
+        return statuses().compactMap { $0.level }.max()
     }
 
     private mutating func post(
@@ -75,7 +76,7 @@ package struct ClusterChange {
     mutating func awaitCaughtUp(_ node: Int, seconds: Int) throws(CommandError) {
         var deadline = SystemClock.now + .seconds(seconds)
         let body = JSONValue.object([("node", .integer(Int64(node)))]).encoded
-        var copied: JSONValue?
+        var copied: Int64?
         var nextLine = Instant.zero
         while true {
             guard let failure = request("promote", body), failure.code != "already-member" else { return }
@@ -86,7 +87,7 @@ package struct ClusterChange {
             if SystemClock.now >= nextLine {
                 nextLine = SystemClock.now + .seconds(1)
                 let follower = follower(node)
-                if let done = follower?["copy"]?["done"], done != copied {
+                if let done = follower?.copy?.done, done != copied {
                     copied = done
                     deadline = SystemClock.now + .seconds(seconds + 1)
                 }
@@ -102,13 +103,13 @@ package struct ClusterChange {
     }
 
     /// The leader's row for `node` in its status.
-    private func follower(_ node: Int) -> JSONValue? {
+    private func follower(_ node: Int) -> Report<FollowerFields>? {
         var reports = ClusterStatus.query(nodes.addresses, token: nodes.token, timeoutMilliseconds: 2_000)
-        if !reports.contains(where: { $0.document?["role"]?.text == "leader" }) {
+        if !reports.contains(where: { $0.document?.role == "leader" }) {
             reports = ClusterStatus.members(reports, token: nodes.token, timeout: 2_000)
         }
-        let followers = reports.flatMap { $0.document?["followers"]?.elements ?? [] }
-        return followers.first { $0["node"]?.int == Int64(node) }
+        let followers = reports.flatMap { $0.document?.followers ?? [] }
+        return followers.first { $0.node == Int64(node) }
     }
 
     mutating func awaitLeader(_ node: Int) throws(CommandError) {
@@ -121,11 +122,11 @@ package struct ClusterChange {
     /// Whether any node in the newest term names `node` as leader. The command may lack the address of `node` itself.
     private func isLeading(_ node: Int) -> Bool {
         let reports = statuses()
-        let newest = reports.compactMap { $0["term"]?.int }.max()
-        return reports.contains { $0["term"]?.int == newest && $0["leader"]?.int == Int64(node) }
+        let newest = reports.map { $0.term }.max()
+        return reports.contains { $0.term == newest && $0.leader == Int64(node) }
     }
 
-    private func statuses() -> [JSONValue] {
+    private func statuses() -> [Report<StatusFields>] {
         ClusterStatus.query(nodes.addresses, token: nodes.token, timeoutMilliseconds: 2_000).compactMap(\.document)
     }
 }

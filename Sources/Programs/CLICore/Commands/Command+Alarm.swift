@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     static let alarmList = Command(
@@ -6,12 +7,13 @@ extension Command {
         flags: [.json] + Flag.cluster, details: "The exit code is 1 if the health is red."
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
-        let verdict = Verdict(overview: try admin.get("/overview"))
-        let muted = verdict.overview["leader"]?.int == nil ? [] : try admin.get("/muted")["muted"]?.elements ?? []
+        let verdict = Verdict(overview: try admin.get("/overview", as: OverviewFields.self))
+        let muted = verdict.overview.leader == nil ? [] : try admin.get("/muted").muted
         var text = verdict.headline + verdict.lines
-        let columns = [("MUTED", "name"), ("KIND", "kind"), ("VHOST", "vhost")]
-        if !muted.isEmpty { text += "\n" + GroupText.table(muted, columns) }
-        _ = try admin.print(.object(verdict.members + [("muted", .array(muted))]), or: text)
+        if !muted.isEmpty {
+            text += "\n" + TextTable(muted, [("MUTED", \.name), ("KIND", \.kind), ("VHOST", \.vhost)]).text
+        }
+        _ = try admin.print(verdict.document + ["muted": muted], or: text)
         return verdict.isRed ? 1 : 0
     }
 
@@ -21,13 +23,12 @@ extension Command {
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let list = try admin.get("/events")
-        for node in list["missing"]?.elements ?? [] { Console.error("node \(node.encoded) has not answered") }
-        let events = list["events"]?.elements ?? []
+        list.warnOfMissingNodes()
+        let events = list.events
         let rows = events.map { event -> [String] in
-            let times = ["time", "ended"].map { name in event[name]?.int.map { TimeText.iso($0) } ?? "-" }
-            return times + [QueueText.cell(event["code"]), QueueText.cell(event["text"])]
+            [TimeText.iso(event.time), event.ended.map { TimeText.iso($0) } ?? "-"] + event.cells(\.code, \.text)
         }
-        return try admin.print(.array(events), or: TextTable(rows: [["BEGAN", "ENDED", "CODE", "EVENT"]] + rows).text)
+        return try admin.print(events, or: TextTable(rows: [["BEGAN", "ENDED", "CODE", "EVENT"]] + rows).text)
     }
 
     static let alarmMute = muting("mute", "stop the warnings about a queue or an exchange, for everybody")

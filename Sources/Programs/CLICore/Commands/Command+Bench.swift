@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     static let bench = Command.awaiting(
@@ -33,7 +34,7 @@ extension Command {
         }
         return nodes.addresses.contains { address in
             let report = ClusterStatus.query(address, "/status", nodes.token, nodes.connectMilliseconds)
-            return report.document?["build"]?.text == "development"
+            return report.document?.build == "development"
         }
     }
 }

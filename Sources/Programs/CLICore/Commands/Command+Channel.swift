@@ -1,14 +1,18 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     static let channelList = Command(
         "channel list", "list the AMQP channels with the most unacked messages", flags: [.json] + Flag.cluster
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
-        let channels = try admin.getAll("/channels", rows: "channels", total: "total")["channels"]?.elements ?? []
-        let columns = ["node", "connection", "number", "client", "user", "vhost", "prefetch", "unacked", "consumers"]
-        let rows = channels.map { channel in columns.map { QueueText.cell(channel[$0]) } }
-        return try admin.print(.array(channels), or: TextTable(rows: [columns.map { $0.uppercased() }] + rows).text)
+        let channels = try admin.list("/channels", \.channels)
+        let columns: [Report<ChannelFields>.Column] = [
+            ("NODE", \.node), ("CONNECTION", \.connection), ("NUMBER", \.number), ("CLIENT", \.client),
+            ("USER", \.user), ("VHOST", \.vhost), ("PREFETCH", \.prefetch), ("UNACKED", \.unacked),
+            ("CONSUMERS", \.consumers),
+        ]
+        return try admin.print(channels, or: TextTable(channels, columns).text)
     }
 
     static let connectionList = Command(
@@ -19,19 +23,21 @@ extension Command {
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let search = [("search", arguments.given("search") ?? ""), ("limit", "1000")]
-        let list = try admin.getAll("/connections", search, rows: "connections", total: "total")
-        for node in list["missing"]?.elements ?? [] { Console.error("node \(node.encoded) has not answered") }
-        if list["cut"]?.flag == true { Console.error("there are more clients; narrow the list with --search") }
-        let clients = list["connections"]?.elements ?? []
-        let columns = ["node", "protocol", "client", "user", "host", "tls", "count"]
-        let rows = clients.map { client -> [String] in
-            let sizes = ["bytesIn", "bytesOut"].map { NumberText.bytes(client[$0]?.int ?? 0) }
-            let risks = (client["risks"]?.elements ?? []).map(QueueText.cell).joined(separator: ",")
-            let rest = [TimeText.iso(client["since"]?.int ?? -1), risks.isEmpty ? "-" : risks]
-            return columns.map { QueueText.cell(client[$0]) } + sizes + rest
+        let list = try admin.getAll("/connections", search, as: ListFields.self, rows: \.connections, total: \.total)
+        list.warnOfMissingNodes()
+        if list.cut { Console.error("there are more clients; narrow the list with --search") }
+        let clients = list.connections
+        let columns: [Report<ConnectionFields>.Column] = [
+            ("NODE", \.node), ("PROTOCOL", \.protocol), ("CLIENT", \.client), ("USER", \.user), ("HOST", \.host),
+            ("TLS", \.tls), ("COUNT", \.count),
+        ]
+        let table = TextTable(clients, columns, more: ["IN", "OUT", "SINCE", "RISKS"]) { client in
+            let risks = client.risks.isEmpty ? "-" : client.risks.joined(separator: ",").printable
+            return [
+                NumberText.bytes(client.bytesIn), NumberText.bytes(client.bytesOut), TimeText.iso(client.since), risks,
+            ]
         }
-        let titles = columns.map { $0.uppercased() } + ["IN", "OUT", "SINCE", "RISKS"]
-        return try admin.print(.array(clients), or: TextTable(rows: [titles] + rows).text)
+        return try admin.print(clients, or: table.text)
     }
 
     static let connectionClose = Command(

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 import HoldfastSystemIO
 
 extension Command {
@@ -109,7 +110,7 @@ extension Command {
         var nodes = try AdminNodes(arguments)
         let path = "/cluster/accept-loss"
         let preview = try nodes.request(path, posting: .object([("dryRun", .bool(true))]), skipping: "not-waiting")
-        Console.error(preview["loss"]?.text?.printable ?? "")
+        Console.error(preview.loss.printable)
         try arguments.confirm("Go on without these records?")
         _ = try nodes.request(path, posting: .object([("dryRun", .bool(false))]), skipping: "not-waiting")
         Console.error("the loss is accepted; 'holdfast status' shows the leader in a few seconds")

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 import HoldfastSystemIO
 
 extension Command {
@@ -26,10 +27,11 @@ extension Command {
         _ = try admin.post("/definitions/import", [("definitions", nothing), ("dryRun", .bool(true))])
         let options = [("dryRun", "dry-run"), ("skipProblems", "skip-problems"), ("removeMessages", "yes")]
             .map { ($0, JSONValue.bool(arguments.has($1))) }
-        let report = try admin.post("/definitions/import", options + [("definitions", definitions)])
+        let report = try admin.post(
+            "/definitions/import", options + [("definitions", definitions)], as: ImportFields.self)
         _ = try admin.print(report, or: QueueText.importReport(report))
-        if let refusal = report["refusal"]?.text { throw .failed("nothing was changed: \(refusal.printable)") }
-        if !arguments.has("dry-run") { try awaitImport(report["progress"] ?? .null, arguments) }
+        if let refusal = report.refusal { throw .failed("nothing was changed: \(refusal.printable)") }
+        if !arguments.has("dry-run") { try awaitImport(report.progress ?? [:], arguments) }
         let result = arguments.has("dry-run") ? "nothing was changed\n" : "imported \(path)\n"
         if !arguments.has("json") { try Output.printAll(result) }
         return 0
@@ -45,12 +47,12 @@ extension Command {
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let path = try arguments.text("file")
-        let definitions = try admin.post("/definitions/export")
+        let definitions = try admin.post("/definitions/export", as: ExportFields.self)
         // A real hash has at least 48 characters. A short text stands for a password that only SCRAM can check.
-        for user in definitions["users"]?.elements ?? [] where user["password_hash"]?.text?.utf8.count ?? 0 < 48 {
-            Console.error("user \(QueueText.cell(user["name"])) is exported without a password")
+        for user in definitions.users where user.passwordHash.utf8.count < 48 {
+            Console.error("user \(user.cell(\.name)) is exported without a password")
         }
-        let text = definitions.encoded + "\n"
+        let text = definitions.jsonValue.encoded + "\n"
         if path == "-" { return try admin.print(definitions, or: text) }
         do throws(CommandError) { try TextFile.write(text, to: path, mode: 0o600) } catch {
             throw .failed("\(path): \(error.reason)")
@@ -64,33 +66,43 @@ extension Command {
         }
     }
 
-    private static func awaitImport(_ first: JSONValue, _ arguments: Arguments) throws(CommandError) {
+    private static func awaitImport(_ first: Report<ImportProgressFields>, _ arguments: Arguments) throws(CommandError)
+    {
         var nodes = try AdminNodes(arguments)
         var progress = first
-        while progress["remaining"]?.int ?? 0 > 0 {
+        while progress.remaining > 0 {
             SystemClock.sleep(for: .milliseconds(100))
-            progress = try nodes.request("/definitions/progress")
-            guard progress["number"] == first["number"] else {
+            progress = try nodes.request("/definitions/progress", as: ImportProgressFields.self)
+            guard progress.number == first.number else {
                 throw .failed("another import has begun, so the result of this one is unknown; repeat the command")
             }
         }
-        guard let failure = progress["failure"]?.text?.printable else { return }
-        let count = QueueText.cell(progress["failed"])
+        guard let failure = progress.failure?.printable else { return }
+        let count = progress.cell(\.failed)
         throw .failed("imported all but \(count) definitions, which met changes of other clients; first: \(failure)")
     }
 }
 
 extension QueueText {
-    fileprivate static func importReport(_ report: JSONValue) -> String {
-        let rows = (report["sections"]?.elements ?? []).map { row in
-            ["name", "changed", "unchanged"].map { cell(row[$0]) }
-        }
-        var text = TextTable(rows: [["DEFINITIONS", "NEW OR CHANGED", "UNCHANGED"]] + rows).text
-        if let policies = report["effect"], policies["queues"]?.int != 0 { text += effect(ofPolicy: policies) }
-        for note in report["notes"]?.elements ?? [] { text += "note: \(cell(note))\n" }
-        let problems = report["problems"]?.elements ?? []
-        for problem in problems { text += "problem: \(cell(problem))\n" }
-        let more = Int(report["problemCount"]?.int ?? 0) - problems.count
+    fileprivate static func importReport(_ report: Report<ImportFields>) -> String {
+        var text = TextTable(
+            report.sections, [("DEFINITIONS", \.name), ("NEW OR CHANGED", \.changed), ("UNCHANGED", \.unchanged)]
+        ).text
+        if report.effect.queues != 0 { text += effect(ofPolicy: report.effect) }
+        for note in report.notes { text += "note: \(note.printable)\n" }
+        let problems = report.problems
+        for problem in problems { text += "problem: \(problem.printable)\n" }
+        let more = Int(report.problemCount) - problems.count
         return more > 0 ? text + "and \(NumberText.count(more, "more problem"))\n" : text
     }
+}
+
+/// The part of RabbitMQ's definitions file that the export looks at.
+private enum ExportFields {
+    enum User {
+        static var name: Field<String> { Field() }
+        static var passwordHash: Field<String> { Field("password_hash") }
+    }
+
+    static var users: Field<[Report<User>]> { Field() }
 }

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     static let doctor = Command(
@@ -16,28 +17,29 @@ extension Command {
             """
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
-        let report = try admin.get("/doctor")
+        var report = try admin.get("/doctor")
         let ignored = arguments.all("ignore")
-        let findings = (report["findings"]?.elements ?? []).filter { !ignored.contains($0["code"]?.text ?? "") }
-        let missing = report["missing"]?.elements ?? []
-        for node in missing { Console.error("node \(node.encoded) has not answered, so its clients are not checked") }
-        if report["cut"]?.flag == true { Console.error("there are more findings than the list can show") }
-        let sections = (report["places"]?.elements ?? []).map { place in
-            let own = findings.filter { $0["place"] == place["name"] }.map(lines(ofFinding:)).joined()
-            return "\(QueueText.cell(place["name"]))\n\(own.isEmpty ? "  Nothing found.\n" : own)"
-                + "  A broker cannot see: \(QueueText.cell(place["unseen"]))\n\n"
+        let findings = report.findings.filter { !ignored.contains($0.code) }
+        let missing = report.missing
+        for node in missing { Console.error("node \(node) has not answered, so its clients are not checked") }
+        if report.cut { Console.error("there are more findings than the list can show") }
+        let sections = report.places.map { place in
+            let own = findings.filter { $0.place == place.name }.map(lines(ofFinding:)).joined()
+            return "\(place.cell(\.name))\n\(own.isEmpty ? "  Nothing found.\n" : own)"
+                + "  A broker cannot see: \(place.cell(\.unseen))\n\n"
         }
         let total = "\(NumberText.count(Int64(findings.count), "finding")) (handbook: Use/WhereMessagesGetLost.md)\n"
-        let rest: [(String, JSONValue)] = ["missing", "cut", "places"].map { ($0, report[$0] ?? .null) }
-        _ = try admin.print(.object([("findings", .array(findings))] + rest), or: sections.joined() + total)
+        report.findings = findings
+        _ = try admin.print(report.selecting([\.findings, \.missing, \.cut, \.places]), or: sections.joined() + total)
         return findings.isEmpty && missing.isEmpty ? 0 : 1
     }
 
-    private static func lines(ofFinding finding: JSONValue) -> String {
-        let cell = { (name: String) in QueueText.cell(finding[name]) }
-        let counts = [("lost", "Lost"), ("autoAcked", "Auto-acked")].filter { finding[$0.0]?.int != nil }
-            .map { " \($0.1) so far: \(cell($0.0))." }
-        let title = finding["lost"]?.int ?? 0 > 0 ? "LOSS" : "RISK"
-        return "  \(title) \(cell("code")): \(cell("text"))\(counts.joined())\n       Fix: \(cell("fix"))\n"
+    private static func lines(ofFinding finding: Report<FindingFields>) -> String {
+        let cell = finding.cell
+        let counts = [("Lost", finding.lost), ("Auto-acked", finding.autoAcked)].compactMap { title, count in
+            count.map { " \(title) so far: \($0)." }
+        }
+        let title = finding.lost ?? 0 > 0 ? "LOSS" : "RISK"
+        return "  \(title) \(cell(\.code)): \(cell(\.text))\(counts.joined())\n       Fix: \(cell(\.fix))\n"
     }
 }

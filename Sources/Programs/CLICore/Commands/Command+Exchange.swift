@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     private static let exchangeFlag = Flag("exchange", "NAME", "name of the exchange", need: .required, isOperand: true)
@@ -15,14 +16,14 @@ extension Command {
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let exchanges = try admin.exchanges()
-        return try admin.print(.array(exchanges), or: QueueText.table(ofExchanges: exchanges))
+        return try admin.print(exchanges, or: QueueText.table(ofExchanges: exchanges))
     }
 
     static let exchangeDescribe = Command(
         "exchange describe", "show an exchange's type, arguments and bindings", flags: [exchangeFlag] + exchangeFlags
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
-        let exchange = try admin.getAll("/exchange")
+        let exchange = try admin.getAll("/exchange", as: ExchangeFields.self, rows: \.bindings, total: \.bindingCount)
         return try admin.print(exchange, or: QueueText.page(ofExchange: exchange))
     }
 
@@ -65,10 +66,11 @@ extension Command {
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
         let headers = try admin.declaredArguments("header").1.encoded
-        let route = try admin.get("/exchange/route", [("key", arguments.given("key") ?? ""), ("headers", headers)])
-        let queues = route["queues"]?.elements ?? []
-        _ = try admin.print(route, or: queues.map { QueueText.cell($0) + "\n" }.joined())
-        if let all = route["total"]?.int, all > queues.count { Console.error("these are \(queues.count) of \(all)") }
+        let route = try admin.get(
+            "/exchange/route", [("key", arguments.given("key") ?? ""), ("headers", headers)], as: RouteFields.self)
+        let queues = route.queues
+        _ = try admin.print(route, or: queues.map { $0.printable + "\n" }.joined())
+        if route.total > queues.count { Console.error("these are \(queues.count) of \(route.total)") }
         if queues.isEmpty { throw .failed("the message would reach no queue") }
         return 0
     }
@@ -79,9 +81,9 @@ extension Command {
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
         if arguments.asksFirst {
-            let exchange = try admin.get("/exchange")
-            let delayed = exchange["type"]?.text == "x-delayed-message" ? " and all its delayed messages" : ""
-            let bindings = NumberText.count(exchange["bindingCount"]?.int ?? 0, "binding") + delayed
+            let exchange = try admin.get("/exchange", as: ExchangeFields.self)
+            let delayed = exchange.type == "x-delayed-message" ? " and all its delayed messages" : ""
+            let bindings = NumberText.count(exchange.bindingCount, "binding") + delayed
             try arguments.confirm("Delete exchange '\(try arguments.text("exchange"))' with \(bindings)")
         }
         let response = try admin.post("/exchange/delete", [("ifUnused", .bool(arguments.has("if-unused")))])

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastClient
+import HoldfastReports
 
 extension Command {
     static let groupFlag = Flag("group", "NAME", "name of the group", need: .required, isOperand: true)
@@ -9,17 +10,19 @@ extension Command {
     ) { arguments in
         let admin = try KafkaCluster(arguments).admin()
         let groups = try await admin.listGroups()
-        let reports = groups.isEmpty ? nil : groupReport("/groups", [("limit", "1000")], rows: "groups", arguments)
-        var rows: [ByteString: JSONValue] = [:]
-        for row in reports?["groups"]?.elements ?? [] { rows[ByteString(escaped: row["name"]?.text ?? "")] = row }
+        var rows: [ByteString: Report<GroupRowFields>] = [:]
+        if !groups.isEmpty {
+            let reports = askIfPossible(arguments) { try $0.list("/groups", \.groups, [("limit", "1000")]) }
+            for row in reports ?? [] { rows[ByteString(escaped: row.name)] = row }
+        }
         try list(
             groups, arguments, titles: ["GROUP", "STATE", "PROTOCOL", "LAG", "PROGRESS"],
             row: { group in
                 let report = rows[ByteString(group.name)]
                 // Kafka's port knows only Kafka's members.
-                let state = report?["state"]?.text ?? group.state
-                let kind = report?["protocol"]?.text ?? group.protocolType
-                let progress = [QueueText.cell(report?["lag"]), AccountText.state(of: report)]
+                let state = report?.state ?? group.state
+                let kind = report?.protocol ?? group.protocolType
+                let progress = [report?.cell(\.lag) ?? "-", AccountText.state(of: report?.account)]
                 return [shown(group: group.name), state, kind.isEmpty ? "-" : kind] + progress
             },
             json: { [("name", .text($0.name)), ("state", .text($0.state)), ("protocol", .text($0.protocolType))] })
@@ -34,7 +37,10 @@ extension Command {
         let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
         let group = try await admin.describeAnyGroup(name)
-        let account = AccountText.lines(of: groupReport("/group", [("name", name), ("limit", "1")], arguments))
+        let report = askIfPossible(arguments) {
+            try $0.get("/group", [("name", name), ("limit", "1")], as: GroupFields.self)
+        }
+        let account = AccountText.lines(of: report?.account)
         try Output.printAll(arguments.has("json") ? group.json.encoded + "\n" : page(group, account: account))
         return 0
     }
@@ -45,7 +51,7 @@ extension Command {
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let parameters = [("name", try groupName(arguments)), ("limit", "1000")]
-        let group = try admin.getAll("/group", parameters, rows: "progress", total: "total")
+        let group = try admin.getAll("/group", parameters, as: GroupFields.self, rows: \.progress, total: \.total)
         return try admin.print(group, or: GroupText.page(ofGroup: group))
     }
 
@@ -86,14 +92,14 @@ extension Command {
         var wanted = limit
         while moved < wanted {
             let response = try admin.post("/group/redrive", [("limit", .integer(min(wanted - moved, 1000)))])
-            let count = response["moved"]?.int ?? 0
+            let count = response.moved
             moved = moved + count
-            left = response["left"]?.int ?? 0
+            left = response.left
             // A moved message may fail again at once. Such new dead letters must not keep the loop running.
             wanted = count == 0 ? moved : min(wanted, moved + left)
         }
         let text = "dead letters moved: \(moved); left: \(left)\n"
-        return try admin.print(.object([("moved", .integer(moved)), ("left", .integer(left))]), or: text)
+        return try admin.print([\.moved: moved, \.left: left] as Report<ChangeFields>, or: text)
     }
 
     static let groupDelete = Command.awaiting(
@@ -119,15 +125,14 @@ extension Command {
     }
 
     /// Fetches accounts from the admin port, for a command that otherwise needs only Kafka's port. Returns nil with
-    /// `--json`, and if the admin port does not serve this user. `rows` names the list whose pages are all fetched.
-    private static func groupReport(
-        _ path: String, _ parameters: [(String, String)], rows: String? = nil, _ arguments: Arguments
-    ) -> JSONValue? {
+    /// `--json`, and if the admin port does not serve this user.
+    private static func askIfPossible<Value>(_ arguments: Arguments, _ ask: (inout QueueAdmin) throws -> Value)
+        -> Value?
+    {
         if arguments.has("json") { return nil }
-        do throws(CommandError) {
+        do {
             var admin = try QueueAdmin(arguments, isOptional: true)
-            guard let rows else { return try admin.get(path, parameters) }
-            return try admin.getAll(path, parameters, rows: rows, total: "total")
+            return try ask(&admin)
         } catch {
             return nil
         }

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     static let halfList = Command(
@@ -18,28 +19,28 @@ extension Command {
         var admin = try QueueAdmin(arguments)
         let limit = try arguments.integer("limit", in: 1...Int.max)
         let state = arguments.has("parked") ? "parked" : "open"
-        var messages = [JSONValue]()
+        var messages = [Report<HalfMessageFields>]()
         var next = Int64?(0)
         var now = Int64.zero
         while let from = next, messages.count < limit {
             let count = min(limit - messages.count, 500)
-            let page = try admin.get("/half-messages", [("state", state), ("from", "\(from)"), ("limit", "\(count)")])
-            messages += page["messages"]?.elements ?? []
-            next = page["next"]?.int
-            now = page["time"]?.int ?? 0
+            let page = try admin.get(
+                "/half-messages", [("state", state), ("from", "\(from)"), ("limit", "\(count)")],
+                as: HalfMessagePageFields.self)
+            messages += page.messages
+            next = page.next
+            now = page.time
         }
-        let columns =
-            [
-                ("OFFSET", "offset"), ("TRANSACTION", "transactionId"), ("PRODUCER GROUP", "producerGroup"),
-                ("TOPIC", "topic"), ("PARTITION", "partition"),
-            ] + (state == "open" ? [("CHECKS", "checks")] : [])
-        let rows = messages.map { message in
-            let age = Duration.milliseconds(max(now &- (message["time"]?.int ?? now), 0))
-            return columns.map { QueueText.cell(message[$0.1]) } + ["\(age.wholeSeconds) s"]
+        var columns: [Report<HalfMessageFields>.Column] = [
+            ("OFFSET", \.offset), ("TRANSACTION", \.transactionId), ("PRODUCER GROUP", \.producerGroup),
+            ("TOPIC", \.topic), ("PARTITION", \.partition),
+        ]
+        if state == "open" { columns.append(("CHECKS", \.checks)) }
+        let table = TextTable(messages, columns, more: ["AGE"]) {
+            ["\(Duration.milliseconds(max(now &- $0.time, 0)).wholeSeconds) s"]
         }
-        let titles = columns.map(\.0) + ["AGE"]
-        let text = TextTable(rows: [titles] + rows).text + (next == nil ? "" : "There are more; raise --limit.\n")
-        return try admin.print(.array(messages), or: text)
+        let text = table.text + (next == nil ? "" : "There are more; raise --limit.\n")
+        return try admin.print(messages, or: text)
     }
 
     static let halfCommit = ending("commit", "deliver a parked half message to its topic", done: "committed")
@@ -59,7 +60,7 @@ extension Command {
             let id = try arguments.text("transaction")
             let response = try admin.post(
                 "/half-message/\(verb)", [("offset", .number(offset)), ("transactionId", .string(id))])
-            let result = response["topicDeleted"]?.flag == true ? "dropped, because its topic is deleted" : done
+            let result = response.topicDeleted ? "dropped, because its topic is deleted" : done
             return try admin.print(response, or: "the message is \(result)\n")
         }
     }

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 import HoldfastSystemIO
 
 extension Command {
@@ -120,10 +121,10 @@ extension Command {
     private static func unreadyMembers(_ members: [NodeReport]) -> [String] {
         members.compactMap { member in
             if case .silent(let id, _) = member { return "node \(id) does not answer" }
-            guard let status = member.document, status["relayed"] != nil, status["ready"]?.flag != true else {
+            guard let status = member.document, status.relayed, !status.ready else {
                 return nil
             }
-            return "node \(status["node"]?.int ?? 0) is not ready"
+            return "node \(status.node ?? 0) is not ready"
         }
     }
 }

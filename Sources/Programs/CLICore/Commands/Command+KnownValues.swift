@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastClient
+import HoldfastReports
 
 extension Command {
     /// Looks up the names that a flag can have, such as those of the topics, with a timeout of one second.
@@ -16,14 +17,19 @@ extension Command {
                     return try await admin.listGroups().map { shown(group: $0.name) }
                 }
             }
-            let lists = [
-                "queue": "queues", "exchange": "exchanges", "to-exchange": "exchanges", "policy": "policies",
-                "vhost": "vhosts",
-            ]
-            guard let list = lists[flag] else { return [] }
-            var admin = try QueueAdmin(arguments)
-            let found = try admin.get(flag == "queue" ? "/queue/list" : "/" + list)[list]?.elements ?? []
-            return found.filter { $0["name"]?.name != "" }.map { QueueText.cell($0["name"]) }
+            func list(_ path: String) throws(CommandError) -> Report<ListFields> {
+                var admin = try QueueAdmin(arguments)
+                return try admin.get(path)
+            }
+            let names: [String] =
+                switch flag {
+                case "queue": try list("/queue/list").queues.map { $0.name }
+                case "exchange", "to-exchange": try list("/exchanges").exchanges.map { $0.name }
+                case "policy": try list("/policies").policies.map { $0.name }
+                case "vhost": try list("/vhosts").vhosts.map { $0.name }
+                default: []
+                }
+            return names.filter { !$0.isEmpty }.map(\.printable)
         } catch {
             // Names are only a help. A message would disturb the user while typing, or hide the command's own error.
             return []

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     static let limits = Command(
@@ -12,24 +13,23 @@ extension Command {
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let list = try admin.get("/limits")
-        for node in list["missing"]?.elements ?? [] { Console.error("node \(node.encoded) has not answered") }
-        let limits = list["limits"]?.elements ?? []
+        list.warnOfMissingNodes()
+        let limits = list.limits
         let titles = ["NAME", "WHERE", "LIMIT", "USED", "LARGEST USER", "HAS", "SHARE"]
-        return try admin.print(.array(limits), or: TextTable(rows: [titles] + limits.map(cells(ofLimit:))).text)
+        return try admin.print(limits, or: TextTable(rows: [titles] + limits.map(cells(ofLimit:))).text)
     }
 
-    private static func cells(ofLimit limit: JSONValue) -> [String] {
-        func amount(_ value: JSONValue?) -> String {
-            guard let number = value?.int else { return "-" }
-            return limit["unit"]?.text == "bytes" ? NumberText.bytes(number) : NumberText.grouped(Int(number))
+    private static func cells(ofLimit limit: Report<LimitFields>) -> [String] {
+        func amount(_ number: Int64?) -> String {
+            guard let number else { return "-" }
+            return limit.unit == "bytes" ? NumberText.bytes(number) : NumberText.grouped(Int(number))
         }
-        let cell = QueueText.cell
-        let largest = limit["largestOwners"]?.elements.first
-        let isOnNode = limit["scope"]?.text == "node" && largest != nil
+        let largest = limit.largestOwners.first
+        let isOnNode = limit.scope == "node" && largest != nil
         return [
-            cell(limit["name"]), isOnNode ? "node \(cell(limit["node"]))" : cell(limit["scope"]),
-            amount(limit["limit"]), amount(limit["used"]), cell(largest?["owner"]), amount(largest?["used"]),
-            amount(largest?["share"]),
+            limit.cell(\.name), isOnNode ? "node \(limit.cell(\.node))" : limit.cell(\.scope),
+            amount(limit.limit), amount(limit.used), largest?.cell(\.owner) ?? "-", amount(largest?.used),
+            amount(largest?.share),
         ]
     }
 }

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     private static let patternNames = ["configure", "write", "read"]
@@ -18,17 +19,17 @@ extension Command {
         "permission list", "list the users with their tags and permissions", flags: [.json] + Flag.cluster
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
-        let users = try admin.getAll("/users", rows: "users", total: "total")["users"]?.elements ?? []
+        let users = try admin.list("/users", \.users)
         var rows = [["USER", "TAGS", "VHOST", "CONFIGURE", "WRITE", "READ"]]
         for user in users {
-            let tags = (user["tags"]?.elements ?? []).map(QueueText.cell).joined(separator: ",")
-            let permissions = user["permissions"]?.elements ?? []
-            for permission in permissions.isEmpty ? [.null] : permissions {
-                let cells = (["vhost"] + patternNames).map { QueueText.cell(permission[$0]) }
-                rows.append([QueueText.cell(user["name"]), tags.isEmpty ? "-" : tags] + cells)
+            let tags = user.tags.map(\.printable).joined(separator: ",")
+            let permissions = user.permissions
+            for permission in permissions.isEmpty ? [.absent] : permissions {
+                let cells = permission.cells(\.vhost, \.configure, \.write, \.read)
+                rows.append([user.cell(\.name), tags.isEmpty ? "-" : tags] + cells)
             }
         }
-        return try admin.print(.array(users), or: TextTable(rows: rows).text)
+        return try admin.print(users, or: TextTable(rows: rows).text)
     }
 
     static let permissionSet = Command(
@@ -56,7 +57,7 @@ extension Command {
     ) throws(CommandError) -> Int32 {
         var admin = try QueueAdmin(arguments, about: "name")
         let result = try admin.post("/permission/\(action)", members)
-        let warning = result["authorization"]?.flag == true ? "" : "; this has no effect while authorization is off"
+        let warning = result.authorization ? "" : "; this has no effect while authorization is off"
         let done = action == "set" ? "set" : "deleted"
         return try admin.print(result, or: "\(done) the permission of \(try arguments.text("name"))\(warning)\n")
     }

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     private static let policyFlag = Flag("policy", "NAME", "name of the policy", need: .required, isOperand: true)
@@ -13,12 +14,12 @@ extension Command {
         flags: [Flag("vhost", "NAME", "only this virtual host [all]"), .json] + Flag.cluster
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
-        let policies = try admin.getAll("/policies", rows: "policies", total: "total")["policies"]?.elements ?? []
-        let rows = policies.map { policy in
-            ["name", "vhost", "pattern", "applyTo", "priority", "definition"].map { QueueText.cell(policy[$0]) }
-        }
-        let titles = ["POLICY", "VHOST", "PATTERN", "APPLY TO", "PRIORITY", "DEFINITION"]
-        return try admin.print(.array(policies), or: TextTable(rows: [titles] + rows).text)
+        let policies = try admin.list("/policies", \.policies)
+        let columns: [Report<PolicyFields>.Column] = [
+            ("POLICY", \.name), ("VHOST", \.vhost), ("PATTERN", \.pattern), ("APPLY TO", \.applyTo),
+            ("PRIORITY", \.priority), ("DEFINITION", \.definition),
+        ]
+        return try admin.print(policies, or: TextTable(policies, columns).text)
     }
 
     static let policySet = Command(
@@ -62,33 +63,36 @@ extension Command {
     ) throws(CommandError) -> Int32 {
         var admin = try QueueAdmin(arguments, about: "policy")
         if arguments.has("dry-run") || !arguments.has("yes") {
-            let effect = try admin.post("/policy/\(action)", members + [("dryRun", .bool(true))])
+            let effect = try admin.post(
+                "/policy/\(action)", members + [("dryRun", .bool(true))], as: PolicyEffectFields.self)
             let text = QueueText.effect(ofPolicy: effect)
             if arguments.has("dry-run") { return try admin.print(effect, or: text + "nothing was changed\n") }
-            let counts = ["dropped", "deadLettered", "expiringQueues"].map { effect[$0]?.int }
-            if counts != [0, 0, 0] || effect["exact"]?.flag != true {
+            if [effect.dropped, effect.deadLettered, effect.expiringQueues] != [0, 0, 0] || !effect.exact {
                 _ = try admin.print(effect, or: text + "nothing was changed; to go on, add --yes\n")
                 return 1
             }
         }
-        let effect = try admin.post("/policy/\(action)", members)
+        let effect = try admin.post("/policy/\(action)", members, as: PolicyEffectFields.self)
         let done = "\(action == "set" ? "set" : "deleted") policy '\(try arguments.text("policy"))'\n"
         return try admin.print(effect, or: QueueText.effect(ofPolicy: effect) + done)
     }
 }
 
 extension QueueText {
-    static func effect(ofPolicy effect: JSONValue) -> String {
-        let isExact = effect["exact"]?.flag == true
-        let messages = { (name: String) in (isExact ? "" : "about ") + cell(effect[name]) }
+    static func effect(ofPolicy effect: Report<PolicyEffectFields>) -> String {
+        let isExact = effect.exact
+        let about = isExact ? "" : "about "
         var rows = [
-            ["queues that change", cell(effect["queues"])], ["exchanges that change", cell(effect["exchanges"])],
-            ["messages to drop", messages("dropped")], ["messages to dead-letter", messages("deadLettered")],
+            ["queues that change", effect.cell(\.queues)], ["exchanges that change", effect.cell(\.exchanges)],
+            ["messages to drop", "\(about)\(effect.dropped)"],
+            ["messages to dead-letter", "\(about)\(effect.deadLettered)"],
         ]
-        if effect["expiringQueues"]?.int != 0 { rows.append(["queues to expire", cell(effect["expiringQueues"])]) }
-        for (title, name) in [("for queues of type", "queueTypes"), ("keys without effect", "ignoredKeys")] {
-            guard let words = effect["policy"]?[name]?.elements, !words.isEmpty else { continue }
-            rows.append([title, words.map(cell).joined(separator: ", ")])
+        if effect.expiringQueues != 0 { rows.append(["queues to expire", effect.cell(\.expiringQueues)]) }
+        let lists = [
+            ("for queues of type", effect.policy.queueTypes), ("keys without effect", effect.policy.ignoredKeys),
+        ]
+        for (title, words) in lists where !words.isEmpty {
+            rows.append([title, words.map(\.printable).joined(separator: ", ")])
         }
         return TextTable(rows: rows).text
             + (isExact ? "" : "These are estimates. Unacked messages and compressed Kafka records can add to them.\n")

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     static let queueFlag = Flag("queue", "NAME", "name of the queue", need: .required, isOperand: true)
@@ -21,7 +22,7 @@ extension Command {
         var admin = try QueueAdmin(arguments)
         let queues = try admin.queues()
         let alarms = QueueText.alarms(ofQueues: queues)
-        return try admin.print(.array(queues), or: QueueText.table(ofQueues: queues) + alarms)
+        return try admin.print(queues, or: QueueText.table(ofQueues: queues) + alarms)
     }
 
     static let queueDescribe = Command(
@@ -51,15 +52,15 @@ extension Command {
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         if arguments.asksFirst {
-            let queue = try admin.get("/queue", QueueAdmin.consistent)
-            let dead = queue["deadLettersWaiting"]?.int ?? 0
+            let queue = try admin.queue()
+            let dead = queue.deadLettersWaiting
             let more = dead > 0 ? " and up to " + NumberText.count(dead, "dead letter") : ""
-            let waiting = queue["waitingForRoom"]?.int ?? 0
+            let waiting = queue.waitingForRoom
             let kept = waiting > 0 ? ", and keep \(messages(waiting)) in its waiting list" : ""
-            try arguments.confirm("Delete \(messages(queue["ready"]?.int))\(more) of \(title(of: queue))\(kept)")
+            try arguments.confirm("Delete \(messages(queue.ready))\(more) of \(title(of: queue))\(kept)")
         }
         let response = try admin.post("/queue/purge")
-        let count = messages(response["messages"]?.int)
+        let count = messages(response.messages)
         return try admin.print(response, or: "deleted \(count) of queue '\(try arguments.text("queue"))'\n")
     }
 
@@ -72,13 +73,13 @@ extension Command {
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         if arguments.asksFirst {
-            let queue = try admin.get("/queue", QueueAdmin.consistent)
+            let queue = try admin.queue()
             try arguments.confirm("Delete \(title(of: queue)) with \(messages(in: [queue]))")
         }
         let response = try admin.post(
             "/queue/delete",
             [("ifUnused", .bool(arguments.has("if-unused"))), ("ifEmpty", .bool(arguments.has("if-empty")))])
-        let count = NumberText.count(response["messages"]?.int ?? 0, "ready message")
+        let count = NumberText.count(response.messages, "ready message")
         return try admin.print(response, or: "deleted queue '\(try arguments.text("queue"))' with \(count)\n")
     }
 
@@ -97,20 +98,20 @@ extension Command {
         let limit = arguments.has("limit") ? Int64(try arguments.integer("limit", in: 1...Int.max)) : .max
         // Move at most as many messages as are there now. A moved message may fail and be dead-lettered again at once,
         // so the loop might otherwise never end.
-        let wanted = min(limit, try admin.get("/queue", QueueAdmin.consistent)["ready"]?.int ?? 0)
+        let wanted = min(limit, try admin.queue().ready)
         var moved: Int64 = 0
         var left: Int64 = 0
         while moved < wanted {
             let response = try admin.post("/queue/redrive", [("limit", .integer(min(wanted - moved, 1000)))])
-            left = response["left"]?.int ?? 0
-            guard let count = response["moved"]?.int, count > 0 else { break }
-            moved += count
+            left = response.left
+            if response.moved <= 0 { break }
+            moved += response.moved
         }
         let isStuck = moved < wanted && left > 0
         let text =
             "moved \(messages(moved)); \(left) left in queue '\(try arguments.text("queue"))'\n"
             + (isStuck ? "The broker has not dead-lettered these messages, or their queue is full or deleted.\n" : "")
-        _ = try admin.print(.object([("moved", .integer(moved)), ("left", .integer(left))]), or: text)
+        _ = try admin.print([\.moved: moved, \.left: left] as Report<ChangeFields>, or: text)
         return isStuck ? 1 : 0
     }
 
@@ -124,8 +125,8 @@ extension Command {
     ) { arguments throws(CommandError) in
         var nodes = try AdminNodes(arguments)
         let response = try nodes.request("/queue/resume-expiry", posting: .object([]))
-        let text = response["wasHeld"]?.flag == true ? "queues and messages expire again" : "expiry was not held"
-        try Output.printAll((arguments.has("json") ? response.encoded : text) + "\n")
+        let text = response.wasHeld ? "queues and messages expire again" : "expiry was not held"
+        try Output.printAll((arguments.has("json") ? response.jsonValue.encoded : text) + "\n")
         return 0
     }
 
@@ -133,21 +134,22 @@ extension Command {
         "queue consumers", "list the consumers of a queue", flags: [queueFlag] + queueFlags
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
-        let queue = try admin.get("/queue", QueueAdmin.consistent)
-        let rows = queue["subscribers"]?.elements ?? []
-        if let all = queue["consumers"]?.int, all > rows.count { Console.error("these are \(rows.count) of \(all)") }
-        let columns = ["tag", "client", "user", "host", "acknowledges"].map { ($0.uppercased(), $0) }
-        return try admin.print(.array(rows), or: GroupText.table(rows, columns))
+        let queue = try admin.queue()
+        let rows = queue.subscribers
+        if queue.consumers > rows.count { Console.error("these are \(rows.count) of \(queue.consumers)") }
+        let columns: [Report<SubscriberFields>.Column] = [
+            ("TAG", \.tag), ("CLIENT", \.client), ("USER", \.user), ("HOST", \.host), ("ACKNOWLEDGES", \.acknowledges),
+        ]
+        return try admin.print(rows, or: TextTable(rows, columns).text)
     }
 
-    private static func title(of queue: JSONValue) -> String {
-        "queue '\(QueueText.cell(queue["name"]))' in vhost '\(QueueText.cell(queue["vhost"]))'"
+    private static func title(of queue: Report<QueueFields>) -> String {
+        "queue '\(queue.cell(\.name))' in vhost '\(queue.cell(\.vhost))'"
     }
 
-    static func messages(in queues: [JSONValue]) -> String {
-        messages(
-            queues.flatMap { [$0["ready"], $0["unacked"], $0["waitingForRoom"]] }.compactMap { $0?.int }.reduce(0, +))
+    static func messages(in queues: [Report<QueueFields>]) -> String {
+        messages(queues.flatMap { [$0.ready, $0.unacked, $0.waitingForRoom] }.reduce(0, +))
     }
 
-    private static func messages(_ count: Int64?) -> String { NumberText.count(count ?? 0, "message") }
+    private static func messages(_ count: Int64) -> String { NumberText.count(count, "message") }
 }

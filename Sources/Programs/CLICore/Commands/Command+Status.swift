@@ -1,5 +1,6 @@
 import Glibc
 import HoldfastBytes
+import HoldfastReports
 import HoldfastSystemIO
 
 extension Command {
@@ -61,7 +62,7 @@ extension Command {
         // The default addresses are only guesses.
         for case .unreachable(_, let reason) in reports where !nodes.selection.isDefault { Console.error(reason) }
         for case .refused(let other, let response) in reports { Console.error("\(other): \(response.message)") }
-        if Set(reports.compactMap { $0.document?["cluster"]?.text }).count > 1 {
+        if Set(reports.compactMap { $0.document?.cluster }).count > 1 {
             throw .failed("the addresses belong to different clusters")
         }
         return status.leader == nil ? 1 : 0
@@ -82,26 +83,27 @@ extension ClusterStatus {
     /// One report for each member of the cluster, whatever addresses were asked. One node relays the reports of the
     /// members that have not responded, because the user may be unable to reach them.
     static func members(_ reports: [NodeReport], token: AdminToken?, timeout: Int) -> [NodeReport] {
-        guard let best = NodeReport.mostCurrent(of: reports), case .responded(let address, let own) = best else {
+        guard let best = NodeReport.mostCurrent(of: reports), case .responded(let address, _) = best else {
             return reports
         }
         // Two addresses may lead to the same node.
         var direct: [Int64: NodeReport] = [:]
-        for report in reports.reversed() where report.document?["cluster"] == own["cluster"] {
-            if let id = report.document?["node"]?.int { direct[id] = report }
+        for report in reports.reversed() where report.document?.cluster == best.document?.cluster {
+            if let id = report.document?.node { direct[id] = report }
         }
         let ids = Set(best.memberIDs).union(direct.keys).sorted()
         if ids.count == direct.count { return ids.compactMap { direct[$0] } }
         // The node itself waits a second for the others.
-        let relayed = query(address, "/status?all=true", token, timeout + 2_000).document?["members"]?.elements
+        let relayed = query(address, "/status?all=true", token, timeout + 2_000).document?.members
         if relayed == nil { Console.error("\(address) does not report on the other nodes; name them all with --admin") }
         return ids.map { id in
             if let report = direct[id] { return report }
-            let member = relayed?.first { $0["id"]?.int == id }
-            if case .object(let fields)? = member?["status"] {
-                return .responded(address, .object(fields + [("relayed", .bool(true))]))
+            let member = relayed?.first { $0.id == id }
+            if var status = member?.status {
+                status.relayed = true
+                return .responded(address, status.jsonValue)
             }
-            if member?["connected"]?.flag == true {
+            if member?.connected == true {
                 Console.error("node \(id) is connected, but sends no report; it is slow, or hangs")
             }
             return .silent(id, via: address)

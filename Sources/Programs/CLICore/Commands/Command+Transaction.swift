@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     static let transactionList = Command(
@@ -11,9 +12,8 @@ extension Command {
             """
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
-        let all = try admin.getAll("/transactions", rows: "transactions", total: "total")
-        let open = all["transactions"]?.elements ?? []
-        return try admin.print(.array(open), or: TransactionText.table(open, withTopics: true))
+        let open = try admin.list("/transactions", \.transactions)
+        return try admin.print(open, or: TransactionText.table(open, withTopics: true))
     }
 
     static let transactionAbort = Command(

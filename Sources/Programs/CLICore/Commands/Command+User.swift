@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastClient
+import HoldfastReports
 
 extension Command {
     static let userFlag = Flag("name", "NAME", "name of the user", need: .required, isOperand: true)
@@ -48,7 +49,7 @@ extension Command {
         "user list-keys", "list the users who have an access key", flags: [.json] + Flag.cluster
     ) { arguments throws(CommandError) in
         var nodes = try AdminNodes(arguments)
-        let users = try nodes.request("/user/keys")["users"]?.elements.compactMap(\.text) ?? []
+        let users = try nodes.request("/user/keys", as: AccessKeyFields.self).users
         try list(users, arguments, titles: [], row: { [$0] }, json: { [("name", .text($0))] })
         return 0
     }

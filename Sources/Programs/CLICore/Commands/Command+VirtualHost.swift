@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     private static let hostFlag = Flag("name", "NAME", "name of the virtual host", need: .required, isOperand: true)
@@ -7,13 +8,14 @@ extension Command {
         "vhost list", "list the virtual hosts", flags: [.json] + Flag.cluster
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
-        let hosts = try admin.getAll("/vhosts", rows: "vhosts", total: "total")["vhosts"]?.elements ?? []
-        let rows = hosts.map { host in
-            ["name", "defaultQueueType", "queues", "policies"].map { QueueText.cell(host[$0]) }
-                + [host["deleting"]?.flag == true ? "(being deleted)" : host["description"]?.text?.printable ?? ""]
+        let hosts = try admin.list("/vhosts", \.vhosts)
+        let columns: [Report<VirtualHostFields>.Column] = [
+            ("VHOST", \.name), ("QUEUE TYPE", \.defaultQueueType), ("QUEUES", \.queues), ("POLICIES", \.policies),
+        ]
+        let table = TextTable(hosts, columns, more: ["DESCRIPTION"]) {
+            [$0.deleting ? "(being deleted)" : $0.description.printable]
         }
-        let titles = ["VHOST", "QUEUE TYPE", "QUEUES", "POLICIES", "DESCRIPTION"]
-        return try admin.print(.array(hosts), or: TextTable(rows: [titles] + rows).text)
+        return try admin.print(hosts, or: table.text)
     }
 
     static let vhostSet = Command(
@@ -28,7 +30,7 @@ extension Command {
         let options = [("defaultQueueType", "default-queue-type"), ("description", "description")]
         let given = options.compactMap { name, flag in arguments.given(flag).map { (name, JSONValue.string($0)) } }
         let response = try admin.post("/vhost/set", given)
-        let done = response["created"]?.flag == true ? "created" : "updated"
+        let done = response.created ? "created" : "updated"
         return try admin.print(response, or: "\(done) vhost '\(try arguments.text("name"))'\n")
     }
 

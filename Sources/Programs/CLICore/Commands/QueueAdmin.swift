@@ -1,9 +1,10 @@
 import HoldfastBytes
+import HoldfastReports
 
 /// Sends the requests of commands such as `holdfast queue` to the admin ports, and prints the responses.
 struct QueueAdmin {
     /// Parameter that requests a linearizable read from the leader, instead of a cached response.
-    static let consistent = [("consistent", "true")]
+    private static let consistent = [("consistent", "true")]
 
     private var nodes: AdminNodes
     private let arguments: Arguments
@@ -20,70 +21,84 @@ struct QueueAdmin {
         self.commonParameters = commonParameters
     }
 
-    mutating func get(_ path: String, _ parameters: [(String, String)] = []) throws(CommandError) -> JSONValue {
+    mutating func get<Fields>(
+        _ path: String, _ parameters: [(String, String)] = [], as: Fields.Type = ListFields.self
+    ) throws(CommandError) -> Report<Fields> {
         let query = (commonParameters + parameters).map { "\($0.0)=\(AdminNodes.percentEncoded($0.1))" }.joined(
             separator: "&")
-        return try nodes.request("\(path)?\(query)")
+        return try nodes.request("\(path)?\(query)", as: Fields.self)
     }
 
-    mutating func post(_ path: String, _ members: [(String, JSONValue)] = []) throws(CommandError) -> JSONValue {
-        try nodes.request(path, posting: .object(commonParameters.map { ($0.0, .string($0.1)) } + members))
+    mutating func post<Fields>(
+        _ path: String, _ members: [(String, JSONValue)] = [], as: Fields.Type = ChangeFields.self
+    ) throws(CommandError) -> Report<Fields> {
+        let body = JSONValue.object(commonParameters.map { ($0.0, .string($0.1)) } + members)
+        return try nodes.request(path, posting: body, as: Fields.self)
     }
 
     /// Returns `--topic`, or the topic of `--queue`. Later requests name no virtual host, because topics have none.
     mutating func selectTopic() throws(CommandError) -> String {
         defer { commonParameters = [] }
         guard let queue = arguments.given("queue") else { return try arguments.topic() }
-        guard let topic = try get("/queue", [("name", queue)])["topic"]?.text else {
+        guard let topic = try get("/queue", [("name", queue)], as: QueueFields.self).topic else {
             throw .failed("the messages of the exclusive queue '\(queue)' cannot be shown")
         }
         return topic
     }
 
     /// Fetches all queues, page by page.
-    mutating func queues(_ parameters: [(String, String)] = []) throws(CommandError) -> [JSONValue] {
-        var queues: [JSONValue] = []
+    mutating func queues(_ parameters: [(String, String)] = []) throws(CommandError) -> [Report<QueueFields>] {
+        var queues: [Report<QueueFields>] = []
         var next: String? = ""
         while let from = next {
             let page = try get("/queue/list", parameters + [("from", from)])
-            queues += page["queues"]?.elements ?? []
-            next = page["next"]?.text
+            queues += page.queues
+            next = page.next
         }
         return queues
     }
 
     /// The queue with all its bindings, without the fields that only the browser page shows.
-    mutating func describeQueue() throws(CommandError) -> JSONValue {
-        let queue = try getAll("/queue", Self.consistent)
-        guard case .object(let members) = queue else { return queue }
-        let omitted = ["node", "term", "fromLeader", "time", "bytes", "subscribers"]
-        return .object(members.filter { !omitted.contains($0.0.description) })
+    mutating func describeQueue() throws(CommandError) -> Report<QueueFields> {
+        try getAll("/queue", Self.consistent, as: QueueFields.self, rows: \.bindings, total: \.bindingCount)
+            .omitting([\.node, \.term, \.fromLeader, \.time, \.bytes, \.subscribers])
     }
 
-    mutating func exchanges() throws(CommandError) -> [JSONValue] {
-        try getAll("/exchanges", rows: "exchanges", total: "exchangeCount")["exchanges"]?.elements ?? []
+    /// The command's queue, as the leader has it now.
+    mutating func queue() throws(CommandError) -> Report<QueueFields> {
+        try get("/queue", Self.consistent, as: QueueFields.self)
     }
 
-    /// Fetches all pages of a list. Returns the first page's document, with the rows of all pages in the field `name`.
-    /// `total` names the field that has the total number of rows.
-    mutating func getAll(
-        _ path: String, _ parameters: [(String, String)] = [], rows name: String = "bindings",
-        total: String = "bindingCount"
-    ) throws(CommandError) -> JSONValue {
-        let first = try get(path, parameters)
-        guard case .object(let members) = first else { return first }
-        var rows = first[name]?.elements ?? []
-        while rows.count < first[total]?.int ?? 0 {
-            let more = try get(path, parameters + [("start", "\(rows.count)")])[name]?.elements ?? []
+    mutating func exchanges() throws(CommandError) -> [Report<ExchangeFields>] {
+        try getAll("/exchanges", as: ListFields.self, rows: \.exchanges, total: \.exchangeCount).exchanges
+    }
+
+    /// Fetches the rows of all pages of a list.
+    mutating func list<Row>(
+        _ path: String, _ rows: Report<ListFields>.Member<[Row]>, _ parameters: [(String, String)] = []
+    ) throws(CommandError) -> [Row] {
+        try getAll(path, parameters, as: ListFields.self, rows: rows, total: \.total)[rows]
+    }
+
+    /// Fetches all pages of a list. Returns the first page, with the rows of all pages.
+    mutating func getAll<Fields, Row>(
+        _ path: String, _ parameters: [(String, String)] = [], as: Fields.Type, rows: Report<Fields>.Member<[Row]>,
+        total: Report<Fields>.Member<Int64>
+    ) throws(CommandError) -> Report<Fields> {
+        var first = try get(path, parameters, as: Fields.self)
+        var all = first[rows]
+        while all.count < first[total] {
+            let more = try get(path, parameters + [("start", "\(all.count)")], as: Fields.self)[rows]
             if more.isEmpty { break }
-            rows += more
+            all += more
         }
-        return .object(members.map { $0.0 == ByteString(name) ? ($0.0, .array(rows)) : $0 })
+        first[rows] = all
+        return first
     }
 
     /// Prints `document` if the command has `--json`, otherwise `text`. Returns the exit code.
-    func print(_ document: JSONValue, or text: String) throws(CommandError) -> Int32 {
-        try Output.printAll(arguments.has("json") ? document.encoded + "\n" : text)
+    func print(_ document: any JSONConvertible, or text: String) throws(CommandError) -> Int32 {
+        try Output.printAll(arguments.has("json") ? document.jsonValue.encoded + "\n" : text)
         return 0
     }
 

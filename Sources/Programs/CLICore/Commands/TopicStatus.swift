@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastClient
+import HoldfastReports
 
 /// The part of a topic's description that only the admin API has: the group that holds its space, the transactions that
 /// block its readers, its size in the bucket, and its shards.
@@ -10,9 +11,9 @@ struct TopicStatus {
     private var hasLocalLimit = true
     private let mayBeSpread: Bool
     /// Numbers of the shards that have the topic; empty if it is in one shard.
-    private var shards: [JSONValue] = []
-    private var heldBy = JSONValue.null
-    private var transactions: [JSONValue] = []
+    private var shards: [Int64] = []
+    private var heldBy: Report<HolderFields>?
+    private var transactions: [Report<TransactionFields>] = []
     /// Reason why the admin API has given no answer; nil if it has, or if it was not asked.
     private var problem: String?
 
@@ -31,12 +32,12 @@ struct TopicStatus {
         guard mayHaveAny else { return }
         do throws(CommandError) {
             var api = try QueueAdmin(arguments)
-            let topic = try api.get("/topic", [("name", name), ("limit", "1")])
-            heldBy = topic["heldBy"] ?? .null
-            hasLocalLimit = topic["hasLocalLimit"]?.flag != false
-            transactions = topic["transactions"]?.elements ?? []
-            if let all = topic["shards"]?.elements, all.count > 1 { shards = all }
-            if let local = topic["bytes"]?.int, let remote = topic["remoteBytes"]?.int { sizes = (local, remote) }
+            let topic = try api.get("/topic", [("name", name), ("limit", "1")], as: TopicFields.self)
+            heldBy = topic.heldBy
+            hasLocalLimit = topic.hasLocalLimit
+            transactions = topic.transactions
+            if topic.shards.count > 1 { shards = topic.shards }
+            if let remote = topic.remoteBytes { sizes = (topic.bytes, remote) }
         } catch {
             problem = "\(error)"
         }
@@ -45,9 +46,9 @@ struct TopicStatus {
     /// Members for `--json`; none if they are unknown.
     var members: [(String, JSONValue)] {
         guard problem == nil else { return [] }
-        var members = [("heldBy", heldBy), ("transactions", JSONValue.array(transactions))]
+        var members = [("heldBy", heldBy.jsonValue), ("transactions", transactions.jsonValue)]
         if let sizes { members += [("bytes", .integer(sizes.local)), ("remoteBytes", .integer(sizes.remote))] }
-        return shards.isEmpty ? members : members + [("shards", .array(shards))]
+        return shards.isEmpty ? members : members + [("shards", shards.jsonValue)]
     }
 
     var text: String {
@@ -57,7 +58,7 @@ struct TopicStatus {
         }
         var text = ""
         if !shards.isEmpty {
-            let numbers = shards.map(\.encoded).joined(separator: ", ")
+            let numbers = shards.map(\.description).joined(separator: ", ")
             text += "\nspread over the shards \(numbers); the figures above are those of one shard\n"
         }
         if let sizes {
@@ -68,10 +69,10 @@ struct TopicStatus {
                 text += "topic's retention\n"
             }
         }
-        if let unread = heldBy["unread"]?.int {
-            let group = heldBy["group"]?.text.map { "group '\($0.printable)'" } ?? "a group"
-            text += "\nkept for \(group): \(NumberText.count(unread, "unread record")), "
-            text += "\(heldBy["beyondRetention"]?.int ?? 0) beyond the retention\n"
+        if let heldBy {
+            let group = heldBy.group.map { "group '\($0.printable)'" } ?? "a group"
+            text += "\nkept for \(group): \(NumberText.count(heldBy.unread, "unread record")), "
+            text += "\(heldBy.beyondRetention) beyond the retention\n"
         }
         if !transactions.isEmpty {
             text += "\nconsumers of committed records wait for these transactions:\n"

@@ -1,77 +1,76 @@
 import HoldfastBytes
+import HoldfastReports
 
 /// Formats the admin API's groups and waiting messages for people.
 enum GroupText {
-    /// Table of `rows`, with one column for each pair of title and field.
-    static func table(_ rows: [JSONValue], _ columns: [(title: String, field: String)]) -> String {
-        TextTable(rows: [columns.map(\.title)] + rows.map { row in columns.map { QueueText.cell(row[$0.field]) } }).text
-    }
 
-    static func page(ofGroup group: JSONValue) -> String {
-        let cell = { (name: String) in QueueText.cell(group[name]) }
-        let members = group["members"]?.elements ?? []
-        let progress = group["progress"]?.elements ?? []
+    static func page(ofGroup group: Report<GroupFields>) -> String {
+        let cell = group.cell
+        let members = group.members
+        let progress = group.progress
         var text =
-            "group '\(cell("name"))': \(cell("state")), protocol \(cell("protocol")), "
+            "group '\(cell(\.name))': \(cell(\.state)), protocol \(cell(\.protocol)), "
             + NumberText.count(members.count, "member") + "\n"
-        text += AccountText.lines(of: group)
-        if group["fromLeader"]?.flag == false { text += "No leader has responded, so this may be out of date.\n" }
-        if group["retries"] != nil {
-            if group["shared"] == nil || group["retries"]?.int != 0 { text += "retries due: \(cell("retries")); " }
+        text += AccountText.lines(of: group.account)
+        if group.fromLeader == false { text += "No leader has responded, so this may be out of date.\n" }
+        if group.retries != nil {
+            if group.shared == nil || group.retries != 0 { text += "retries due: \(cell(\.retries)); " }
             text +=
-                "dead letters: \(cell("deadLetters"))"
-                + (group["deadLetterTopic"]?.text.map { " (topic \($0))" } ?? "") + "\n"
+                "dead letters: \(cell(\.deadLetters))"
+                + (group.deadLetterTopic.map { " (topic \($0))" } ?? "") + "\n"
         }
-        if let counts = group["shared"] {
-            text +=
-                lines(ofShared: counts, progress)
-                + "\n" + table(group["allSettings"]?.elements ?? [], [("SETTING", "name"), ("VALUE", "value")])
+        if let counts = group.shared {
+            text += lines(ofShared: counts, progress) + "\n"
+            text += TextTable(group.allSettings, [("SETTING", \.name), ("VALUE", \.value)]).text
         } else if !progress.isEmpty {
-            text +=
-                "\n"
-                + table(
-                    progress,
-                    [
-                        ("TOPIC", "topic"), ("PARTITION", "partition"), ("COMMITTED", "committed"), ("END", "end"),
-                        ("LAG", "lag"), group["retries"] == nil ? ("MEMBER", "member") : ("LOCKED BY", "lockedBy"),
-                    ])
+            var columns: [Report<GroupPartitionFields>.Column] = [
+                ("TOPIC", \.topic), ("PARTITION", \.partition), ("COMMITTED", \.committed), ("END", \.end),
+                ("LAG", \.lag),
+            ]
+            if group.retries == nil {
+                columns.append(("MEMBER", \.member))
+            } else {
+                columns.append(("LOCKED BY", \.lockedBy))
+            }
+            text += "\n" + TextTable(progress, columns).text
         }
         guard !members.isEmpty else { return text }
         let rows = members.map { member -> [String] in
-            let subscriptions = member["subscriptions"]?.elements.map {
-                "\(QueueText.cell($0["topic"])) (\(QueueText.cell($0["filter"])))"
+            let subscriptions = member.subscriptions?.map {
+                "\($0.cell(\.topic)) (\($0.cell(\.filter)))"
             }
-            return ["id", "host", "mode"].map { QueueText.cell(member[$0]) }
+            return member.cells(\.id, \.host, \.mode)
                 + [subscriptions?.joined(separator: ", ") ?? "-"]
         }
         return text + "\n" + TextTable(rows: [["MEMBER", "HOST", "MODE", "SUBSCRIPTIONS"]] + rows).text
     }
 
     /// Messages and alarms of a group with subscriptions.
-    private static func lines(ofShared counts: JSONValue, _ progress: [JSONValue]) -> String {
-        let cell = { (name: String) in QueueText.cell(counts[name]) }
-        var text = "waiting: \(cell("waiting")); in flight: \(cell("inFlight")); retrying: \(cell("retrying"))\n"
-        if counts["atLimit"]?.flag == true {
+    private static func lines(ofShared counts: Report<SubscriptionFields>, _ progress: [Report<GroupPartitionFields>])
+        -> String
+    {
+        let cell = counts.cell
+        var text = "waiting: \(cell(\.waiting)); in flight: \(cell(\.inFlight)); retrying: \(cell(\.retrying))\n"
+        if counts.atLimit {
             text += "ALARM: a partition has too many unacknowledged messages, and delivers only retries\n"
         }
-        if counts["deadLetterProblem"]?.text != nil {
-            text += "ALARM: \(cell("deadPending")) dead letters cannot be stored: \(cell("deadLetterProblem"))\n"
+        if counts.deadLetterProblem != nil {
+            text += "ALARM: \(cell(\.deadPending)) dead letters cannot be stored: \(cell(\.deadLetterProblem))\n"
         }
-        if counts["filtered"]?.int ?? 0 > 0 {
-            text += "skipped by a filter, since the last change of leader: \(cell("filtered"))\n"
+        if counts.filtered > 0 {
+            text += "skipped by a filter, since the last change of leader: \(cell(\.filtered))\n"
         }
         let rows = progress.map { row in
-            ["topic", "partition", "committed", "end", "lag"].map { QueueText.cell(row[$0]) }
-                + ["waiting", "inFlight", "retrying"].map { QueueText.cell(row["shared"]?[$0]) }
+            row.cells(\.topic, \.partition, \.committed, \.end, \.lag)
+                + (row.shared ?? .absent).cells(\.waiting, \.inFlight, \.retrying)
         }
         let titles = ["TOPIC", "PARTITION", "DONE BEFORE", "END", "LAG", "WAITING", "IN FLIGHT", "RETRYING"]
         return text + "\n" + TextTable(rows: [titles] + rows).text
     }
 
     /// Numbers of the delayed and half messages; empty if no message waits.
-    static func lines(ofWaiting waiting: JSONValue) -> String {
-        let counts = ["delayed", "open", "parked"].map { waiting[$0]?.int ?? 0 }
-        guard counts.contains(where: { $0 > 0 }) else { return "" }
-        return "\ndelayed messages: \(counts[0]); half messages: \(counts[1]) open, \(counts[2]) parked\n"
+    static func lines(ofWaiting waiting: Report<WaitingFields>?) -> String {
+        guard let waiting, max(waiting.delayed, waiting.open, waiting.parked) > 0 else { return "" }
+        return "\ndelayed messages: \(waiting.delayed); half messages: \(waiting.open) open, \(waiting.parked) parked\n"
     }
 }

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     static let find = Command(
@@ -50,39 +51,38 @@ extension Command {
         if let time = try arguments.time("since") { filter.append(("time", "\(time)")) }
         var admin = try QueueAdmin(arguments)
         if arguments.has("topic") || arguments.has("queue") { filter.append(("topic", try admin.selectTopic())) }
-        var messages = [JSONValue]()
-        var page = JSONValue.null
+        var messages = [Report<MessageFields>]()
+        var page = Report<MessagePageFields>.absent
         var failures = 0
         repeat {
-            let cursor = page["from"]?.text.map { [("before", $0)] } ?? []
-            page = try admin.get("/messages", filter + cursor + [("limit", "\(min(limit - messages.count, 50))")])
-            messages += (page["messages"]?.elements ?? []).map { message in
-                guard case .object(let members) = message else { return message }
-                return .object([("topic", page["topic"] ?? .null)] + members)
-            }
-            let hasUnreadable = page["unreadable"]?.int ?? 0 > 0
+            let cursor = page.from.map { [("before", $0)] } ?? []
+            let count = [("limit", "\(min(limit - messages.count, 50))")]
+            page = try admin.get("/messages", filter + cursor + count, as: MessagePageFields.self)
+            let topic: Report<MessageFields> = [\.topic: page.topic]
+            messages += page.messages.map { topic + $0 }
+            let hasUnreadable = page.unreadable > 0
             // A failed read does not move the cursor. A slow download goes on, so the next request may find it.
-            let isStuck = hasUnreadable && page["from"]?.text == page["before"]?.text
+            let isStuck = hasUnreadable && page.from == page.before
             failures = isStuck ? failures + 1 : 0
-            if page["skipped"]?.int ?? 0 > 0 { Console.error("some batches cannot be read, and were left out") }
-        } while page["more"]?.flag == true && messages.count < limit && failures < readAttempts
+            if page.skipped > 0 { Console.error("some batches cannot be read, and were left out") }
+        } while page.more && messages.count < limit && failures < readAttempts
         // The limit has ended the search before a failed read was repeated.
-        if failures == 0, (page["unreadable"]?.int ?? 0) > (page["skipped"]?.int ?? 0) {
+        if failures == 0, page.unreadable > page.skipped {
             Console.error("some records cannot be read now, and were left out")
         }
-        if let count = page["partitionsLeftOut"]?.int, count > 0 {
+        if case let count = page.partitionsLeftOut, count > 0 {
             Console.error("the search has left out \(NumberText.count(count, "partition")); use --partition")
         }
         let rows = messages.map { message -> [String] in
-            let fields = message["rocketmq"]
-            let cells =
-                [message["topic"], message["partition"], message["offset"], message["key"]?["data"]]
-                + ["id", "tags", "retries"].map { fields?[$0] }
-            return cells.map(QueueText.cell) + [String(QueueText.cell(message["value"]?["data"]).prefix(60))]
+            let key = message.key?.cell(\.data) ?? "-"
+            let value = String((message.value?.cell(\.data) ?? "-").prefix(60))
+            let place = message.cells(\.topic, \.partition, \.offset)
+            let details = (message.rocketmq ?? .absent).cells(\.id, \.tags, \.retries)
+            return place + [key] + details + [value]
         }
         let titles = ["TOPIC", "PARTITION", "OFFSET", "KEY", "ID", "TAGS", "RETRIES", "VALUE"]
         let text = messages.isEmpty ? "no message is found\n" : TextTable(rows: [titles] + rows).text
-        if failures == 0 || !messages.isEmpty { _ = try admin.print(.array(messages), or: text) }
+        if failures == 0 || !messages.isEmpty { _ = try admin.print(messages, or: text) }
         guard failures == 0 else {
             throw .failed("the search is incomplete: older records cannot be read now; see 'holdfast status'")
         }

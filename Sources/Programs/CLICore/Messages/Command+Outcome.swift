@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     static let outcome = Command(
@@ -32,7 +33,8 @@ extension Command {
     ) { arguments throws(CommandError) in
         var query = try OutcomeQuery(arguments)
         let document = try query.request()
-        try Output.printAll(arguments.has("json") ? document.encoded + "\n" : OutcomeQuery.describe(document) + "\n")
+        let text = arguments.has("json") ? document.jsonValue.encoded : OutcomeQuery.describe(document)
+        try Output.printAll(text + "\n")
         return 0
     }
 }
@@ -63,19 +65,25 @@ private struct OutcomeQuery {
             + "&search-bytes=\(try arguments.integer("search-bytes", in: 0...1 << 40))"
     }
 
-    mutating func request() throws(CommandError) -> JSONValue { try nodes.request(path) }
+    mutating func request() throws(CommandError) -> Report<OutcomeFields> {
+        try nodes.request(path, as: OutcomeFields.self)
+    }
 
-    static func describe(_ document: JSONValue) -> String {
-        let outcome = document["outcome"]?.text ?? "?"
+    static func describe(_ document: Report<OutcomeFields>) -> String {
+        let outcome = document.outcome
         var parts: [String] = []
-        for (name, title) in [("partition", "partition"), ("offset", "offset"), ("index", "entry"), ("term", "term")] {
-            if let number = document[name]?.int { parts.append("\(title) \(number)") }
+        let numbers = [
+            ("partition", document.partition), ("offset", document.offset), ("entry", document.index),
+            ("term", document.term),
+        ]
+        for (title, number) in numbers {
+            if let number { parts.append("\(title) \(number)") }
         }
-        if let window = document["windowMilliseconds"]?.int {
+        if let window = document.windowMilliseconds {
             parts.append("no message with this id was stored in the last \(window) ms while deduplication was on")
         }
-        let from = document["from"]?.int ?? 0
-        switch document["reason"]?.text {
+        let from = document.from
+        switch document.reason {
         case "deleted": parts.append("records below offset \(from) are deleted")
         case "search-bytes": parts.append("records below offset \(from) were not looked at")
         case "unreadable": parts.append("offset \(from) cannot be read now")

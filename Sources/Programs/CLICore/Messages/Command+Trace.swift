@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastReports
 
 extension Command {
     static let trace = Command(
@@ -21,16 +22,18 @@ extension Command {
         }
         var admin = try QueueAdmin(arguments)
         let topic = try admin.selectTopic()
-        let trace = try admin.get("/trace", [("topic", topic)] + place)
-        let facts = [
-            ("state", "state"), ("transaction", "transaction"), ("has left its queue", "settled"),
-            ("log entry", "index"), ("term", "entryTerm"), ("nodes in a majority", "majority"),
-        ].filter { trace[$0.1] != .null }
-        var text = TextTable(rows: facts.map { [$0.0, QueueText.cell(trace[$0.1])] }).text
-        if trace["fromLeader"]?.flag == false { text += "No leader has responded, so this may be out of date.\n" }
-        let isStored = trace["state"]?.text == "committed"
-        let columns = [("NODE", "id"), ("VOTER", "voter"), ("ON DISK", "onDisk"), ("APPLIED", "applied")]
-        if isStored { text += "\n" + GroupText.table(trace["nodes"]?.elements ?? [], columns) }
+        let trace = try admin.get("/trace", [("topic", topic)] + place, as: TraceFields.self)
+        let facts: [Report<TraceFields>.Column] = [
+            ("state", \.state), ("transaction", \.transaction), ("has left its queue", \.settled),
+            ("log entry", \.index), ("term", \.entryTerm), ("nodes in a majority", \.majority),
+        ]
+        var text = TextTable(rows: facts.filter { trace.json($0.1) != .null }.map { [$0.0, trace.cell($0.1)] }).text
+        if trace.fromLeader == false { text += "No leader has responded, so this may be out of date.\n" }
+        let isStored = trace.state == "committed"
+        let columns: [Report<TracedNodeFields>.Column] = [
+            ("NODE", \.id), ("VOTER", \.voter), ("ON DISK", \.onDisk), ("APPLIED", \.applied),
+        ]
+        if isStored { text += "\n" + TextTable(trace.nodes, columns).text }
         _ = try admin.print(trace, or: text)
         return isStored ? 0 : 1
     }

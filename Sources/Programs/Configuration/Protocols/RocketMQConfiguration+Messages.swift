@@ -2,6 +2,7 @@ import HoldfastAdminCore
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastRecords
+import HoldfastReports
 import HoldfastRocketMQGateway
 
 /// Shows and finds the messages that RocketMQ clients have sent.
@@ -11,14 +12,15 @@ extension RocketMQConfiguration {
 
     static func details(of record: Record, in batch: RecordBatchHeader, topic: ByteString) -> MessageDetails {
         guard let report = MessageReport(record, topic: topic) else {
-            return MessageDetails(fields: ["rocketmq": Document?.none])
+            return MessageDetails(fields: ([\.rocketmq: JSONValue.null] as Report<MessageFields>).document)
         }
-        let fields: Document = [
-            "id": report.id, "tags": report.tags, "keys": report.keys.prefix(shownKeys).map(\.abbreviated),
-            "retries": report.envelope.retryCount, "bornTime": report.envelope.bornTimestamp,
-            "flag": report.envelope.flag, "originalId": report.originalID, "originalTopic": report.originalTopic,
+        let fields: Report<RocketMQMessageFields> = [
+            \.id: report.id, \.tags: report.tags, \.keys: report.keys.prefix(shownKeys).map(\.abbreviated),
+            \.retries: report.envelope.retryCount, \.bornTime: report.envelope.bornTimestamp,
+            \.flag: report.envelope.flag, \.originalId: report.originalID, \.originalTopic: report.originalTopic,
         ]
-        return MessageDetails(fields: ["rocketmq": fields], hiddenHeaders: MessageReport.headerNames)
+        let message: Report<MessageFields> = [\.rocketmq: fields]
+        return MessageDetails(fields: message.document, hiddenHeaders: MessageReport.headerNames)
     }
 
     static func names(of record: Record, topic: ByteString) -> (keys: [ByteString], ids: [ByteString]) {

@@ -7,6 +7,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastQueues
 import HoldfastRaft
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Alarms about nodes, their disks and their copies of the log.
@@ -60,21 +61,21 @@ extension AdminHandler {
     }
 
     var spoolAlarms: [Alarm] {
-        guard let spool = context.spool?.document else { return [] }
+        guard let spool = context.spool?.report else { return [] }
         var alarms: [Alarm] = []
-        if spool["full"]?.flag == true {
+        if spool.full {
             alarms.append(
                 Alarm(
                     code: .spoolFull, level: .red, text: "This spool is full, so producers are refused.",
                     advice: "Bring the cluster back, or raise --max-bytes."))
         }
-        let waiting = "\(spool["waiting"]?["records"]?.int ?? 0) records wait on this machine's disk."
-        for problem in spool["problems"]?.elements ?? [] {
+        let waiting = "\(spool.waiting?.records ?? 0) records wait on this machine's disk."
+        for problem in spool.problems {
             alarms.append(
-                Alarm(code: .spoolWaits, text: "This spool cannot deliver. \(waiting)", advice: problem.text ?? ""))
+                Alarm(code: .spoolWaits, text: "This spool cannot deliver. \(waiting)", advice: problem))
         }
-        if let count = spool["refused"]?["records"]?.int, count > 0 {
-            let topic = spool["refused"]?["topic"]?.text ?? ""
+        if case let count = spool.refused.records, count > 0 {
+            let topic = spool.refused.topic
             alarms.append(
                 Alarm(
                     code: .spoolRefused, text: "The cluster has refused \(count) records of this spool.",

@@ -3,6 +3,7 @@ import HoldfastAdminCore
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastPorts
+import HoldfastReports
 
 /// A condition that needs an operator. The page, the command line, the metrics and the alert rules show the same list.
 package struct Alarm {
@@ -53,25 +54,26 @@ package struct Alarm {
 }
 
 extension Alarm: JSONConvertible {
-    package var jsonValue: JSONValue {
-        let document: Document = [
-            "level": level.rawValue, "code": code.rawValue, "node": node, "subject": subject?.document, "text": text,
-            "advice": advice,
+    package var jsonValue: JSONValue { report.jsonValue }
+
+    var report: Report<AlarmFields> {
+        [
+            \.level: level.rawValue, \.code: code.rawValue, \.node: node, \.subject: subject?.document, \.text: text,
+            \.advice: advice,
         ]
-        return document.jsonValue
     }
 }
 
 extension Alarm {
     /// Decodes the alarms that another node has sent. An alarm with a code that this build lacks is left out.
-    package static func list(in value: JSONValue?) -> [Alarm] {
-        (value?.elements ?? []).compactMap { alarm in
-            guard let code = alarm["code"]?.text.flatMap(AlarmCode.init) else { return nil }
+    package static func list(in reports: [Report<AlarmFields>]) -> [Alarm] {
+        reports.compactMap { alarm in
+            guard let code = AlarmCode(rawValue: alarm.code) else { return nil }
             return Alarm(
-                code: code, level: alarm["level"]?.text.flatMap(Level.init) ?? .yellow,
-                node: alarm["node"]?.int.map { NodeID(UInt32(clamping: $0)) },
-                subject: alarm["subject"].flatMap(Subject.init(decoding:)), text: alarm["text"]?.text ?? "",
-                advice: alarm["advice"]?.text ?? "")
+                code: code, level: Level(rawValue: alarm.level) ?? .yellow,
+                node: alarm.node.map { NodeID(UInt32(clamping: $0)) },
+                subject: alarm.subject.flatMap(Subject.init(decoding:)), text: alarm.text,
+                advice: alarm.advice)
         }
     }
 }
@@ -81,7 +83,7 @@ extension Alarm.Subject {
 
     package init(exchange: QueueName) { self.init(kind: .exchange, name: exchange.name, host: exchange.host) }
 
-    var document: Document { ["kind": kind.rawValue, "name": name, "vhost": host] }
+    var document: Report<SubjectFields> { [\.kind: kind.rawValue, \.name: name, \.vhost: host] }
     var queueName: QueueName { QueueName(host: host ?? "/", name: name) }
 
     /// Kind and name for a sentence, such as "queue 'jobs' in vhost 'shop'".
@@ -100,8 +102,9 @@ extension Alarm.Subject {
         }
     }
 
-    init?(decoding value: JSONValue) {
-        guard let kind = value["kind"]?.text.flatMap(Kind.init), let name = value["name"]?.name else { return nil }
-        self.init(kind: kind, name: name.unescaped, host: value["vhost"]?.name?.unescaped)
+    init?(decoding report: Report<SubjectFields>) {
+        guard let kind = Kind(rawValue: report.kind) else { return nil }
+        self.init(
+            kind: kind, name: ByteString(escaped: report.name), host: report.vhost.map { ByteString(escaped: $0) })
     }
 }

@@ -6,6 +6,7 @@ import HoldfastGatewayCore
 import HoldfastListeners
 import HoldfastNode
 import HoldfastOperations
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Keeps the part of the alarms that needs a memory, and serves the alarms as metrics. Only the event loop uses it.
@@ -66,7 +67,8 @@ package final class AlarmWatch: AdminHandler {
     }
 
     package func receive(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        inheritance.remember(Alarm.list(in: parameters.take("alarms")), now: context.loop.now)
+        let alarms = parameters.take("alarms")?.elements ?? []
+        inheritance.remember(Alarm.list(in: alarms.map(Report.init(json:))), now: context.loop.now)
         respond(Document([]).response)
     }
 

@@ -2,6 +2,7 @@ import HoldfastAdminCore
 import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
+import HoldfastReports
 import HoldfastSystemIO
 
 /// The reports of all nodes, as one node has collected them. `ClusterHealth` derives the verdict from them.
@@ -12,7 +13,7 @@ package struct ClusterReports {
         /// Whether the node at this member's address belongs to another cluster with the same id.
         var isForeign = false
         /// The node's report for the overview; nil if it does not respond.
-        package let report: JSONValue?
+        package let report: Report<NodeOverviewFields>?
 
         package var isReachable: Bool { report != nil }
     }
@@ -23,17 +24,17 @@ package struct ClusterReports {
     /// The leader; nil if neither the collector nor a node that it reaches leads.
     package let leader: NodeID?
     /// The leader's report, or the collector's report if the leader has sent none.
-    package let best: JSONValue
+    package let best: Report<NodeOverviewFields>
 
     /// All alarms. Without a leader, they leave out those about the cluster's state, which may be out of date.
     package var alarms: [Alarm] {
-        contactAlarms + members.flatMap { Alarm.list(in: $0.report?["nodeAlarms"]) }
-            + (leader == nil ? [] : Alarm.list(in: best["clusterAlarms"]))
+        contactAlarms + members.flatMap { Alarm.list(in: $0.report?.nodeAlarms ?? []) }
+            + (leader == nil ? [] : Alarm.list(in: best.clusterAlarms))
     }
 
     /// Alarms about a missing leader, missing nodes and broken links.
     var contactAlarms: [Alarm] {
-        let statuses = members.compactMap { member in member.report?["status"].map { (Int64(member.id.rawValue), $0) } }
+        let statuses = members.compactMap { member in member.report.map { (Int64(member.id.rawValue), $0.status) } }
         let broken = BrokenLink.find(in: statuses)
         let missing = members.filter { member in
             // A cut explains why a node does not answer.
@@ -70,7 +71,7 @@ package struct ClusterReports {
                 "It reaches \(count) of \(members.count) nodes. The others may have a leader, so ask them, too. "
                 + "Start the missing nodes. If they run, check the network."
         }
-        if best["status"]?["links"]?.elements.contains(where: { $0["cut"]?.flag == true }) == true {
+        if best.status.links.contains(where: { $0.cut }) {
             advice = "Its links were cut with cluster/cut. Run cluster/heal."
         }
         return Alarm(code: .noLeader, level: .red, text: text, advice: advice)
@@ -103,8 +104,8 @@ extension AdminHandler {
                     id: id, isConnected: node.connectedPeers.contains(id), isForeign: replica.isForeign(id),
                     report: report)
             }
-            let claimant = members.filter { $0.report?["source"]?["fromLeader"]?.flag == true }
-                .max { $0.report?["source"]?["term"]?.int ?? 0 < $1.report?["source"]?["term"]?.int ?? 0 }
+            let claimant = members.filter { $0.report?.source.fromLeader == true }
+                .max { $0.report?.source.term ?? 0 < $1.report?.source.term ?? 0 }
             // Fall back to the leader that this node knows, because the leader's report may be late.
             // Reports may be a second old, so this node's current role overrides its own report.
             let known = replica.leaderID.flatMap { node.connectedPeers.contains($0) ? $0 : nil }
@@ -113,19 +114,19 @@ extension AdminHandler {
             completion(
                 ClusterReports(
                     members: members, collector: localID, leader: replica.isLeader ? localID : reported ?? known,
-                    best: best?.report ?? .null))
+                    best: best?.report ?? [:]))
         }
     }
 
     /// Collects the reports of `nodes`. A node that does not respond is asked again through one that hears it, so that
     /// a broken link does not look like a stopped node.
-    private func gatherReports(of nodes: [NodeID], _ completion: @escaping ([JSONValue?]) -> Void) {
-        context.forwarder.gather("/node", [:], from: nodes) { [self] direct in
+    private func gatherReports(of nodes: [NodeID], _ completion: @escaping ([Report<NodeOverviewFields>?]) -> Void) {
+        context.forwarder.gather("/node", [:], from: nodes, as: NodeOverviewFields.self) { [self] direct in
             let detours = nodes.indices.compactMap { position -> (position: Int, via: NodeID)? in
                 guard direct[position] == nil else { return nil }
                 let hearer = zip(nodes, direct).first { other, report in
-                    let links = other == localID ? [] : report?["status"]?["links"]?.elements ?? []
-                    return links.contains { $0["node"] == nodes[position].jsonValue && $0["heard"]?.flag == true }
+                    let links = other == localID ? [] : report?.status.links ?? []
+                    return links.contains { $0.node == Int64(nodes[position].rawValue) && $0.heard }
                 }
                 return hearer.map { (position, $0.0) }
             }
@@ -133,7 +134,7 @@ extension AdminHandler {
             var reports = direct
             var missing = detours.count
             for (position, via) in detours {
-                context.forwarder.gather("/node", ["node": nodes[position]], from: [via]) {
+                context.forwarder.gather("/node", ["node": nodes[position]], from: [via], as: NodeOverviewFields.self) {
                     reports[position] = $0[0]
                     missing = missing - 1
                     if missing == 0 { completion(reports) }

@@ -1,6 +1,7 @@
 import HoldfastAdminCore
 import HoldfastBytes
 import HoldfastPorts
+import HoldfastReports
 
 /// The latest alarms that one node has raised, and the latest elections that it has seen. They are only in its memory.
 /// Times are in milliseconds since 1970.
@@ -37,41 +38,37 @@ package struct RecentEvents {
         past.removeFirst(max(past.count - Self.maximumCount, 0))
     }
 
-    package var documents: [Document] {
-        let alarms = (past + active).map { one -> Document in
+    package var documents: [Report<EventFields>] {
+        let alarms = (past + active).map { one -> Report<EventFields> in
             [
-                "time": one.began, "ended": one.ended, "code": one.alarm.code.rawValue, "text": one.alarm.text,
-                "subject": one.alarm.subject?.document,
+                \.time: one.began, \.ended: one.ended, \.code: one.alarm.code.rawValue, \.text: one.alarm.text,
+                \.subject: one.alarm.subject?.document,
             ]
         }
         return alarms
-            + elections.map { term, leader, time -> Document in
+            + elections.map { term, leader, time -> Report<EventFields> in
                 [
-                    "time": time, "ended": time, "code": "election",
-                    "text": "Node \(leader) became leader in term \(term).",
+                    \.time: time, \.ended: time, \.code: "election",
+                    \.text: "Node \(leader) became leader in term \(term).",
                 ]
             }
     }
 
     /// Returns an event without the names that the caller may not see; nil if its subject is one of them.
-    package static func redact(_ event: JSONValue, for caller: AdminCaller) -> JSONValue? {
-        let subject = event["subject"].flatMap(Alarm.Subject.init(decoding:))
+    package static func redact(_ event: Report<EventFields>, for caller: AdminCaller) -> Report<EventFields>? {
+        let subject = event.subject.flatMap(Alarm.Subject.init(decoding:))
         if subject?.isVisible(to: caller) == false { return nil }
-        guard caller.isLimited, event["code"]?.text.flatMap(AlarmCode.init)?.namesOtherResources == true else {
-            return event
-        }
-        let redacted: Document = [
-            "time": event["time"], "ended": event["ended"], "code": event["code"], "subject": event["subject"],
-            "text": "The \(subject?.label ?? "cluster") had this alarm. Only a super user can see its details.",
-        ]
-        return redacted.jsonValue
+        guard caller.isLimited, AlarmCode(rawValue: event.code)?.namesOtherResources == true else { return event }
+        var redacted = event
+        redacted.text = "The \(subject?.label ?? "cluster") had this alarm. Only a super user can see its details."
+        return redacted
     }
 
     /// Merges the events of all nodes, newest first. An election has the time at which the first node saw it.
-    package static func merge(_ events: [JSONValue]) -> [JSONValue] {
+    package static func merge(_ events: [Report<EventFields>]) -> [Report<EventFields>] {
         var seen: Set<ByteString> = []
-        let all = events.sorted { $0["time"]?.int ?? 0 < $1["time"]?.int ?? 0 }.filter {
-            $0["code"]?.text != "election" || seen.insert($0["text"]?.name ?? "").inserted
+        let all = events.sorted { $0.time < $1.time }.filter {
+            $0.code != "election" || seen.insert(ByteString($0.text)).inserted
         }
         return all.suffix(2 * maximumCount).reversed()
     }

@@ -9,6 +9,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
 import HoldfastRaft
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Parts of the node that the handlers of the admin port share. Only the event loop uses it.
@@ -87,14 +88,16 @@ extension AdminHandler {
     package func isVoter(_ node: NodeID) -> Bool { replica.raft.membership.voters.contains(node.rawValue) }
 
     /// Fields that tell which node has served a read, and when.
-    package var source: Document {
-        ["node": localID, "term": replica.term, "fromLeader": replica.isLeader, "time": context.loop.wallMilliseconds]
+    package var source: Report<SourceFields> {
+        [\.node: localID, \.term: replica.term, \.fromLeader: replica.isLeader, \.time: context.loop.wallMilliseconds]
     }
 
     /// Responds with the fields of `source` and `document`. A worker thread encodes the response, which may be large.
     package func send(_ document: Document, _ respond: @escaping Responder) {
-        replica.compute({ [whole = source + document] in whole.response }, respond)
+        replica.compute({ [whole = source.document + document] in whole.response }, respond)
     }
+
+    package func send(list: Report<ListFields>, _ respond: @escaping Responder) { send(list.document, respond) }
 
     /// Throws if the user's quota is used up. An empty name stands for a caller that is no user, and has no quota.
     package func requireQuota(_ kind: QuotaKind, of user: ByteString) throws(AdminError) {

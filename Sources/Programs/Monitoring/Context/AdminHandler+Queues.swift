@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastQueues
 import HoldfastRecords
+import HoldfastReports
 
 /// Helpers for the requests about queues and exchanges. Only the leader knows the consumers, so these requests run on
 /// the leader.
@@ -36,13 +37,13 @@ extension AdminHandler {
         }
     }
 
-    /// Makes the completion handler of a queue operation. `document` builds the response from its result.
+    /// Makes the completion handler of a queue operation. `report` builds the response from its result.
     package func completion<Value>(
-        _ respond: @escaping Responder, _ document: @escaping (Value) -> Document = { _ in [:] }
+        _ respond: @escaping Responder, _ report: @escaping (Value) -> Report<ChangeFields> = { _ in [:] }
     ) -> QueueReply<Value> {
         { result in
             switch result {
-            case .success(let value): respond(document(value).response)
+            case .success(let value): respond(report(value).response)
             case .failure(let error): respond(AdminError(error).response)
             }
         }
@@ -51,6 +52,10 @@ extension AdminHandler {
     /// Builds a document on a worker thread, because the arguments of queues and bindings can make it large.
     package func compute(_ respond: @escaping Responder, _ document: @escaping @Sendable () -> Document) {
         replica.compute({ document().response }, respond)
+    }
+
+    package func computeList(_ respond: @escaping Responder, _ list: @escaping @Sendable () -> Report<ListFields>) {
+        compute(respond) { list().document }
     }
 
     /// Returns the leader's queue manager. Throws if a parameter was not read, or if this node is not a ready leader.

@@ -35,9 +35,9 @@ extension AdminHandler {
     /// - `weigh` returns an item's sort key, or nil to leave the item out. Larger keys come first; ties keep their
     ///   order.
     /// - `row` returns an item's row, or nil if the item was deleted meanwhile.
-    package func makePage(
-        _ count: Int, _ paging: Paging, weigh: @escaping (Int) -> Int64?, row: @escaping (Int) -> Document?,
-        then completion: @escaping (_ total: Int, _ rows: [Document]) -> Void
+    package func makePage<Row>(
+        _ count: Int, _ paging: Paging, weigh: @escaping (Int) -> Int64?, row: @escaping (Int) -> Row?,
+        then completion: @escaping (_ total: Int, _ rows: [Row]) -> Void
     ) {
         var items: [(position: Int, weight: Int64)] = []
         scans.run(0..<count) { position in
@@ -46,9 +46,9 @@ extension AdminHandler {
             let all = items
             let wanted = paging.rows(of: items.count)
             replica.compute({ all.sorted { $0.weight > $1.weight }[wanted].map { $0.position } }) { [self] positions in
-                var rows: [Document] = []
+                var rows: [Row] = []
                 scans.run(positions) { position in
-                    if let document = row(position) { rows.append(document) }
+                    if let made = row(position) { rows.append(made) }
                 } then: {
                     completion(all.count, rows)
                 }

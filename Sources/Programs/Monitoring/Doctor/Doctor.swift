@@ -6,6 +6,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueues
+import HoldfastReports
 
 /// Finds where the cluster can lose messages. Each node reports its clients, and the leader adds the replicated state.
 package final class Doctor: AdminHandler {
@@ -23,10 +24,11 @@ package final class Doctor: AdminHandler {
             if finding.subject?.isVisible(to: caller) ?? true { list.add(completed(finding)) }
         }
         try readQueues(parameters, respond) { [self] manager in
-            context.forwarder.gather(Self.nodePath, [:], from: nodes, timeout: .seconds(3)) { [self] reports in
+            context.forwarder.gather(Self.nodePath, [:], from: nodes, timeout: .seconds(3), as: ListFields.self) {
+                [self] reports in
                 let missing = zip(nodes, reports).filter { $0.1 == nil }.map(\.0)
-                let reported = reports.flatMap { $0?["findings"]?.elements ?? [] }
-                list.isCut = reports.contains { $0?["cut"]?.flag == true }
+                let reported = reports.flatMap { $0?.findings ?? [] }
+                list.isCut = reports.contains { $0?.cut == true }
                 // Each step of the scan looks at one item, because the sequences are lazy.
                 let steps: [AnySequence<[Finding]>] = [
                     AnySequence([clusterFindings, exchangeFindings(manager), retentionFindings(for: caller)]),
@@ -39,9 +41,10 @@ package final class Doctor: AdminHandler {
                 } then: { [self] in
                     guard manager.isOpen else { return respond(AdminError.notReady.response) }
                     let places = Finding.Place.allCases.map {
-                        ["name": $0.rawValue, "unseen": $0.blindSpot] as Document
+                        [\.name: $0.rawValue, \.unseen: $0.blindSpot] as Report<PlaceFields>
                     }
-                    send(["missing": missing, "cut": list.isCut, "findings": list.all, "places": places], respond)
+                    send(
+                        list: [\.missing: missing, \.cut: list.isCut, \.findings: list.all, \.places: places], respond)
                 }
             }
         }
@@ -58,7 +61,7 @@ package final class Doctor: AdminHandler {
         scans.run([AnySequence(open), AnySequence(hub.recentRisks.clients(now: hub.now))].joined()) {
             list.add(Finding($0))
         } then: { [self] in
-            send(["cut": list.isCut, "findings": list.all], respond)
+            send(list: [\.cut: list.isCut, \.findings: list.all], respond)
         }
     }
 

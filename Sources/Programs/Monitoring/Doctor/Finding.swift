@@ -1,6 +1,7 @@
 import HoldfastAdminCore
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastReports
 
 /// One way in which a cluster can lose messages, or has lost them. Findings do not change the cluster's health.
 package struct Finding: JSONConvertible {
@@ -70,9 +71,9 @@ package struct Finding: JSONConvertible {
     var autoAcked: Int64?
 
     package var jsonValue: JSONValue {
-        let document: Document = [
-            "code": code.rawValue, "place": code.place.rawValue, "subject": subject?.document, "client": client,
-            "text": text, "fix": fix, "lost": lost, "autoAcked": autoAcked,
+        let document: Report<FindingFields> = [
+            \.code: code.rawValue, \.place: code.place.rawValue, \.subject: subject?.document, \.client: client,
+            \.text: text, \.fix: fix, \.lost: lost, \.autoAcked: autoAcked,
         ]
         return document.jsonValue
     }
@@ -80,12 +81,12 @@ package struct Finding: JSONConvertible {
 
 extension Finding {
     /// Decodes the finding of another node; nil if this build lacks its code.
-    init?(decoding value: JSONValue) {
-        guard let code = value["code"]?.text.flatMap(Code.init) else { return nil }
+    init?(decoding value: Report<FindingFields>) {
+        guard let code = Code(rawValue: value.code) else { return nil }
         self.init(
-            code: code, subject: value["subject"].flatMap(Alarm.Subject.init(decoding:)),
-            client: value["client"]?.name?.unescaped, text: value["text"]?.text ?? "", fix: value["fix"]?.text ?? "",
-            lost: value["lost"]?.int)
+            code: code, subject: value.subject.flatMap(Alarm.Subject.init(decoding:)),
+            client: value.client.map { ByteString(escaped: $0) }, text: value.text, fix: value.fix,
+            lost: value.lost)
     }
 
     init(_ code: Code, _ alarm: Alarm, lost: Int64? = nil) {

@@ -5,6 +5,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
+import HoldfastReports
 import HoldfastSystemIO
 
 /// Metrics of a spool that cannot be derived from its log.
@@ -98,35 +99,27 @@ extension Backlog: SpoolReporter {
 
     private var isReachable: Bool { routes[.topics].map { $0.problem?.isOutage != true } ?? false }
 
-    package var document: JSONValue {
+    package var report: Report<SpoolFields> {
         let statistics = statistics
         let problems = problems
-        let waiting: [(ByteString, JSONValue)] = [
-            ("records", .integer(statistics.records)), ("bytes", .integer(statistics.bytes)),
-            ("oldestMs", .integer(statistics.oldestMilliseconds)),
+        let waiting: Report<SpoolBacklogFields> = [
+            \.records: statistics.records, \.bytes: statistics.bytes, \.oldestMs: statistics.oldestMilliseconds,
         ]
-        let refused: [(ByteString, JSONValue)] = [
-            ("records", .integer(statistics.deadLetters)), ("topic", .name(Self.deadLetterTopic)),
-            ("lastReason", metrics.lastRefusal.flatMap { statistics.deadLetters > 0 ? .string($0) : nil } ?? .null),
+        let reason = statistics.deadLetters > 0 ? metrics.lastRefusal : nil
+        let refused: Report<SpoolRefusalFields> = [
+            \.records: statistics.deadLetters, \.topic: Self.deadLetterTopic, \.lastReason: reason,
         ]
-        let source = acknowledgedLocally.isEmpty ? "cluster" : "mixed"
-        var members: [(ByteString, JSONValue)] = [
-            ("cluster", file.cluster.map { .string($0) } ?? .null),
-            ("reachable", .bool(isReachable)), ("delivering", .bool(problems.isEmpty)),
-            ("problems", .array(problems.map { .string("\($0.route): \($0.problem)") })),
-            ("acknowledgedBy", .string(acknowledgements.areHeld ? source : "local-disk")),
-            ("through", .bool(settings.isWriteThrough)),
-            ("waiting", routes.isEmpty ? .null : .object(waiting)), ("refused", .object(refused)),
+        let source = !acknowledgements.areHeld ? "local-disk" : acknowledgedLocally.isEmpty ? "cluster" : "mixed"
+        let texts = problems.map { "\($0.route): \($0.problem)" }
+        let backlog = routes.isEmpty ? nil : waiting
+        return [
+            \.cluster: file.cluster, \.reachable: isReachable, \.delivering: problems.isEmpty, \.problems: texts,
+            \.acknowledgedBy: source, \.through: settings.isWriteThrough, \.waiting: backlog, \.refused: refused,
+            \.names: file.names, \.listen: "\(address)", \.deliveredRecords: metrics.deliveredRecords,
+            \.recordsPerSecond: statistics.recordsPerSecond, \.secondsUntilEmpty: statistics.secondsUntilEmpty,
+            \.logBytes: replica.diskSpace.logBytes, \.maxBytes: settings.maximumBytes,
+            \.full: replica.diskSpace.areWritesBlocked,
         ]
-        members += [
-            ("names", .array(file.names.map { .string($0) })), ("listen", .string("\(address)")),
-            ("deliveredRecords", .integer(Int64(clamping: metrics.deliveredRecords))),
-            ("recordsPerSecond", .integer(statistics.recordsPerSecond)),
-            ("secondsUntilEmpty", statistics.secondsUntilEmpty.map { .integer($0) } ?? .null),
-            ("logBytes", .integer(Int64(clamping: replica.diskSpace.logBytes))),
-            ("maxBytes", .integer(Int64(settings.maximumBytes))), ("full", .bool(replica.diskSpace.areWritesBlocked)),
-        ]
-        return .object(members)
     }
 
     package func addMetrics(to page: inout MetricsPage) {

@@ -1,24 +1,21 @@
 import HoldfastBytes
-import HoldfastPorts
+import HoldfastReports
 import Testing
 
-@testable import HoldfastSystemIO
+@testable import HoldfastMonitoring
 
 struct BrokenLinkTests {
     /// Status of one of the nodes 1 to 3. It does not hear `silent` and `cut`.
     private func status(
         _ node: Int64, silent: [Int64] = [], cut: [Int64] = [], uptime: Int64 = 60_000
-    ) -> (node: Int64, status: JSONValue) {
-        let links = (1...3 as ClosedRange<Int64>).filter { $0 != node }.map { other -> JSONValue in
-            .object([
-                ("node", .integer(other)), ("heard", .bool(!(silent + cut).contains(other))),
-                ("cut", .bool(cut.contains(other))),
-            ])
+    ) -> (node: Int64, status: Report<StatusFields>) {
+        let links = (1...3 as ClosedRange<Int64>).filter { $0 != node }.map { other -> Report<LinkFields> in
+            [\.node: other, \.heard: !(silent + cut).contains(other), \.cut: cut.contains(other)]
         }
-        return (node, .object([("links", .array(links)), ("uptimeMilliseconds", .integer(uptime))]))
+        return (node, [\.links: links, \.uptimeMilliseconds: uptime])
     }
 
-    private func texts(_ statuses: (node: Int64, status: JSONValue)...) -> [String] {
+    private func texts(_ statuses: (node: Int64, status: Report<StatusFields>)...) -> [String] {
         BrokenLink.find(in: statuses).map(\.text)
     }
 
@@ -40,13 +37,4 @@ struct BrokenLinkTests {
         #expect(found == [BrokenLink(sender: 3, receiver: 1, isBothWays: false, isCut: true)])
     }
 
-    @Test func anOpenConnectionWithoutBytesIsNotHeard() {
-        var activity = LinkActivity()
-        #expect(activity.check(received: 10, sent: 10) == false)
-        for _ in 0..<8 {
-            #expect(activity.isHeard(received: 10))
-            #expect(activity.check(received: 10, sent: 10) == true)
-        }
-        #expect(!activity.isHeard(received: 10) && activity.isHeard(received: 11))
-    }
 }

@@ -1,13 +1,8 @@
-import HoldfastBytes
-import HoldfastGatewayCore
-import HoldfastPorts
-import HoldfastSystemIO
-
 package protocol JSONConvertible {
     var jsonValue: JSONValue { get }
 }
 
-/// JSON object of a response. Its literal takes plain Swift values, and keeps their order.
+/// JSON object under construction. Its literal takes plain Swift values, and keeps their order.
 package struct Document: ExpressibleByDictionaryLiteral, JSONConvertible, Sendable {
     package var members: [(ByteString, JSONValue)]
 
@@ -25,7 +20,6 @@ package struct Document: ExpressibleByDictionaryLiteral, JSONConvertible, Sendab
     package static func + (left: Document, right: Document) -> Document { Document(left.members + right.members) }
 
     package var jsonValue: JSONValue { .object(members) }
-    package var response: HTTPResponse { .json(jsonValue.encoded + "\n") }
 }
 
 extension JSONConvertible where Self: BinaryInteger {
@@ -43,7 +37,6 @@ extension UInt64: JSONConvertible {}
 extension Bool: JSONConvertible { package var jsonValue: JSONValue { .bool(self) } }
 extension String: JSONConvertible { package var jsonValue: JSONValue { .string(self) } }
 extension ByteString: JSONConvertible { package var jsonValue: JSONValue { .string(escaped) } }
-extension NodeID: JSONConvertible { package var jsonValue: JSONValue { rawValue.jsonValue } }
 extension JSONValue: JSONConvertible { package var jsonValue: JSONValue { self } }
 
 extension Optional: JSONConvertible where Wrapped: JSONConvertible {
@@ -52,21 +45,4 @@ extension Optional: JSONConvertible where Wrapped: JSONConvertible {
 
 extension Array: JSONConvertible where Element: JSONConvertible {
     package var jsonValue: JSONValue { .array(map { $0.jsonValue }) }
-}
-
-extension Traffic: JSONConvertible {
-    package var jsonValue: JSONValue {
-        let counts: Document = [
-            "messagesIn": recordsIn, "bytesIn": bytesIn, "messagesOut": recordsOut, "bytesOut": bytesOut,
-        ]
-        return counts.jsonValue
-    }
-
-    /// Adds up one report for each of `nodes`, and names the nodes whose report is not nil.
-    package static func sum(_ reports: [JSONValue?], of nodes: [NodeID]) -> Document {
-        let sums = Document(Traffic().jsonValue).members.map { name, _ in
-            (name, reports.reduce(Int64.zero) { $0 &+ ($1?.member(named: name)?.int ?? 0) }.jsonValue)
-        }
-        return Document(sums) + ["nodes": zip(nodes, reports).filter { $0.1 != nil }.map(\.0)]
-    }
 }

@@ -1,4 +1,4 @@
-import HoldfastBytes
+import HoldfastReports
 
 /// A link between two nodes that fails in one direction or in both. The page and `holdfast status` report it.
 package struct BrokenLink: Equatable, Sendable {
@@ -15,14 +15,13 @@ package struct BrokenLink: Equatable, Sendable {
 
     /// Finds the broken links in the status documents of the nodes that have answered. A link from any other node
     /// counts only if it is cut, because that node may be down.
-    package static func find(in statuses: [(node: Int64, status: JSONValue)]) -> [BrokenLink] {
-        let settled = statuses.filter { $0.status["uptimeMilliseconds"]?.int ?? 0 >= connectingMilliseconds }.map(
-            \.node)
+    package static func find(in statuses: [(node: Int64, status: Report<StatusFields>)]) -> [BrokenLink] {
+        let settled = statuses.filter { $0.status.uptimeMilliseconds >= connectingMilliseconds }.map(\.node)
         var failing: [(sender: Int64, receiver: Int64, isCut: Bool)] = []
         for (receiver, status) in statuses {
-            for link in status["links"]?.elements ?? [] where link["heard"]?.flag == false {
-                guard let sender = link["node"]?.int else { continue }
-                let isCut = link["cut"]?.flag == true
+            for link in status.links where !link.heard {
+                let sender = link.node
+                let isCut = link.cut
                 if isCut || settled.contains(sender) && settled.contains(receiver) {
                     failing.append((sender, receiver, isCut))
                 }
