@@ -28,6 +28,8 @@ struct IncidentTracker {
     /// Time without an unroutable publish after which an exchange is forgotten.
     private static let quietTime = Duration.seconds(300)
     private static let maximumExchanges = 100
+    /// Exchanges to which each Celery worker broadcasts, whether or not anybody listens. Their drops are only counted.
+    private static let broadcasts: Set<ByteString> = ["celeryev", "celery.pidbox"]
 
     /// Queues that have had unacked messages since the last `prune`.
     private var holding: [LeaderQueue] = []
@@ -48,7 +50,7 @@ struct IncidentTracker {
 
     mutating func onUnroutable(at exchange: QueueName, _ context: QueueContext) {
         let count = unroutable[exchange]?.count
-        guard count != nil || unroutable.count < Self.maximumExchanges,
+        guard count != nil || unroutable.count < Self.maximumExchanges, !Self.broadcasts.contains(exchange.name),
             !context.broker.isMuted(exchange, isExchange: true)
         else { return }
         unroutable[exchange] = ((count ?? 0) + 1, context.now)

@@ -43,7 +43,8 @@ extension AdminHandler {
                     code: .unroutable, subject: .init(exchange: exchange),
                     text: "\(count == 1 ? "1 message was" : "\(count) messages were") dropped, because exchange "
                         + "\(exchange.quotedWithHost) has no queue for the routing key.",
-                    advice: "Correct the publisher's routing key, or bind a queue.")
+                    advice: "Correct the publisher's routing key, or bind a queue. "
+                        + "If the drops are intended, mute the exchange.")
             case .slowConsumers(let queue, let count):
                 return Alarm(
                     code: .queueGrows, subject: .init(queue: queue),
