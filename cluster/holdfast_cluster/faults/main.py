@@ -34,7 +34,10 @@ Breaks a cluster of its own while clients send and receive. The history and an H
 .cluster/fault-runs. The exit code is 0 only if the run has passed.
 
 Your programs can be in any language:
-{contract.SUMMARY}"""
+{contract.SUMMARY}
+
+$AMQP_URL names one node. To fail over, use $AMQP_ADDRESSES: HOST:PORT of all nodes, separated by commas.
+The built-in producer sends the id as the whole message."""
 # The options that each use takes, besides --release and --port-offset
 TIMES = {"hold", "grace", "timeout"}
 APPLICATION_OPTIONS = {"producer", "consumer", "scene", "spool", "no_duplicates", "junit", *TIMES}

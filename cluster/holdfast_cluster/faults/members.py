@@ -27,7 +27,7 @@ def lost_disk(round_):
     wait_until(lambda: node.pid is None, 20, f"node {node.number} to refuse to start without its data")
     round_.await_failover()
     round_.cluster.reseed(node)
-    round_.say("its data is back")
+    round_.say(f"node {node.number} has rejoined, and copied its data from the other nodes")
 
 
 @fault("old-copy", "one node is restored from an older copy, while the only other node with the newest records is down")

@@ -4,6 +4,7 @@ from xml.etree import ElementTree
 
 import pytest
 
+from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.applications import examples, programs
 from holdfast_cluster.faults.applications.results import Result, has_passed, write_junit
 from holdfast_cluster.faults.applications.verdicts import NOT_PROCESSED, NOT_STORED, UNPLACED
@@ -61,6 +62,11 @@ def test_an_incomplete_run_fails_in_junit_too(tmp_path):
     write_junit(tmp_path / "junit.xml", [result(processed="ac")], run)
     suite = ElementTree.parse(tmp_path / "junit.xml").getroot()
     assert [suite.get(name) for name in ("tests", "failures", "errors", "skipped")] == ["3", "1", "1", "1"]
+
+
+def test_an_unwritable_junit_file_gives_a_clear_error(tmp_path):
+    with pytest.raises(ClusterError, match="cannot write the JUnit XML"):
+        write_junit(tmp_path, [], {"scenes": [], "skipped": {}})
 
 
 def test_only_complete_lines_of_this_scenes_ids_count():

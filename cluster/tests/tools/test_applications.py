@@ -76,6 +76,11 @@ def test_a_safe_application_passes_all_scenes_and_its_history_can_be_checked_aga
         ("consumer", "yes flood", ["printed no id in 20 s", "flood flood"]),
         ("producer", "echo ${ID_PREFIX}1", ["No message with an id has arrived"]),
         ("consumer", f"PYTHONUNBUFFERED=1 {example('rabbitmq/manual_ack.py')} | cat", ["prints into a pipe"]),
+        (
+            "producer",
+            f"PYTHONUNBUFFERED=1 {example('rabbitmq/no_confirms.py')} | dd obs=1500",
+            ["producer prints into a pipe"],
+        ),
         ("consumer", example("rabbitmq/manual_ack.py", "print(", "print('got'); print("), ["logs to standard output"]),
         ("consumer", example("rabbitmq/manual_ack.py", "print(", "connection.sleep(1); print("), ["consumer is slow"]),
         (
@@ -88,11 +93,18 @@ def test_a_safe_application_passes_all_scenes_and_its_history_can_be_checked_aga
             ["consumer is stuck"],
         ),
     ],
-    ids=["missing", "flooding", "sending nothing", "piped", "logging", "slow", "stuck"],
+    ids=["missing", "flooding", "sending nothing", "piped", "buffered", "logging", "slow", "stuck"],
 )
 def test_a_misbehaving_program_gets_neither_a_pass_nor_a_loss(role, program, phrases):
     output = faults(1, f"--{role}", program, "--scene", f"{role}-killed", "--hold=1", "--grace=8", "--timeout=20")
     assert all(phrase in output for phrase in phrases) and "LOST" not in output, output
+
+
+@pytest.mark.long
+def test_a_short_hold_does_not_hide_the_loss_from_auto_commit():
+    consumer = example("kafka/commit_after.py", '"enable.auto.commit": False', '"enable.auto.commit": True')
+    output = faults(1, "--consumer", consumer, "--scene=consumer-killed", "--hold=0.1", "--grace=1")
+    assert "lost: stored, but never processed" in output
 
 
 def test_a_program_that_exits_loses_its_daemons_and_restarts_with_a_new_prefix():

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import NamedTuple
 from xml.etree import ElementTree
 
+from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults import report
 from holdfast_cluster.faults.applications.scenes import SCENES
 from holdfast_cluster.faults.applications.verdicts import (
@@ -141,5 +142,8 @@ def write_junit(path: Path, results: list[Result], run: dict) -> None:
         ElementTree.SubElement(add_case(name), "skipped", message=reason)
     for attribute, tag in (("tests", "testcase"), ("failures", "failure"), ("errors", "error"), ("skipped", "skipped")):
         suite.set(attribute, str(len(suite.findall(f".//{tag}"))))
-    path.parent.mkdir(parents=True, exist_ok=True)
-    ElementTree.ElementTree(suite).write(path, encoding="utf-8", xml_declaration=True)
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        ElementTree.ElementTree(suite).write(path, encoding="utf-8", xml_declaration=True)
+    except OSError as error:
+        raise ClusterError(f"cannot write the JUnit XML to {path}: {error.strerror}") from error

@@ -23,7 +23,7 @@ from holdfast_cluster.faults.outcomes import RunFolder
 
 
 def with_arguments(defaults: Options, arguments: Namespace) -> Options:
-    given = {field.name: value for field in fields(Options) if (value := getattr(arguments, field.name))}
+    given = {field.name: value for field in fields(Options) if (value := getattr(arguments, field.name, None))}
     return replace(defaults, **given)
 
 
@@ -84,7 +84,7 @@ def conclude(folder: RunFolder, results: list[Result]) -> int:
     run = folder.description()
     print(f"\n{report.table(rows(results))}\n\n{report.wrapped(summary(results, run), 0)}")
     if failed := [result.scene.name for result in results if result.failures and result.outcome.faults]:
-        print(f"To repeat one scene, add: --scene {failed[0]}. The remedies have examples: cluster/faults --help")
+        print(f"To repeat one scene, add: --scene {failed[0]}. Examples of each fix are in cluster/examples.")
     print(f"Report: {report.shown(folder.report)}")
     return 0 if has_passed(results, run) else 1
 
@@ -92,7 +92,11 @@ def conclude(folder: RunFolder, results: list[Result]) -> int:
 def run_example(arguments: Namespace, command: str) -> int:
     """Returns 0 if the unsafe program fails in the expected way, and the safe one passes."""
     example = examples.EXAMPLES[arguments.example]
-    defaults = Options(hold=example.hold, grace=examples.GRACE, no_duplicates=example.failure == DUPLICATED)
+    hold = arguments.hold or example.hold
+    # A short stall is harmless here, because the run fails if the unsafe program passes.
+    defaults = Options(
+        hold=hold, consumer_stall=hold, grace=examples.GRACE, no_duplicates=example.failure == DUPLICATED
+    )
     results, reports = {}, []
     for kind, name in (("unsafe", example.unsafe), ("safe", example.safe)):
         path, has_spool = examples.FOLDER / name, example.spool and kind == "safe"

@@ -26,6 +26,7 @@ BUILT_IN = Path(__file__).with_name("built_in.py")
 # Messages that must get through before the fault, and again after it
 PROOF_MESSAGES = 5
 MAX_FAILED_STARTS = 4
+MAX_PIPE_DELAY_SECONDS = 1
 POLL_SECONDS, SEARCH_SECONDS, PROGRESS_SECONDS = 0.1, 1, 15
 
 
@@ -143,10 +144,17 @@ class SceneRound(Round):
             "The messages bypass the suite's cluster: take its addresses from the environment",
             self.producer,
         )
-        if self.consumer.has_piped_output():
-            raise blame(
-                self.consumer, "The consumer prints into a pipe, where a kill would lose ids. Start it directly."
-            )
+        self._check_pipes()
+
+    def _check_pipes(self) -> None:
+        """A consumer's pipe would cause a false loss. A producer's would hide a real one, if it delays the ids."""
+        (sent_at, _), (processed_at, _) = self.producer.output.ids[0], self.consumer.output.ids[0]
+        is_delayed = sent_at > processed_at + MAX_PIPE_DELAY_SECONDS
+        for program in (self.consumer, self.producer) if is_delayed else (self.consumer,):
+            if program.has_piped_output():
+                raise blame(
+                    program, f"The {program.role} prints into a pipe, where a kill would lose ids. Start it directly."
+                )
 
     def _await_first_id(self, program: Program) -> None:
         limit = program.exits + MAX_FAILED_STARTS

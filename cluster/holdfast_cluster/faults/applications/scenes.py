@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 PRODUCER = "producer"
 REQUESTS = [(PRODUCER, f"n{number}") for number in (1, 2, 3)]
 REPLIES = [(node, producer) for producer, node in REQUESTS]
-# Longest stall before a kill, in seconds. The consumer's covers two of the usual auto-commit intervals.
-PRODUCER_STALL, CONSUMER_STALL = 3, 12
+# Seconds that the producer's requests or acks stall before a kill or a full cut
+PRODUCER_STALL = 3
 
 WAIT_FOR_ACK = (
     "Treat a message as sent only after its ack: acks=all and the delivery result (Kafka), publisher confirms (AMQP), "
@@ -75,7 +75,7 @@ def kill_consumer(round_: SceneRound) -> None:
     round_.injected("the consumer's work stalls just before it prints an id")
     count = len(producer.output.ids)
     round_.wait(lambda: len(producer.output.ids) >= count + 5, "The producer is stuck", producer)
-    time.sleep(min(round_.options.hold, CONSUMER_STALL))
+    time.sleep(round_.options.consumer_stall)
     consumer.kill()
     round_.say("kill -9 of the consumer")
 
@@ -94,7 +94,13 @@ SCENES = {
         Scene("ack-lost", "the link is cut between send and ack", lose_ack, proxied=PRODUCER),
         Scene("leader-partitioned", "the leader is cut off from the other nodes", cuts.isolate_leader, proxied="peers"),
         Scene("disk-lost", "the leader dies and loses its disk", members.lost_disk),
-        Scene("consumer-killed", "the consumer is killed during its work", kill_consumer, kills="consumer"),
+        Scene(
+            "consumer-killed",
+            "the consumer is killed during its work",
+            kill_consumer,
+            kills="consumer",
+            remedy=f"{WAIT_FOR_ACK} A queue must outlive its consumer: do not declare it auto-delete or exclusive.",
+        ),
         Scene(
             "cluster-down",
             "the whole cluster is down",
