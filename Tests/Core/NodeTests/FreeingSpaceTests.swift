@@ -166,6 +166,16 @@ import Testing
         #expect(try scene.kept.readAll(at: member, cluster) == ["kept"])
     }
 
+    @Test(.slow) func aBurstBetweenTwoReadingsDoesNotStopAFollower() throws {
+        let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
+        let member = try #require(scene.cluster.members.first { $0 !== scene.cluster.leader })
+        let follower = try #require(member.node?.replica)
+        member.disk.capacity = 10 * Self.segmentBytes
+        scene.cluster.run(milliseconds: 2_000)
+        try scene.passing.produce(scene.values(segments: 20))
+        #expect(follower.fault == nil && member.disk.noSpaceErrorCount == 0)
+    }
+
     /// Case 220. With 100 %, every segment looks worth a move.
     @Test(.slow, arguments: [25, 100]) func movesEndWhileAFollowerIsDown(livePercent: Int) throws {
         let scene = try Scene { $0.rewriteLivePercent = livePercent }

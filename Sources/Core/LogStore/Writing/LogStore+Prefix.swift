@@ -132,7 +132,9 @@ extension LogStore {
     /// log.
     private func takeFileForReset(_ operations: inout [DiskOperation]) -> SpareFile? {
         if let ready = spares.take() { return ready }
-        for number in segments.indices.reversed() {
+        // Oversized segments come last, because the file keeps its size.
+        let size = { [self] (number: Int) in max(segments[number].end, 2 * settings.segmentBytes) }
+        for number in segments.indices.sorted(by: { (size($0), $1) < (size($1), $0) }) {
             let segment = segments[number]
             guard let spare = spares.recycle(segment, as: .shared, operations: &operations) else { continue }
             operations += indexFiles.removals(of: segment)

@@ -28,7 +28,7 @@ package final class DiskSpaceMonitor {
     private var nextTransferTick = 0
     /// Value of `LogAppender.writtenBytes` when the last reading began.
     private var writtenAtReading = 0
-    /// Part of `LogAppender.writtenBytes` that `lastReading` certainly includes.
+    /// Part of `LogAppender.writtenBytes` that was on the disk when the last reading began.
     private var measuredBytes = 0
     /// Free space above `floorBytes` at the last tick, in bytes; 0 unless writes were blocked then.
     private var reserveBytes = 0
@@ -138,7 +138,11 @@ package final class DiskSpaceMonitor {
     /// Whether this follower's disk can take `entries`. While a majority can write without this node, it also leaves
     /// space for a snapshot, which lets it drop its log when the leader has deleted these entries.
     func hasSpace(for entries: [LogEntry], after appender: LogAppender) -> Bool {
-        guard let own = capacity.own, own.isLow else { return true }
+        guard let own = capacity.own else { return true }
+        // A burst can cross the watermark between two readings.
+        let unmeasured = UInt64(appender.writtenBytes - measuredBytes)
+        let left = own.space.free - min(own.space.free, unmeasured + UInt64(LogAppender.size(of: entries)))
+        guard own.isLow || left < capacity.minimumFreeBytes else { return true }
         let bytes = LogAppender.size(of: entries.filter { $0.index > storage.log.lastIndex })
         let growth = storage.log.growth(byAppending: UInt64(bytes))
         if growth == 0 { return true }
@@ -146,7 +150,7 @@ package final class DiskSpaceMonitor {
         let writers = voters.count { consensus.members.peerIdentities.hellos[$0] != nil && !isLow(NodeID($0)) }
         let isDispensable = writers >= Quorum.size(voters: voters.count)
         let reserve = isDispensable ? snapshotBytes + context.settings.log.segmentBytes / 4 : 0
-        return own.space.free >= growth + UInt64(appender.writtenBytes - measuredBytes) + reserve
+        return own.space.free >= growth + unmeasured + reserve
     }
 
     /// Reads the free space when that is due, and after each quarter of a segment. Otherwise a burst could use the
@@ -200,10 +204,11 @@ package final class DiskSpaceMonitor {
         }
         storage.lookUp(reading) { [unowned self] result in
             storage.record(result.failure, of: .freeSpace)
+            // Failed readings count, too. Otherwise they would stop a follower that has space.
+            measuredBytes = flushedBytes
             switch result {
             case .success(let found):
                 logBytes = found.logBytes
-                measuredBytes = flushedBytes
                 spaceRead(found.space)
             case .failure(let failure):
                 if let event = capacity.onReadFailed(failure) { context.report(event) }

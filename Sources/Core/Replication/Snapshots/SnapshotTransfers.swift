@@ -238,6 +238,8 @@ final class SnapshotTransfers {
         guard consensus.raft.lastPosition.index == storage.log.lastIndex else {
             fatalError("log begun anew after \(storage.log.last), Raft is at \(consensus.raft.description)")
         }
+        // The old log's space is free now, so a spare file that has failed may fit.
+        storage.log.retryMaintenance()
         onLogRestarted()
     }
 }
