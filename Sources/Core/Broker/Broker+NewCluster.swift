@@ -22,6 +22,22 @@ extension Broker {
         _ = state.directory.update(key) { $0.producers = ProducerTable() }
     }
 
+    /// Adds each partition with unended records to its producer's transaction, so that the new cluster aborts them.
+    /// After a lost commit, the end of the next transaction leaves out the partitions that only the first one had.
+    package mutating func reopenUnendedTransactions() {
+        let index = appliedIndex
+        let now = clock
+        for topic in topics {
+            for (number, partition) in topic.partitions.enumerated() {
+                let key = PartitionKey(topic: topic.number, partition: UInt32(number))
+                for open in partition.transactions.open {
+                    guard let found = transaction(ofProducer: open.producer), !found.contains(key) else { continue }
+                    state.transactions.join(key, of: found.producer, index: index, now: now)
+                }
+            }
+        }
+    }
+
     /// Settles the offsets of a queue's lost messages, so that no length limit counts them. Does nothing for topics and
     /// streams.
     package mutating func settleLost(_ offsets: OffsetRanges, in key: PartitionKey) {

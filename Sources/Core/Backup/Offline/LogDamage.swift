@@ -41,7 +41,7 @@ package struct LogDamage {
     /// Adds the transactions to the report. `keys` are the partitions that have lost records.
     mutating func add(_ broken: BrokenTransactions, lostIn keys: [PartitionKey], _ state: Broker) {
         func text(_ key: PartitionKey) -> String {
-            "\(state.name(ofTopic: key.topic) ?? "a deleted topic"), partition \(key.partition)"
+            "\(state.storedTopic(number: key.topic)?.name ?? "a deleted topic"), partition \(key.partition)"
         }
         for commit in broken.commits {
             let markers = commit.end.table.items.map { "; it ends at offset \($0.baseOffset) of \(text($0.key))" }
@@ -51,7 +51,11 @@ package struct LogDamage {
         }
         let unknown = keys.filter(broken.hasUnknownTransaction)
         transactions += unknown.map { "partial: the lost records of \(text($0)) may belong to committed transactions" }
-        hasPartialTransactions = !unknown.isEmpty || !broken.commits.allSatisfy(\.canAbort)
+        let orphaned = broken.queuesWithOrphanedCopies.sorted()
+        transactions += orphaned.map {
+            "partial: lost messages of \(text($0)) have copies elsewhere, which may be the rest of a transaction"
+        }
+        hasPartialTransactions = !unknown.isEmpty || !orphaned.isEmpty || !broken.commits.allSatisfy(\.canAbort)
     }
 
     /// Formats ranges for the operator, for example "offset 7" or "offsets 3 to 5, 9". Lists at most 50 ranges.

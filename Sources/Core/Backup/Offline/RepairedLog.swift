@@ -88,6 +88,7 @@ struct RepairedLog {
             for commit in broken.commits where commit.canAbort { revokedCommits[commit.index] = commit.end }
             try rebuildState(from: snapshot, first: first, lost: lost)
         }
+        state.reopenUnendedTransactions()
         damage.add(broken, lostIn: givenUp.keys.sorted(), state)
     }
 

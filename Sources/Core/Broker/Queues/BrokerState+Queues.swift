@@ -24,11 +24,13 @@ extension BrokerState {
                 if step.queue != QueueUpdate.Step.noQueue { changes.insert(PartitionKey(queue: step.queue)) }
                 let formerPacks = packs(of: PartitionKey(queue: step.queue))
                 directory.apply(step, moved: done.map(\.offsets))
-                for move in done { directory.trackAMQPTransactions(through: move, from: step.queue) }
                 retirePacks(formerPacks, of: PartitionKey(queue: step.queue))
                 countLosses(of: step, moves: done)
                 if done.first?.cause == .restore { countRestored(update.table, inQueue: step.queue) }
                 if let streamStart { countMissed(in: PartitionKey(queue: step.queue), from: streamStart) }
+            }
+            if !update.table.items.isEmpty, update.steps.contains(where: copiesTransactionParts) {
+                directory.markTransactionParts(in: update.table)
             }
             for step in update.subscriptions {
                 let done = step.moves.filter { $0.targets.contains { hasTaken($0, refusing) } }
@@ -67,6 +69,11 @@ extension BrokerState {
         let end = offsets.firstAbsent(from: start)
         guard end > start, !subscriptions.hasRedriven(in: key, before: end) else { return }
         _ = apply(RecordCommand.delete(key, before: end), &changes)
+    }
+
+    private func copiesTransactionParts(_ step: QueueUpdate.Step) -> Bool {
+        if step.moves.isEmpty, !directory.mayHaveTransactionParts(at: step.settled, in: step.queue) { return false }
+        return directory.copiedOffsets(of: step).contains { directory.mayHaveTransactionParts(at: $0, in: step.queue) }
     }
 
     private func hasTaken(_ topic: UInt32, _ refusing: Set<UInt32>) -> Bool {

@@ -86,8 +86,9 @@ package struct QueueState: Equatable, Sendable {
     package internal(set) var attempts = AttemptTable()
     package internal(set) var restored = RestoredMessages()
     package internal(set) var transactions = QueueTransactions()
-    /// No message from this offset on came from an AMQP transaction with other parts. Recoveries from damage need this.
-    package internal(set) var amqpTransactionsEnd: Int64 = 0
+    /// Offset after the last message that may be a part of an AMQP transaction, or the copy of a part of any
+    /// transaction. No marker shows these, and a recovery from damage must know them.
+    package internal(set) var transactionPartsEnd: Int64 = 0
     package internal(set) var losses = QueueLosses()
     /// Nil until a policy changes the time to live, or a new leader pauses it.
     package internal(set) var timing: QueueTiming?
@@ -121,7 +122,7 @@ package struct QueueState: Equatable, Sendable {
         deliveredLimit = max(deliveredLimit, step.deliveredLimit)
         marks.formUnion(step.marks)
         if marks.contains(.endsRedeclaration) { marks.subtract([.isRedeclared, .endsRedeclaration]) }
-        if marks.remove(.storesAMQPTransaction) != nil { amqpTransactionsEnd = stored.upperBound }
+        if marks.remove(.storesAMQPTransaction) != nil { transactionPartsEnd = stored.upperBound }
         if let new = step.priorities { priorities = new }
         if let new = step.timing { timing = new }
         for var attempt in step.attempts.ranges {
@@ -172,7 +173,7 @@ extension QueueState: BinaryCodable {
         writer.write(declaration, session, deliveredLimit, marks, priorities, attempts)
         writer.write(restored == RestoredMessages() ? nil : restored)
         settled.encodeSpans(into: &writer)
-        writer.write(transactions, timing, policyStart.version, policyStart.offset, losses, amqpTransactionsEnd)
+        writer.write(transactions, timing, policyStart.version, policyStart.offset, losses, transactionPartsEnd)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -188,6 +189,6 @@ extension QueueState: BinaryCodable {
         timing = try reader.read()
         policyStart = PolicyStart(version: try reader.read(), offset: try reader.nonNegative())
         losses = try reader.read()
-        amqpTransactionsEnd = try reader.nonNegative()
+        transactionPartsEnd = try reader.nonNegative()
     }
 }

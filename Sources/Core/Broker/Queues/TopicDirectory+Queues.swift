@@ -97,14 +97,24 @@ extension TopicDirectory {
         dropSettled(of: step.queue)
     }
 
-    /// Raises `QueueState.amqpTransactionsEnd` of the targets of `move`, if its messages may come from a transaction.
-    mutating func trackAMQPTransactions(through move: QueueUpdate.Move, from queue: UInt32) {
-        guard let source = slot(queue), let first = move.offsets.first(from: 0),
-            first < topics[source].queue?.amqpTransactionsEnd ?? 0
-        else { return }
-        for target in move.targets.compactMap({ slot($0) }) {
-            let end = topics[target].partitions[0].endOffset
-            topics[target].queue?.amqpTransactionsEnd = end
+    /// Whether some of a queue's `offsets` may be parts of a transaction, of either protocol.
+    func mayHaveTransactionParts(at offsets: OffsetRanges, in queue: UInt32) -> Bool {
+        guard let first = offsets.first(from: 0), let slot = slot(queue) else { return false }
+        return first < topics[slot].queue?.transactionPartsEnd ?? 0
+            || first < topics[slot].partitions[0].transactions.lastMarkers.upperBound
+    }
+
+    /// The messages that a step may copy elsewhere. An internal queue releases its messages without a `Move`.
+    func copiedOffsets(of step: QueueUpdate.Step) -> [OffsetRanges] {
+        let isInternal = slot(step.queue).flatMap { topics[$0].queue?.marks.contains(.isInternal) } ?? false
+        return step.moves.map(\.offsets) + (isInternal ? [step.settled] : [])
+    }
+
+    /// Raises `QueueState.transactionPartsEnd` of all queues in `table`.
+    mutating func markTransactionParts(in table: ProduceTable) {
+        for slot in table.items.compactMap({ slot($0.key.topic) }) {
+            let end = topics[slot].partitions[0].endOffset
+            topics[slot].queue?.transactionPartsEnd = end
         }
     }
 

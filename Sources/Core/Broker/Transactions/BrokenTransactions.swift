@@ -4,7 +4,8 @@ import HoldfastBytes
 /// node uses this type.
 ///
 /// An abort can replace a Kafka commit only while the log entry is its only record. That ends when a snapshot covers
-/// the entry, or when its markers are copied by a move, a compaction or an upload to tiered storage.
+/// the entry, or when its markers are copied by a move, a compaction or an upload to tiered storage. It also ends
+/// when one of its records may have become a dead letter.
 package struct BrokenTransactions {
     package struct Commit {
         package let index: UInt64
@@ -15,6 +16,14 @@ package struct BrokenTransactions {
     /// Commits of the transactions that may lack a part, ascending by index.
     package private(set) var commits: [Commit] = []
 
+    /// Queues with a message whose entry is lost, but which a later entry has copied. It may be a part of an AMQP
+    /// transaction whose other parts are gone.
+    package private(set) var queuesWithOrphanedCopies: Set<PartitionKey> = []
+
+    /// Offsets that the remaining entries after the snapshot have stored.
+    private var stored: [PartitionKey: OffsetRanges] = [:]
+    /// Partitions that have lost an abort marker. Consumers there also drop the producer's next transaction.
+    private var lostAborts: Set<PartitionKey> = []
     private let snapshot: Broker
     private let snapshotIndex: UInt64
     private let result: Broker
@@ -65,7 +74,10 @@ package struct BrokenTransactions {
 
     /// Adds the next command that stays in the log. Its batches may be lost.
     package mutating func add(_ command: Command, at index: UInt64) {
-        for row in command.rows { unattributed[row.key]?.remove(row.offsets) }
+        for row in command.rows {
+            unattributed[row.key]?.remove(row.offsets)
+            if index > snapshotIndex { stored[row.key, default: OffsetRanges()].insert(row.offsets) }
+        }
         switch command {
         case .records(.produce(let table)):
             for row in table.items where row.isTransactional {
@@ -77,13 +89,47 @@ package struct BrokenTransactions {
             for slot in commits.indices where commits[slot].end.table.items.contains(where: { keys.contains($0.key) }) {
                 commits[slot].canAbort = false
             }
+        case .queues(.update(let update)) where index > snapshotIndex: addCopies(of: update)
         case .transactions(.initialize(let name, _, _)): knownNames.insert(name)
         case .transactions(.end(let end)): add(end, at: index)
         default: break
         }
     }
 
+    private mutating func addCopies(of update: QueueUpdate) {
+        for step in update.steps {
+            let key = PartitionKey(queue: step.queue)
+            let start = snapshot.partition(key)?.endOffset ?? 0
+            for offsets in result.state.directory.copiedOffsets(of: step) {
+                keepCommits(after: offsets, in: key)
+                for range in offsets.ranges {
+                    let new = range.clamped(to: start..<Int64.max)
+                    if stored[key]?.count(in: new) ?? 0 < Int64(new.count) { queuesWithOrphanedCopies.insert(key) }
+                }
+            }
+        }
+        for step in update.subscriptions {
+            // A subscription that is deleted by now may have read any partition.
+            let key = result.subscriptions[step.subscription].map {
+                PartitionKey(topic: $0.topic, partition: step.partition)
+            }
+            for move in step.moves { keepCommits(after: move.offsets, in: key) }
+        }
+    }
+
+    /// Rules out the abort of the transactions that may have one of the `copied` records, because its copy would stay.
+    private mutating func keepCommits(after copied: OffsetRanges, in key: PartitionKey?) {
+        guard let first = copied.first(from: 0) else { return }
+        for slot in commits.indices {
+            let markers = commits[slot].end.table.items.filter { key == nil || $0.key == key }
+            if markers.contains(where: { first < $0.baseOffset }) { commits[slot].canAbort = false }
+        }
+    }
+
     private mutating func add(_ end: TransactionEnd, at index: UInt64) {
+        for marker in end.table.items where !end.commits && lost[marker.key]?.contains(marker.baseOffset) == true {
+            lostAborts.insert(marker.key)
+        }
         let producer = end.producer.id
         let keys = end.table.items.map(\.key)
         let isSuspect =
@@ -105,8 +151,9 @@ package struct BrokenTransactions {
     /// Whether the lost records of a partition may belong to a transaction that is not among the `commits`. Call this
     /// after the last entry.
     package func hasUnknownTransaction(in key: PartitionKey) -> Bool {
-        let amqpEnd = result.queue(ofTopic: key.topic)?.amqpTransactionsEnd ?? 0
-        return lost[key]?.count(in: 0..<amqpEnd) ?? 0 > 0 || hasMarkerAfterUnattributedLoss(in: key)
+        let partsEnd = result.queue(ofTopic: key.topic)?.transactionPartsEnd ?? 0
+        return lost[key]?.count(in: 0..<partsEnd) ?? 0 > 0 || lostAborts.contains(key)
+            || hasMarkerAfterUnattributedLoss(in: key)
     }
 
     /// Whether a partition has lost records from before the snapshot, whose producer is unknown, and a later marker.

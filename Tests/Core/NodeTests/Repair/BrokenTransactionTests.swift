@@ -115,6 +115,32 @@ import Testing
         #expect(aborted(in: debits, image) == [0] && aborted(in: credits, image) == [0])
     }
 
+    /// A move has copied the marker, and that copy is damaged.
+    @Test func aLostAbortMarkerIsReportedAsPartial() throws {
+        let snapshot = replica.broker
+        send(to: debits)
+        let abort = TransactionEnd(name: "payer", producer: producer, commits: false, next: .keep)
+        _ = replica.leader?.endTransaction(abort, waiter: writer, ticket: 0)
+        cluster.settle()
+        var marker = OffsetRanges()
+        marker.insert(1..<2)
+        var broken = BrokenTransactions(lost: [debits: marker], snapshot: snapshot, at: 0, result: replica.broker)
+        let entry = try #require(replica.storage.cache.entry(replica.log.lastIndex))
+        broken.add(try Command.decode(entry.payload[0]), at: entry.index)
+        #expect(broken.hasUnknownTransaction(in: debits))
+    }
+
+    @Test func aLostCommitLeavesNoPartitionBlocked() throws {
+        send(to: debits, credits)
+        let end = commit()
+        send(to: debits, sequence: 1)
+        commit()
+        try cluster.restore(try image(losing: end, .command))
+        try cluster.start(cluster.member(1))
+        let restored = try #require(cluster.member(1).node?.replica)
+        #expect(cluster.run(until: { restored.broker.partition(credits)?.transactions.open.isEmpty == true }))
+    }
+
     @Test(arguments: [Loss.record, .command]) func aCommitInTheSnapshotIsReportedAsPartial(_ loss: Loss) throws {
         let credit = send(to: debits, credits)
         commit()
