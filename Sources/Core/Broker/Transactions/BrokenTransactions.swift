@@ -21,7 +21,7 @@ package struct BrokenTransactions {
     package private(set) var queuesWithOrphanedCopies: Set<PartitionKey> = []
 
     /// Offsets that the remaining entries after the snapshot have stored.
-    private var stored: [PartitionKey: OffsetRanges] = [:]
+    private var storedAfterSnapshot: [PartitionKey: OffsetRanges] = [:]
     /// Partitions that have lost an abort marker. Consumers there also drop the producer's next transaction.
     private var lostAborts: Set<PartitionKey> = []
     private let snapshot: Broker
@@ -76,7 +76,7 @@ package struct BrokenTransactions {
     package mutating func add(_ command: Command, at index: UInt64) {
         for row in command.rows {
             unattributed[row.key]?.remove(row.offsets)
-            if index > snapshotIndex { stored[row.key, default: OffsetRanges()].insert(row.offsets) }
+            if index > snapshotIndex { storedAfterSnapshot[row.key, default: OffsetRanges()].insert(row.offsets) }
         }
         switch command {
         case .records(.produce(let table)):
@@ -104,7 +104,9 @@ package struct BrokenTransactions {
                 keepCommits(after: offsets, in: key)
                 for range in offsets.ranges {
                     let new = range.clamped(to: start..<Int64.max)
-                    if stored[key]?.count(in: new) ?? 0 < Int64(new.count) { queuesWithOrphanedCopies.insert(key) }
+                    if storedAfterSnapshot[key]?.count(in: new) ?? 0 < Int64(new.count) {
+                        queuesWithOrphanedCopies.insert(key)
+                    }
                 }
             }
         }
