@@ -103,6 +103,25 @@ import Testing
         }
     }
 
+    /// Mixed seed 337. After the second start, new entries got the term of the last intact entry.
+    @Test func aMissingTailKeepsItsTermOverTwoStarts() throws {
+        let fixture = Fixture()
+        let store = try fixture.created()
+        fixture.fill(store, term: 3, sizes: Array(repeating: 5000, count: 4))
+        let active = store.segments.last?.first
+        while store.segments.last?.first == active { fixture.fill(store, term: 3, sizes: [5000]) }
+        fixture.fill(store, term: 5, sizes: [10])
+        let (last, newest) = (store.lastIndex, try #require(store.segments.last).name)
+        try fixture.snapshot(store, at: last)
+        fixture.disk.killProcess()
+        try fixture.disk.remove(fixture.path(newest))
+        #expect(try fixture.open().store.term(at: last) == 5)
+        fixture.disk.killProcess()
+        let again = try fixture.open().store
+        fixture.fill(again, term: 5, sizes: [10])
+        #expect(again.term(at: last) == 5 && again.term(at: last + 1) == 5)
+    }
+
     @Test func missingSegmentsAreErrors() throws {
         let fixture = Fixture()
         let store = try fixture.created()

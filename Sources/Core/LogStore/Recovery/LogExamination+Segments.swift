@@ -140,6 +140,9 @@ extension LogExamination {
             if let next, next.previousChainChecksum != 0, segments[number].scan.lastChainChecksum == nil {
                 segments[number].scan.lastChainChecksum = next.previousChainChecksum
             }
+            if let next, segments[number].scan.damage.last?.last == next.first - 1 {
+                segments[number].scan.raiseLastTerm(to: next.previous.term)
+            }
             for range in segments[number].scan.damage where range.last > state.begin.index {
                 report(path(range.segment), "\(range)")
             }
@@ -338,6 +341,13 @@ extension LogExamination {
 }
 
 extension SegmentScan {
+    /// Corrects the term of a lost last entry, for which the scan has assumed the term of the entry before it.
+    fileprivate mutating func raiseLastTerm(to term: UInt64) {
+        guard !records.isEmpty, term > lastTerm else { return }
+        records[records.count - 1].term = term
+        lastTerm = term
+    }
+
     /// Fills in the term and chain checksum of the missing last entry from `point`, which comes from the state file or
     /// a snapshot. If `point` has no chain checksum (0), a later entry must verify the peer's copy instead.
     mutating func identifyLastEntry(_ point: LogPoint) {

@@ -107,7 +107,7 @@ extension LogStore {
             EntryPosition(headerOffset: batch.end, payloadLength: entry.payloadLength, chain: entry.chain))
         batch.append(header, payload: entry.payload)
         active.end = batch.end
-        if entry.term != last.term || runs.isEmpty {
+        if entry.term != runs.last?.term {
             runs.append(LogTermRun(term: entry.term, first: entry.index))
         }
         last = LogPoint(index: entry.index, term: entry.term, chain: entry.chain)
