@@ -20,10 +20,10 @@ struct UnconfirmedHistory {
     }
 
     /// Records that a node has read `bytes` of a connection, and has run until it had no pending publish.
-    mutating func require(bytes: Int, of connection: Int) {
-        for number in messages.indices where messages[number].connection == connection {
-            messages[number].isRequired = messages[number].end <= bytes
-        }
+    /// The node may have given up the last `discarded` of these messages.
+    mutating func require(bytes: Int, of connection: Int, discarded: Int = 0) {
+        let read = messages.indices.filter { messages[$0].connection == connection && messages[$0].end <= bytes }
+        for number in read.dropLast(discarded) { messages[number].isRequired = true }
     }
 
     /// Records a delivery. A redelivery says nothing about the order or the number of stored copies.

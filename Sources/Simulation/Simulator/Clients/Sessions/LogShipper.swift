@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastLeaderProxy
 import HoldfastNode
+import HoldfastOperations
 import HoldfastQueueSessions
 import HoldfastQueues
 import HoldfastRecords
@@ -18,6 +19,11 @@ final class LogShipper: AMQPClient {
     private var history = UnconfirmedHistory()
     /// Connections whose node may still have some of their messages in its memory.
     private var pending: [ClientSocket] = []
+    /// The node's count of discarded publishes when each connection began.
+    private var earlierDiscards: [Int: Int] = [:]
+    /// Connections that were pending while a disk was low. A node gives up publishes that wait for space once their
+    /// connection has ended, but it must count them.
+    private var metLowDisk: Set<Int> = []
     /// Number of the message at which the client's node is isolated.
     private lazy var isolatedAt = random.below(10)
     private var isAuditing = false
@@ -40,6 +46,7 @@ final class LogShipper: AMQPClient {
                 }
             }
             pending.append(simulation.sockets[connection])
+            earlierDiscards[connection] = discards(at: simulation.machines[machine])
             publish()
         }
     }
@@ -62,13 +69,20 @@ final class LogShipper: AMQPClient {
         }
     }
 
+    private func discards(at machine: Machine) -> Int { Int(machine.gateways?.metrics.discardedUnconfirmed ?? 0) }
+
     /// Requires the messages of each ended connection once its node has none pending. An earlier crash may lose them.
     private func watchNodes() {
+        if simulation.machines.contains(where: { $0.node?.replica.diskSpace.lastReading?.isLow == true }) {
+            metLowDisk.formUnion(pending.map(\.number))
+        }
         pending.removeAll { socket in
             let machine = simulation.machines[socket.machine]
             guard machine.isUp, machine.incarnation == socket.incarnation else { return true }
             guard socket.hasSessionEnded, machine.gateways?.proxy.queues.unconfirmedCount == 0 else { return false }
-            history.require(bytes: socket.readBytes, of: socket.number)
+            let counted = discards(at: machine) - earlierDiscards[socket.number, default: 0]
+            let excused = metLowDisk.contains(socket.number) ? counted : 0
+            history.require(bytes: socket.readBytes, of: socket.number, discarded: excused)
             return true
         }
         if !isAuditing || !pending.isEmpty { simulation.after(50_000) { [unowned self] in watchNodes() } }
