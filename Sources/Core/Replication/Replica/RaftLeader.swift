@@ -5,8 +5,8 @@ import HoldfastRaft
 
 /// This node's leadership in one term: the only way to add an entry to the log.
 ///
-/// It is created when the first entry of its term is applied. It refuses all requests once the term has ended or the
-/// replica has stopped.
+/// The replica creates a `RaftLeader` when the first entry of the term is applied. Requests are refused once the term
+/// has ended or the replica has stopped.
 package final class RaftLeader {
     package let term: UInt64
     /// False once the term is over.
