@@ -1,6 +1,6 @@
 /// The folders in `Sources`, and the tree and the picture of the architecture page, agree with `Package.swift`.
 enum ArchitectureRule {
-    static let page = "Sources/Handbook/Change/Architecture.md"
+    static let page = "Sources/Handbook/Internals/Architecture.md"
 
     static func check(_ files: [SourceFile]) -> [Violation] {
         let table = modules(in: files.first { $0.path == "Package.swift" }?.lines ?? [])

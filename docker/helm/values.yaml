@@ -1,4 +1,4 @@
-# The handbook explains the chart: Sources/Handbook/Run/Kubernetes.md. Values marked "fixed" cannot change later.
+# The handbook explains the chart: Sources/Handbook/Operations/Kubernetes.md. Values marked "fixed" cannot change later.
 
 # Image built from docker/Dockerfile, with its tag. No public one exists.
 image: ""

@@ -16,7 +16,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.job }} has the alarm {{ $labels.code }}"
           description: "'holdfast alarm list' and the page name what is affected, and say what to do."
-          runbook: "Run/Trouble.md#{{ $labels.code }}"
+          runbook: "Operations/Troubleshooting.md#{{ $labels.code }}"
 
       - alert: HoldfastSpoolAlarm
         expr: holdfast_alarm{job="spools"} > 0
@@ -25,7 +25,7 @@ groups:
         annotations:
           summary: "Spool {{ $labels.instance }} has the alarm {{ $labels.code }}"
           description: "'holdfast spool status' names the problem."
-          runbook: "Run/Trouble.md#{{ $labels.code }}"
+          runbook: "Operations/Troubleshooting.md#{{ $labels.code }}"
 
   - name: holdfast-nodes
     rules:
@@ -39,7 +39,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.job }} cannot restore its last {{ $value | humanizeDuration }}"
           description: "Check that the leader has the same settings for backups as the other nodes."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastClusterDown
         expr: max by (job) (up{job=~"holdfast.*"}) == 0
@@ -48,7 +48,7 @@ groups:
         annotations:
           summary: "No node of cluster {{ $labels.job }} answers"
           description: "Start the nodes. If they run, check the network and Prometheus's token."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastNodeDown
         expr: up{job=~"holdfast.*"} == 0
@@ -57,7 +57,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} does not answer"
           description: "Read 'journalctl -u holdfast' on its machine. If the node runs, check Prometheus's token."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastNodeRestarts
         expr: changes(holdfast_start_time_seconds[15m]) > 3
@@ -65,7 +65,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} starts again and again"
           description: "The last line of its journal before each start names the fault."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastManyElections
         expr: max by (job) (changes(holdfast_term[15m])) > 5
@@ -73,7 +73,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.job }} changes its leader often"
           description: "Look for lost packets and for machines without free processor time, or raise election-ms."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastEventLoopHeldUp
         expr: histogram_quantile(0.999, rate(holdfast_loop_turn_seconds_bucket[5m])) > 0.1
@@ -82,7 +82,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} reacts slowly"
           description: "It may lose its leadership. Check the processors and the memory of its machine."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastLostLogLines
         expr: increase(holdfast_lost_log_lines_total[15m]) > 0
@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} drops log lines"
           description: "The reader of its standard error is too slow."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
   - name: holdfast-disks
     rules:
@@ -103,7 +103,7 @@ groups:
         annotations:
           summary: "The disk of node {{ $labels.instance }} will be low on space within a day"
           description: "Shorten the retention of the largest topics, or enlarge the disk."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastDamagedEntries
         expr: increase(holdfast_damaged_entries_total[1h]) > 0
@@ -111,7 +111,7 @@ groups:
         annotations:
           summary: "The disk of node {{ $labels.instance }} returns wrong data"
           description: "The node repairs the entries from the other nodes. Replace the disk soon."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastSlowCommits
         expr: histogram_quantile(0.99, sum by (job, le) (rate(holdfast_commit_seconds_bucket[5m]))) > 0.25
@@ -120,7 +120,7 @@ groups:
         annotations:
           summary: "Producers of cluster {{ $labels.job }} wait long for acknowledgements"
           description: "Compare the sync times of the nodes on the dashboard to find a slow disk."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
   - name: holdfast-clients
     rules:
@@ -135,7 +135,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
           description: "'holdfast group status' shows its members. Start more of them, or delete an unused group."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastQueueWithoutConsumer
         expr: |
@@ -146,7 +146,7 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} has messages and no consumer"
           description: "Start a consumer. 'holdfast queue redrive' moves dead letters back to their queue."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastMessageNotAcked
         expr: max by (job, vhost, queue) (holdfast_queue_oldest_unacked_seconds{queue!~"holdfast.spool.+"}) > 900
@@ -155,7 +155,7 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} has an old message that is not acked"
           description: "Its consumers are too slow, or one of them hangs."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastDeadLetters
         expr: sum by (job, vhost, queue) (increase(holdfast_queue_dead_lettered_total[15m])) > 0
@@ -163,7 +163,7 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} makes dead letters"
           description: "Its messages are rejected, expire or exceed a limit of the queue."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastPublishesAbandoned
         expr: increase(holdfast_amqp_abandoned_total[10m]) > 0
@@ -171,7 +171,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has given up messages of AMQP publishers"
           description: "Publishers without confirms may have lost messages: no leader, low disks or a quota."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastMessagesDiscarded
         expr: increase(holdfast_discarded_messages_total[10m]) > 0
@@ -179,7 +179,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has discarded {{ $labels.kind }} messages"
           description: "Their producers do not know. Use publisher confirms, acks=all or synchronous sends."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastGroupMakesDeadLetters
         expr: max by (job, group) (delta(holdfast_group_dead_letters[15m])) > 0
@@ -187,7 +187,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} makes dead letters"
           description: "Its consumers have failed on all retries. Remove the cause, and run 'holdfast group redrive'."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastOnewayRequestsFail
         expr: sum by (job) (increase(holdfast_rocketmq_failed_oneway_requests_total[15m])) > 0
@@ -195,7 +195,7 @@ groups:
         annotations:
           summary: "Oneway requests of RocketMQ clients fail in cluster {{ $labels.job }}"
           description: "The clients are not told, so their messages may be lost. The nodes' logs name the reason."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastMessagesDropped
         expr: max by (job, reason) (increase(holdfast_queues_drops_total{reason!~"purged|deleted"}[15m])) > 0
@@ -203,7 +203,7 @@ groups:
         annotations:
           summary: "Messages are dropped with the reason {{ $labels.reason }}"
           description: "The leader's log and 'holdfast queue list' name the queues."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
   - name: holdfast-spools
     rules:
@@ -214,7 +214,7 @@ groups:
         annotations:
           summary: "Spool {{ $labels.instance }} does not answer"
           description: "Its producers cannot send. Read 'journalctl -u holdfast-spool' on its machine."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastSpoolHoldsOldRecords
         expr: holdfast_spool_oldest_seconds > 300
@@ -222,4 +222,4 @@ groups:
         annotations:
           summary: "Records wait in spool {{ $labels.instance }} for {{ $value | humanizeDuration }}"
           description: "Only one disk has them. 'holdfast spool status' names the problem."
-          runbook: "Run/Trouble.md#other-alerts"
+          runbook: "Operations/Troubleshooting.md#other-alerts"

@@ -14,7 +14,7 @@ SETTINGS_HEAD = """\
 # Settings of a Holdfast node. It reads them when it starts: systemctl restart holdfast
 #
 # Every node needs node-id and peers. It listens only on 127.0.0.1 until the settings *-listen say otherwise.
-# /usr/share/doc/holdfast/Run/ThreeMachines.md sets up a cluster.
+# /usr/share/doc/holdfast/Operations/Installation.md sets up a cluster.
 #
 # A line '#name = value' shows the default. Capitals stand for the value of a setting without a fixed default.
 # Each name may be set only once.
@@ -42,7 +42,7 @@ starts; its data is in
 .I /usr/share/holdfast/monitoring
 scrape configuration and alert rules for Prometheus, and a dashboard for Grafana
 .SH SEE ALSO
-.I /usr/share/doc/holdfast/Run/ThreeMachines.md
+.I /usr/share/doc/holdfast/Operations/Installation.md
 sets up a cluster. The pages beside it describe operation, security, backups and upgrades."""
 
 

@@ -1,5 +1,5 @@
 /// Version of the format of commands and snapshots that a cluster writes. An entry in the log sets the level, so all
-/// nodes apply each entry at the same level. `Handbook/Change/Formats.md` says how to add a level.
+/// nodes apply each entry at the same level. `Handbook/Internals/Formats.md` says how to add a level.
 package struct ClusterLevel: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt16
 

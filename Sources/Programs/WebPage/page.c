@@ -118,7 +118,7 @@ static const unsigned char trouble_js[] = {
 #embed "files/trouble.js"
 };
 static const unsigned char trouble_md[] = {
-#embed "../../Handbook/Run/Trouble.md"
+#embed "../../Handbook/Operations/Troubleshooting.md"
 };
 static const unsigned char users_js[] = {
 #embed "files/users.js"

@@ -95,7 +95,7 @@ struct LedgerTests {
 
     @Test func theHandbookListsEveryResource() throws {
         let root = #filePath.split(separator: "/").dropLast(4).reduce("") { $0 + "/" + $1 }
-        let page = try String(contentsOfFile: root + "/Sources/Handbook/Run/Configuration.md", encoding: .utf8)
+        let page = try String(contentsOfFile: root + "/Sources/Handbook/Operations/Configuration.md", encoding: .utf8)
         let rows = Resource.allCases.map(\.definition).map { resource -> String in
             let digits = String(resource.defaultLimit).reversed().enumerated().flatMap { place, digit -> [Character] in
                 place > 0 && place % 3 == 0 ? [",", digit] : [digit]

@@ -62,7 +62,7 @@ struct SynonymTests {
 
     @Test(.slow) func helpPagesAndHandbookHaveEveryAcceptedWord() throws {
         let root = #filePath.split(separator: "/").dropLast(4).reduce("") { $0 + "/" + $1 }
-        let bytes = try TextFile.bytes(root + "/Sources/Handbook/Use/CommandLine.md", limit: 1 << 20)
+        let bytes = try TextFile.bytes(root + "/Sources/Handbook/Guides/CommandLine.md", limit: 1 << 20)
         let quoted = Set(String(decoding: bytes, as: UTF8.self).split(separator: "`").map(String.init))
         var accepted: Set<String> = []
         for command in Command.all {

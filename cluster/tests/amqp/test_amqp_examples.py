@@ -11,7 +11,7 @@ from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.testing.amqp_client import SECONDS
 from holdfast_cluster.waiting import wait_until
 
-PAGE = REPOSITORY / "Sources" / "Handbook" / "Use" / "ComingFromRabbitMQ.md"
+PAGE = REPOSITORY / "Sources" / "Handbook" / "Guides" / "RabbitMQClients.md"
 PUBLISHER, CONSUMER, RETRIES = re.findall(r"^```python\n(.*?)^```", PAGE.read_text(), re.MULTILINE | re.DOTALL)
 
 

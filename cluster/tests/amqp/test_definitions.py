@@ -23,7 +23,7 @@ from holdfast_cluster.testing.definitions import application, binding, load, per
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 
-PAGE = Path(__file__).parents[3] / "Sources" / "Handbook" / "Use" / "MovingFromRabbitMQ.md"
+PAGE = Path(__file__).parents[3] / "Sources" / "Handbook" / "Guides" / "MigratingFromRabbitMQ.md"
 pytestmark = pytest.mark.slow
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from holdfast_cluster.paths import REPOSITORY
 
-PAGE = (REPOSITORY / "Sources" / "Handbook" / "Use" / "JavaExamples.md").read_text()
+PAGE = (REPOSITORY / "Sources" / "Handbook" / "Guides" / "JavaExamples.md").read_text()
 EXAMPLES = re.findall(r"^```java\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
 CLASS_PATH = re.search(r"^export CLASSPATH=(.*)", PAGE, re.MULTILINE)[1]
 

@@ -70,7 +70,7 @@ def outcome(cluster, name, message_id):
 
 @pytest.mark.slow
 def test_the_outbox_example_sends_each_order_once_wherever_it_is_killed(amqp, cluster, scratch):
-    page = (REPOSITORY / "Sources" / "Handbook" / "Use" / "Deduplication.md").read_text()
+    page = (REPOSITORY / "Sources" / "Handbook" / "Guides" / "Deduplication.md").read_text()
     example = re.search(r"^```python\n(.*?)^```", page, re.MULTILINE | re.DOTALL)[1].replace("5672", str(amqp.port))
     amqp.names.append("shipments")
     runs = int(subprocess.check_output([sys.executable, "-c", KILLER, example], cwd=scratch, timeout=2 * SECONDS))

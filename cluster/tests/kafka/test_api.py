@@ -148,7 +148,7 @@ def test_every_node_answers_metadata(cluster, leader):
 
 
 def test_documentation_lists_the_api_versions_that_are_served(cluster):
-    page = REPOSITORY / "Sources" / "Handbook" / "Use" / "KafkaRequests.md"
+    page = REPOSITORY / "Sources" / "Handbook" / "Reference" / "Kafka.md"
     # Columns: key, API, versions as "2–7" or "0", node, notes.
     rows = re.findall(r"^\| (\d+) \| \w+ \| (\d+)(?:–(\d+))? \| (.*)", page.read_text(), re.MULTILINE)
     promised = {}

@@ -8,7 +8,7 @@ import pytest
 
 from holdfast_cluster.paths import REPOSITORY
 
-PAGE = (REPOSITORY / "Sources" / "Handbook" / "Use" / "LocalCluster.md").read_text()
+PAGE = (REPOSITORY / "Sources" / "Handbook" / "GettingStarted" / "LocalCluster.md").read_text()
 
 
 def test_the_example_installs_the_client_that_the_tests_use():

@@ -7,7 +7,7 @@ import pytest
 from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.share_wire import ALTER_CONFIGS, ShareMember, decode
 
-PAGE = (REPOSITORY / "Sources" / "Handbook" / "Use" / "KafkaSettings.md").read_text()
+PAGE = (REPOSITORY / "Sources" / "Handbook" / "Reference" / "KafkaSettings.md").read_text()
 # Columns: owner, names, verdict, remark
 ROW = re.compile(r"^\| (\w+) \| (`.*?) \| (.*?) \| (.*?) ?\|$", re.MULTILINE)
 ROWS = [

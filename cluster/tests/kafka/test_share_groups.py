@@ -238,7 +238,7 @@ def test_a_consumer_logs_in_and_needs_rights_on_group_and_topic(new_cluster, gro
 
 
 def test_the_example_of_the_handbook_prints_what_the_page_says(cluster):
-    page = (REPOSITORY / "Sources" / "Handbook" / "Use" / "ShareGroups.md").read_text()
+    page = (REPOSITORY / "Sources" / "Handbook" / "Guides" / "ShareGroups.md").read_text()
     source, output = re.findall(r"^```(?:python|text)\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
     command = [sys.executable, "-c", source.replace("127.0.0.1:9092", cluster.bootstrap)]
     assert subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=SECONDS).stdout == output

@@ -198,14 +198,14 @@ def test_any_alarm_of_any_node_fires_an_alert(job, counts, firing, prometheus, s
 
 
 def test_each_alarm_and_each_alert_has_its_section_in_the_handbook(cluster):
-    page = (REPOSITORY / "Sources" / "Handbook" / "Run" / "Trouble.md").read_text()
+    page = (REPOSITORY / "Sources" / "Handbook" / "Operations" / "Troubleshooting.md").read_text()
     sections = sorted(re.findall(r"^### `(.*)`$", page, re.MULTILINE))
     for node in cluster.nodes:
         served = [labels for name, labels in series(metrics_of(node)) if name == "holdfast_alarm"]
         assert sorted(labels["code"] for labels in served if labels["level"] == "red") == sections
     assert "\n## Other alerts\n" in page
     for name, _, text in alerts():
-        assert re.search(r"Run/Trouble.md#(other-alerts|\{\{ \$labels.code }})$", text), name
+        assert re.search(r"Operations/Troubleshooting.md#(other-alerts|\{\{ \$labels.code }})$", text), name
 
 
 def assert_firing(firing, values, minutes, prometheus, scratch):

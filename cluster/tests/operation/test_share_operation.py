@@ -179,7 +179,7 @@ def test_the_examples_of_the_handbook_print_what_they_promise(cluster, api):
         output = subprocess.check_output([*command, program], env=variables, text=True, timeout=120)
         assert set(re.findall(r"^# Prints: (.*)", program, re.M)) <= set(output.splitlines()), output
 
-    page = (REPOSITORY / "Sources/Handbook/Use/SharedConsumption.md").read_text()
+    page = (REPOSITORY / "Sources/Handbook/Concepts/ConsumptionModels.md").read_text()
     page = re.sub("9092|5672", lambda port: str(api.node.kafka_port if port[0] == "9092" else api.node.amqp_port), page)
     setup, *programs, operation, condition = re.findall(r"^```\w+\n(.*?)^```", page, re.M | re.S)
     variables = keyed_environment(cluster) | {

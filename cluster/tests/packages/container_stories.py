@@ -101,7 +101,7 @@ def check_tls():
 def use_testcontainers():
     """Runs the example of the handbook."""
     shell(LOAD)
-    page = (REPOSITORY / "Sources/Handbook/Use/LocalCluster.md").read_text()
+    page = (REPOSITORY / "Sources/Handbook/GettingStarted/LocalCluster.md").read_text()
     (example,) = re.findall(r"^```python\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
     # Ryuk removes forgotten containers. Its image is in a registry.
     shell(

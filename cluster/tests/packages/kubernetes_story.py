@@ -21,7 +21,7 @@ from holdfast_cluster.certificates import make_node_certificates, openssl
 from holdfast_cluster.paths import REPOSITORY, require_binary
 from holdfast_cluster.waiting import wait_until
 
-PAGE = (REPOSITORY / "Sources/Handbook/Run/Kubernetes.md").read_text()
+PAGE = (REPOSITORY / "Sources/Handbook/Operations/Kubernetes.md").read_text()
 SUFFIX = f"{NAMESPACE}.svc.cluster.local"
 VALUES = {
     "image": "holdfast",

@@ -13,7 +13,7 @@ import pytest
 
 from holdfast_cluster.paths import REPOSITORY
 
-PAGE = REPOSITORY / "Sources" / "Handbook" / "Run" / "ThreeMachines.md"
+PAGE = REPOSITORY / "Sources" / "Handbook" / "Operations" / "Installation.md"
 # One worker runs all tests of the packages, so that they are made once.
 pytestmark = [
     pytest.mark.optimised,

@@ -337,7 +337,7 @@ def test_refused_records_become_dead_letters_and_the_others_go_on(cluster, topic
 
     for name, setting in ((small, "max.message.bytes=10000"), (keyed, "cleanup.policy=delete")):
         assert run("topic", "configure", name, setting, "--bootstrap", cluster.bootstrap)[0] == 0
-    page = (REPOSITORY / "Sources/Handbook/Use/Spooling.md").read_text()
+    page = (REPOSITORY / "Sources/Handbook/Guides/Spool.md").read_text()
     program = page.split("```python")[1].split("```")[0].replace("127.0.0.1:9192", one.bootstrap)
     subprocess.run([sys.executable, "-c", program], check=True, timeout=SECONDS)
     assert one.wait_empty()["refused"]["records"] == 0

@@ -33,7 +33,7 @@ pytestmark = [
     pytest.mark.xdist_group("swift-client"),
     pytest.mark.timeout(1800),
 ]
-GUIDE = REPOSITORY / "Sources/Handbook/Use/SwiftClient.md"
+GUIDE = REPOSITORY / "Sources/Handbook/Guides/SwiftClient.md"
 BY_PATH = 'name: "Holdfast", path: "../holdfast"'
 MORE_TARGETS = """
 package.targets += [

@@ -111,5 +111,5 @@ def test_the_command_line_reaches_only_the_local_cluster(shell, scratch):
 def test_no_page_makes_a_topic_with_the_name_of_a_queue_in_the_rabbitmq_guide():
     pages = [REPOSITORY / "README.md", *REPOSITORY.glob("Sources/Handbook/Use/*.md")]
     topics = re.findall(r"holdfast (?:produce|topic create) (\w+)", "".join(page.read_text() for page in pages))
-    guide = (REPOSITORY / "Sources/Handbook/Use/ComingFromRabbitMQ.md").read_text()
+    guide = (REPOSITORY / "Sources/Handbook/Guides/RabbitMQClients.md").read_text()
     assert topics and [topic for topic in topics if f'"{topic}"' in guide] == []

@@ -48,7 +48,7 @@ def test_scripts_refuse_wrong_arguments_by_name():
 
 
 def test_the_pages_name_every_command_and_folder():
-    pages = "cluster/README.md", "Sources/Handbook/Use/LocalCluster.md", "Sources/Handbook/Change/BuildTestDebug.md"
+    pages = "cluster/README.md", "Sources/Handbook/GettingStarted/LocalCluster.md", "Sources/Handbook/Internals/BuildTestDebug.md"
     text = "".join((REPOSITORY / page).read_text() for page in pages)
     paths = [*REPOSITORY.glob("cluster/holdfast_cluster/*"), *REPOSITORY.glob("cluster/tests/*")]
     folders = [path for path in paths if path.is_dir() and any(path.glob("*.py"))]

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastRecords
 
-/// The windows of all topics with deduplication. `Handbook/Change/Deduplication.md` explains the design.
+/// The windows of all topics with deduplication. `Handbook/Internals/Deduplication.md` explains the design.
 package struct DedupWindows: Sendable {
     /// Keys in the order of a changing number.
     private struct Ranking<Key: Comparable & Sendable> {

@@ -6,7 +6,7 @@ import HoldfastRecords
 /// Runs all subscriptions while this node leads. It checks no rights, and only the quota for dead letters.
 ///
 /// Each reply waits for its log entry or for a read barrier. Only that to a take without messages does not.
-/// `Handbook/Change/Subscriptions.md` explains the design.
+/// `Handbook/Internals/Subscriptions.md` explains the design.
 package final class SubscriptionManager {
     private static let sweepInterval = Duration.milliseconds(100)
     /// Number of subscriptions and partitions that one call of `sweep` visits.

@@ -15,7 +15,7 @@ struct Verdict {
     var lines: String {
         [("ALARM", overview.alarms), ("INCIDENT", overview.incidents)].flatMap { title, alarms in
             alarms.map {
-                "\(title): \($0.cell(\.text)) \($0.cell(\.advice)) (handbook: Run/Trouble.md#\($0.cell(\.code)))\n"
+                "\(title): \($0.cell(\.text)) \($0.cell(\.advice)) (handbook: Operations/Troubleshooting.md#\($0.cell(\.code)))\n"
             }
         }.joined()
     }

@@ -28,7 +28,7 @@ extension Command {
             return "\(place.cell(\.name))\n\(own.isEmpty ? "  Nothing found.\n" : own)"
                 + "  A broker cannot see: \(place.cell(\.unseen))\n\n"
         }
-        let total = "\(NumberText.count(Int64(findings.count), "finding")) (handbook: Use/WhereMessagesGetLost.md)\n"
+        let total = "\(NumberText.count(Int64(findings.count), "finding")) (handbook: Concepts/WhereMessagesGetLost.md)\n"
         report.findings = findings
         _ = try admin.print(report.selecting([\.findings, \.missing, \.cut, \.places]), or: sections.joined() + total)
         return findings.isEmpty && missing.isEmpty ? 0 : 1

@@ -1,6 +1,6 @@
 import HoldfastBroker
 
-/// Compares the account of a queue with what its clients have seen: rule M11 of `Check/Simulator.md`.
+/// Compares the account of a queue with what its clients have seen: rule M11 of `Testing/Simulator.md`.
 ///
 /// A client cannot see a drop, and does not always learn whether its ack was committed. So the history gives bounds.
 struct AccountCheck {

@@ -6,7 +6,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastSimulatedIO
 
-/// Checks the backups and the packs of all clusters that share a bucket. `Check/Simulator.md` explains the rules.
+/// Checks the backups and the packs of all clusters that share a bucket. `Testing/Simulator.md` explains the rules.
 final class BackupCheck {
     /// The known state of one cluster.
     struct Site {

@@ -4,7 +4,7 @@ import HoldfastPorts
 import HoldfastRaft
 
 /// Checks after each event that the states of all nodes are consistent with each other and with earlier states.
-/// `Check/Simulator.md` explains the rules I1 to I20. Methods that return a `String?` return the violation, or nil.
+/// `Testing/Simulator.md` explains the rules I1 to I20. Methods that return a `String?` return the violation, or nil.
 final class ClusterObserver {
     private struct ObservedState {
         /// Highest term in any message that this machine has sent.

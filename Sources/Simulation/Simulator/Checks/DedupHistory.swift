@@ -1,4 +1,4 @@
-/// Records each attempt to send a message with an id, and checks the rules D1 to D6 of `Check/Simulator.md`.
+/// Records each attempt to send a message with an id, and checks the rules D1 to D6 of `Testing/Simulator.md`.
 struct DedupHistory {
     enum Target: String, CaseIterable {
         /// Topic with two partitions.

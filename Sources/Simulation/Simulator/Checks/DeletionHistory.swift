@@ -1,4 +1,4 @@
-/// Checks the rule S6 of `Check/Simulator.md` for a queue without consumers: each loss of its messages needs a
+/// Checks the rule S6 of `Testing/Simulator.md` for a queue without consumers: each loss of its messages needs a
 /// `queue.delete` of its own. Times are in microseconds.
 struct DeletionHistory {
     /// Deletions that explain no loss yet. `end` is the time of the reply. Without one, the effect may come any time.

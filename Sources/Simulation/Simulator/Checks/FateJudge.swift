@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastRecords
 
 /// Decides whether a limit of one queue can have removed or refused a message: the rules Q5, Q14, Q15 and Q18 of
-/// `Check/Simulator.md`.
+/// `Testing/Simulator.md`.
 ///
 /// The judge knows only what clients have sent, settled and set. If they cannot know an outcome or an order, it assumes
 /// the one that excuses the broker. Times are in microseconds.

@@ -1,4 +1,4 @@
-/// Records the jobs and results that a `JobWorker` has got, and checks the rule Q12 of `Check/Simulator.md`.
+/// Records the jobs and results that a `JobWorker` has got, and checks the rule Q12 of `Testing/Simulator.md`.
 struct JobHistory {
     private var jobs: Set<Int> = []
     private var results: Set<Int> = []

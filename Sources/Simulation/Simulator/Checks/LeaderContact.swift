@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Records when one node had a working leader, and checks the rules S7 to S9 of `Check/Simulator.md`. Times are in
+/// Records when one node had a working leader, and checks the rules S7 to S9 of `Testing/Simulator.md`. Times are in
 /// microseconds. Methods that return a `String?` return the violation, or nil.
 struct LeaderContact {
     /// Time for which a node needs a working leader to attach its sessions. A shorter contact ends no outage.

@@ -1,4 +1,4 @@
-/// Records the messages of the hostile clients, and checks the rules Q10 and Q11 of `Check/Simulator.md`. The ledger
+/// Records the messages of the hostile clients, and checks the rules Q10 and Q11 of `Testing/Simulator.md`. The ledger
 /// checks only that each message was delivered from some queue, not the route that it took.
 struct MessageLedger {
     private struct Message {

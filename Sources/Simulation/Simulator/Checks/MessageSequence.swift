@@ -1,4 +1,4 @@
-/// Checks the rule S1 of `Check/Simulator.md` for a connection that consumes its own messages: each arrives exactly
+/// Checks the rule S1 of `Testing/Simulator.md` for a connection that consumes its own messages: each arrives exactly
 /// once, and in order.
 struct MessageSequence {
     /// Messages that have not arrived, oldest first.

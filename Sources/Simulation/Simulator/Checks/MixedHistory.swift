@@ -1,4 +1,4 @@
-/// Records the messages of the `MixedWorkload`, and checks the rules M1 to M7 of `Check/Simulator.md`.
+/// Records the messages of the `MixedWorkload`, and checks the rules M1 to M7 of `Testing/Simulator.md`.
 ///
 /// Each send is a message with a number of its own. A repeat has the `id` of an earlier message. Methods that return a
 /// `String?` return the violation, or nil.

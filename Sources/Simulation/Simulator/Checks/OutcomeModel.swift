@@ -1,4 +1,4 @@
-/// Checks the rule S5 of `Check/Simulator.md`. It predicts each answer to the only client of a short queue.
+/// Checks the rule S5 of `Testing/Simulator.md`. It predicts each answer to the only client of a short queue.
 struct OutcomeModel {
     enum Target { case queue, nowhere, missingExchange }
 

@@ -1,4 +1,4 @@
-/// Checks the rule Q16 of `Check/Simulator.md` for a connection that consumes its own messages without a prefetch
+/// Checks the rule Q16 of `Testing/Simulator.md` for a connection that consumes its own messages without a prefetch
 /// limit. Times are in microseconds.
 ///
 /// Prompt confirms prove that the leader has the connection's session, and so its consumer. A message from such a time

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Records what clients publish to queues, receive and settle, and checks the rules Q1 to Q9 of `Check/Simulator.md`.
+/// Records what clients publish to queues, receive and settle, and checks the rules Q1 to Q9 of `Testing/Simulator.md`.
 /// Message ids count up in the order of publishing. Methods that return a `String?` return the violation, or nil.
 final class QueueHistory {
     /// A message in one of the queues that it was routed to. With `isDead`, its dead letter from that queue.

@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 /// Records what a group of RocketMQ consumers is told and commits, and checks the rules T7 and T8 of
-/// `Check/Simulator.md`. Times are in microseconds. Methods that return a `String?` return the violation, or nil.
+/// `Testing/Simulator.md`. Times are in microseconds. Methods that return a `String?` return the violation, or nil.
 final class RocketMQGroupHistory {
     /// An offset that a consumer has sent, in a pull or in a request of its own.
     final class Commit {

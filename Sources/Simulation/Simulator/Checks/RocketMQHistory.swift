@@ -20,7 +20,7 @@ final class Isolations {
 }
 
 /// Records what RocketMQ producers send and what any client reads, and checks the rules T1 to T6, T9, T11 and T12 of
-/// `Check/Simulator.md`. A client's retry has new message ids, so each id belongs to one request. Times are in
+/// `Testing/Simulator.md`. A client's retry has new message ids, so each id belongs to one request. Times are in
 /// microseconds. Methods that return a `String?` return the violation, or nil.
 final class RocketMQHistory {
     enum Kind: Equatable {

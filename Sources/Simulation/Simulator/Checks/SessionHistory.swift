@@ -1,4 +1,4 @@
-/// Checks the rules S2 and S3 of `Check/Simulator.md`: two live sessions never hold the same thing.
+/// Checks the rules S2 and S3 of `Testing/Simulator.md`: two live sessions never hold the same thing.
 ///
 /// A client learns late that its session has ended. So two holders are a violation only when both sessions have proved
 /// that they were alive: the leader has answered a later request. Methods that return a `String?` return the violation.

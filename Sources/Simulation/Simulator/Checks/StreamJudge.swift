@@ -1,4 +1,4 @@
-/// Decides whether the size limit of a stream can have deleted messages: the rule Q19 of `Check/Simulator.md`.
+/// Decides whether the size limit of a stream can have deleted messages: the rule Q19 of `Testing/Simulator.md`.
 ///
 /// The limit counts stored bytes, which clients do not know. So the judge uses upper bounds. Its answers hold when a
 /// client has read the stream from `start` to its end.

@@ -1,7 +1,7 @@
 import HoldfastBroker
 import HoldfastQueues
 
-/// Records what the consumers of one group have seen, and checks C1 to C5, T15 and T16 of `Check/Simulator.md`.
+/// Records what the consumers of one group have seen, and checks C1 to C5, T15 and T16 of `Testing/Simulator.md`.
 /// Answers may arrive in any order, so all checks run at the end. Times are in microseconds.
 struct SubscriptionHistory {
     struct Place: Hashable, CustomStringConvertible {

@@ -1,4 +1,4 @@
-/// Checks the rule S12 of `Check/Simulator.md`: a running node stores the unconfirmed publishes that it has read, at
+/// Checks the rule S12 of `Testing/Simulator.md`: a running node stores the unconfirmed publishes that it has read, at
 /// most once and in their connection's order. Methods that return a `String?` return the violation, or nil.
 struct UnconfirmedHistory {
     private struct Message {

@@ -6,7 +6,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastSimulatedIO
 
-/// The schedules of `Change/ContinuousBackup.md`. `BackupCheck` watches all of them, and each adds its own demands.
+/// The schedules of `Internals/ContinuousBackup.md`. `BackupCheck` watches all of them, and each adds its own demands.
 extension BucketRun {
     func play(_ schedule: Schedule) throws {
         switch schedule {

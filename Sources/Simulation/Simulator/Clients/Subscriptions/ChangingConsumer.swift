@@ -4,7 +4,7 @@ import HoldfastRocketMQWire
 import HoldfastSimulatedIO
 
 /// The only consumer of a RocketMQ group. It changes between pulling and POP, resets its group, and checks the rules
-/// T13 and T14 of `Check/Simulator.md`.
+/// T13 and T14 of `Testing/Simulator.md`.
 ///
 /// While it pulls, it sends the multiples of 7 back once. While it pops, it lets the multiples of 5 expire once.
 final class ChangingConsumer: RemotingClient {
