@@ -20,7 +20,7 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "Compaction", dependencies: ["Compression"]),
         .target(name: "Node", dependencies: ["Replication", "Broker", "Compaction"]),
         .target(name: "Backup", dependencies: ["Node"]),
-        .target(name: "Founding", dependencies: ["Node"]),
+        .target(name: "Bootstrap", dependencies: ["Node"]),
         .target(name: "Queues", dependencies: ["NamePatterns", "Node"]),
     ],
     "Services": [
@@ -45,9 +45,9 @@ let modules: KeyValuePairs<String, [Target]> = [
     ],
     "Programs": [
         .target(name: "ClientSockets", dependencies: ["GatewayCore", "HTTP2", "SystemIO"]),
-        .target(name: "AdminAPI", dependencies: ["Definitions", "CPageAccess"]),
+        .target(name: "AdminAPI", dependencies: ["Definitions", "CWebUIAccess"]),
         .target(name: "ManagementAPI", dependencies: ["AdminAPI"]),
-        .target(name: "WebPage", exclude: ["files"]),
+        .target(name: "WebUI", exclude: ["files"]),
         .target(name: "Reports", dependencies: ["Bytes"]),
         .target(name: "AdminCore", dependencies: ["GatewayCore", "SystemIO", "Reports"]),
         .target(
@@ -56,7 +56,7 @@ let modules: KeyValuePairs<String, [Target]> = [
                 "KafkaGateway", "AMQPGateway", "RocketMQGateway", "ClientSockets", "AdminCore", "ObjectStorage",
             ]),
         .target(name: "Listeners", dependencies: ["Configuration"]),
-        .target(name: "Monitoring", dependencies: ["Backup", "Founding", "Listeners"]),
+        .target(name: "Monitoring", dependencies: ["Backup", "Bootstrap", "Listeners"]),
         .target(name: "Definitions", dependencies: ["Monitoring"]),
         .target(name: "Server", dependencies: ["ManagementAPI"]),
         .target(name: "Spool", dependencies: ["Server", "HoldfastClient"]),
@@ -70,7 +70,7 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "CSystem"),
         .target(name: "CPosix"),
         .target(name: "CChecksum"),
-        .target(name: "CPageAccess", dependencies: ["WebPage"]),
+        .target(name: "CWebUIAccess", dependencies: ["WebUI"]),
         .systemLibrary(
             name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
         .systemLibrary(name: "CCurl", providers: [.apt(["libcurl4-openssl-dev"])]),
@@ -85,7 +85,7 @@ let modules: KeyValuePairs<String, [Target]> = [
         .target(name: "SimulatedIO", dependencies: ["LogStore"]),
         .target(
             name: "Simulator",
-            dependencies: ["Backup", "Founding", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "SimulatedIO"]),
+            dependencies: ["Backup", "Bootstrap", "KafkaGateway", "AMQPGateway", "RocketMQGateway", "SimulatedIO"]),
         .target(name: "SpoolSimulator", dependencies: ["Spool", "Simulator"]),
         .executableTarget(name: "holdfast-devtools", dependencies: ["CLICore", "SpoolSimulator"]),
     ],
@@ -139,7 +139,8 @@ let package = Package(
     traits: [
         .default(enabledTraits: ["AllLibraries"]),
         .trait(name: "AllLibraries", description: "TLS, SCRAM and all codecs"),
-        .trait(name: "TLS", description: "TLS and SCRAM logins, with OpenSSL"), "Gzip", "LZ4", "Snappy", "Zstandard",
+        .trait(name: "TLS", description: "TLS and SCRAM authentication, with OpenSSL"), "Gzip", "LZ4", "Snappy",
+        "Zstandard",
     ],
     targets: modules.flatMap(\.value) + tests,
     swiftLanguageModes: [.v6]
@@ -218,9 +219,9 @@ if let wanted = Context.environment["CLUSTER_TARGETS"]?.split(separator: " ").ma
 // SwiftPM compiles a module again only if one of its direct dependencies has changed. That is not enough: a new stored
 // property of a type in A changes the size of the types in B that contain it, but not B's module file. A module that
 // uses only B would keep the old sizes. So each target lists all that it depends on; cluster/dev/check-incremental
-// tests it. WebPage is the exception, because Swift code does not see its contents.
-for target in package.targets where target.name != "CPageAccess" && !target.dependencies.isEmpty {
-    let names = withDependencies([target.name]).subtracting([target.name, "WebPage"])
+// tests it. WebUI is the exception, because Swift code does not see its contents.
+for target in package.targets where target.name != "CWebUIAccess" && !target.dependencies.isEmpty {
+    let names = withDependencies([target.name]).subtracting([target.name, "WebUI"])
     target.dependencies = names.sorted().map { .byName(name: $0) }
 }
 

@@ -1,14 +1,14 @@
-# Three nodes on one machine, without logins. Start them in this folder:
+# Three nodes on one machine, without authentication. Start them in this folder:
 #     docker compose up -d
 #
-# The nodes found a cluster by themselves, and start again after a reboot. A node whose volume is lost gets its data
+# The nodes bootstrap a cluster by themselves, and start again after a reboot. A node whose volume is lost gets its data
 # from the other two. 'docker compose down' keeps the data, and 'docker compose down --volumes' deletes it.
 #
 # Containers in the network holdfast_default connect to node1, node2 and node3, at the ports 9092, 5672, 15672 and 9876.
 # On this machine, Kafka clients connect to 127.0.0.1:9092, :9093 and :9094.
 # RabbitMQ clients connect to 127.0.0.1:5672, :5673 or :5674, and its tools to :15672, :15673 or :15674.
 # RocketMQ clients use 127.0.0.1:9876, :9877 and :9878 as their name servers. Routes name the ports 10911 to 10913.
-# The web page is at http://127.0.0.1:8081/.
+# The web UI is at http://127.0.0.1:8081/.
 
 name: holdfast
 
@@ -25,7 +25,7 @@ x-node: &node
   depends_on:
     key:
       condition: service_completed_successfully
-  # A node ends with 0 when the machine shuts down, so on-failure would not start it again.
+  # A node exits with 0 when the machine shuts down, so on-failure would not start it again.
   restart: always
   # Time for a clean stop, in which the node lets RocketMQ clients move, hands over leadership and flushes its log.
   stop_grace_period: 60s
@@ -49,7 +49,7 @@ x-environment: &environment
   HOLDFAST_KEY_FILE: /key/cluster.key
 
 services:
-  # Creates the cluster key at the first start, and ends.
+  # Creates the cluster key at the first start, and exits.
   key:
     <<: *image
     build: {context: .., dockerfile: docker/Dockerfile}

@@ -12,9 +12,9 @@ public struct ClientSettings: Sendable {
     public var allowsClearAMQPPassword = false
     /// TLS settings; nil connects without TLS.
     public var tls: TLSSettings?
-    /// User and password; nil connects without a login.
-    public var login: Login?
-    /// Kafka's `client.id`: a name that logs and quotas refer to.
+    /// User and password; nil connects without authentication.
+    public var credentials: SASLCredentials?
+    /// Kafka's `client.id`: a name that logs and rate quotas refer to.
     public var clientID = "holdfast-client"
     /// Id of the cluster; nil takes that of the first broker. The client does not use brokers of another cluster.
     public var clusterID: String?
@@ -39,11 +39,12 @@ public struct ClientSettings: Sendable {
     public var interceptor: (any Interceptor)?
 
     /// Makes settings with the default timeouts. `Holdfast.init` checks them.
-    public init(bootstrap: [String], amqp: [String] = [], tls: TLSSettings? = nil, login: Login? = nil) {
+    public init(bootstrap: [String], amqp: [String] = [], tls: TLSSettings? = nil, credentials: SASLCredentials? = nil)
+    {
         self.bootstrap = bootstrap
         self.amqp = amqp
         self.tls = tls
-        self.login = login
+        self.credentials = credentials
     }
 }
 
@@ -71,8 +72,8 @@ public struct TLSSettings: Hashable, Sendable {
     public static func authority(file: String) -> Self { Self(authorities: file) }
 }
 
-/// User and password for ports that require a login (SASL).
-public struct Login: Sendable {
+/// User and password for ports that require authentication (SASL).
+public struct SASLCredentials: Sendable {
     /// A SASL mechanism.
     public struct Mechanism: Hashable, Sendable, CaseIterable {
         /// Name in SASL, such as "SCRAM-SHA-512".
@@ -95,7 +96,7 @@ public struct Login: Sendable {
     /// Returns the password within `ClientSettings.requestTimeout`. Each new connection calls it, so it may change.
     public var password: @Sendable () async throws -> String
 
-    /// Makes a login. The client calls `password` for each new connection.
+    /// Makes credentials. The client calls `password` for each new connection.
     public init(user: String, mechanism: Mechanism, password: @escaping @Sendable () async throws -> String) {
         self.user = user
         self.mechanism = mechanism

@@ -3,7 +3,7 @@
 /// The client connects when it is first used. It has one thread of its own, and never blocks Swift's thread pool.
 public final class Holdfast: Sendable {
     package let runtime: ClientRuntime
-    /// Administers topics, groups, users, access rules and quotas.
+    /// Administers topics, groups, users, access rules and rate quotas.
     public let admin: Admin
     let queues: QueueClients
 

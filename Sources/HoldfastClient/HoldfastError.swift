@@ -11,9 +11,9 @@ public struct HoldfastError: Error, Equatable, Sendable, CustomStringConvertible
 
         /// A broker refused the request for a reason that has no code of its own.
         public static let refused = Code("refused")
-        /// The user or the password is wrong, or the port does not take this kind of login.
-        public static let loginRefused = Code("loginRefused")
-        /// The user lacks a right.
+        /// The user or the password is wrong, or the port does not take this SASL mechanism.
+        public static let authenticationFailed = Code("authenticationFailed")
+        /// The user lacks a permission.
         public static let notAuthorized = Code("notAuthorized")
         /// The topic, group, queue, exchange or user does not exist.
         public static let notFound = Code("notFound")
@@ -72,7 +72,7 @@ public struct HoldfastError: Error, Equatable, Sendable, CustomStringConvertible
     package init(kafka: KafkaErrorCode, _ subject: String, _ message: String? = nil, isRetriable: Bool? = nil) {
         let code: Code =
             switch kafka {
-            case .saslAuthenticationFailed, .illegalSaslState, .unsupportedSaslMechanism: .loginRefused
+            case .saslAuthenticationFailed, .illegalSaslState, .unsupportedSaslMechanism: .authenticationFailed
             case .unknownTopicOrPartition, .unknownTopicId, .groupIdNotFound, .resourceNotFound: .notFound
             case .topicAlreadyExists: .alreadyExists
             case .producerFenced, .invalidProducerEpoch, .fencedMemberEpoch: .fenced
@@ -92,12 +92,12 @@ public struct HoldfastError: Error, Equatable, Sendable, CustomStringConvertible
     package static func unreachable(_ reason: String) -> Self { Self(.unreachable, reason, isRetriable: true) }
     package static func lost(_ reason: String) -> Self { Self(.connectionLost, reason, isRetriable: true) }
     package static func temporary(_ reason: String) -> Self { Self(.refused, reason, isRetriable: true) }
-    package static func malformed(_ reason: String) -> Self { Self(.malformed, "malformed answer: \(reason)") }
+    package static func malformed(_ reason: String) -> Self { Self(.malformed, "malformed response: \(reason)") }
     package static let shutDown = Self(.shutDown, "the client is shut down")
     package static let cancelled = Self(.cancelled, "the task was cancelled")
 
     package static func timedOut(_ operation: String, cause: HoldfastError?) -> Self {
-        Self(.timedOut, "\(operation) timed out: \(cause?.description ?? "no answer")", isRetriable: true)
+        Self(.timedOut, "\(operation) timed out: \(cause?.description ?? "no response")", isRetriable: true)
     }
 
     static func noBroker(cause: HoldfastError) -> Self { unreachable("no broker can be reached: \(cause)") }

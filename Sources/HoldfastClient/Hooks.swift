@@ -9,7 +9,7 @@ public struct ClientEvent: Sendable, CustomStringConvertible {
         public static let connected = Self(description: "connected")
         /// A connection to a broker has ended.
         public static let disconnected = Self(description: "disconnected")
-        /// An attempt has failed, and will be repeated.
+        /// An attempt has failed, and will be retried.
         public static let retry = Self(description: "retry")
         /// A consumer has gained or lost partitions.
         public static let rebalance = Self(description: "rebalance")
@@ -33,7 +33,7 @@ public struct Statistics: Sendable {
     public internal(set) var recordsFailed = 0
     /// Records and messages that were received from a broker, and their size in bytes.
     public internal(set) var recordsReceived = 0, bytesReceived = 0
-    /// Numbers of opened connections, of repeated attempts, and of changes to a consumer's partitions.
+    /// Numbers of opened connections, of retries, and of changes to a consumer's partitions.
     public internal(set) var connectionsOpened = 0, retries = 0, rebalances = 0
     /// Present size of the buffers of all producers and consumers, in bytes.
     public internal(set) var bufferedBytes = 0

@@ -48,7 +48,7 @@ struct Cost {
     }
 }
 
-/// Runs the inputs of one target, and ends the process at one that exceeds the budget.
+/// Runs the inputs of one target, and terminates the process at one that exceeds the budget.
 struct Meter {
     let budget: Budget
     /// Whether too much time is a finding. Too much memory always is.

@@ -38,8 +38,8 @@ struct FuzzTarget: Sendable {
         messageFilter, httpRequest, httpBody,
         httpResponse, adminRequest, json, configuration, peerAuthentication, amqpFrames, amqpTable, amqpMethod,
         amqpSession, queueSession, rocketMQFrame, rocketMQHeader, rocketMQSession, protobuf, grpcCalls,
-        deadLetters, subjectMapping, firstStart, joinRequest, managementAPI, clientKafka, clientAMQP, clientScram,
-        peerFragments, backupListing, backupManifest, backupPart, pack, bucketXML, shardStatus,
+        deadLetters, subjectMapping, bootstrap, joinRequest, managementAPI, clientKafka, clientAMQP, clientScram,
+        peerFragments, backupListing, backupManifest, backupPart, remoteSegment, bucketXML, shardStatus,
         planted, plantedTime, plantedMemory,
     ]
 

@@ -55,7 +55,7 @@ final class ScriptedNetwork: ClientNetwork {
         events.append { completion(work()) }
     }
 
-    func password(of login: Login, _ completion: @escaping Completion<String>) -> () -> Void {
+    func password(of credentials: SASLCredentials, _ completion: @escaping Completion<String>) -> () -> Void {
         var isWanted = true
         events.append { if isWanted { completion(.success("secret")) } }
         return { isWanted = false }

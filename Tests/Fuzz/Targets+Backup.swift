@@ -15,18 +15,19 @@ extension FuzzTarget {
         "backup-listing", "names in a bucket, one a line; what they can restore, they still can after a sweep",
         seeds: {
             let writers = [WriterID(index: 3, token: 1), WriterID(index: 9, token: 2)]
-            let base = BackupBase(first: 2, last: 4, timeMs: 5, stateLength: 1, writer: writers[0], counter: 1)
+            let base = BaseBackup(first: 2, last: 4, timeMs: 5, stateLength: 1, writer: writers[0], counter: 1)
             let rows: [(UInt64, UInt64, Int)] = [(2, 5, 0), (6, 8, 0), (6, 12, 1), (20, 21, 1)]
             let parts = rows.map {
                 PartName(first: $0.0, last: $0.1, timeMs: 6, stored: 2..<$0.0, writer: writers[$0.2], counter: 2)
             }
             let others: [BackupObject] = [
                 .manifest(base), .state(base, offset: 0), .writer(writers[1], after: 5), .removals(parts[0]),
-                .pack(writers[0], counter: 3), .pack(writers[1], counter: 1), .probe(4), .witness(node: 2),
-                .claim(PackID(history: HistoryID(2), writer: writers[0], counter: 3)),
+                .remoteSegment(writers[0], counter: 3), .remoteSegment(writers[1], counter: 1), .probe(4),
+                .witness(node: 2),
+                .claim(RemoteSegmentID(timeline: TimelineID(2), writer: writers[0], counter: 3)),
             ]
             let removal = Removal(entry: 5, timeMs: 6, kind: .queuePurged, name: "q")
-            let names = (parts.map(BackupObject.part) + others).map { $0.name(in: HistoryID(1)) }
+            let names = (parts.map(BackupObject.part) + others).map { $0.name(in: TimelineID(1)) }
             return [ByteSlice(utf8: names.joined(separator: "\n")), RemovalList.encode([removal])]
         },
         run: { input in
@@ -35,40 +36,43 @@ extension FuzzTarget {
             let lines = ByteString(input).split(separator: "\n").filter { $0.count <= 1024 }
             let names = Set(lines).sorted().map(\.description)
             func listing(without deleted: [BackupObject] = []) -> BackupListing {
-                let gone = Set(deleted.map { $0.name(in: HistoryID(1)) })
+                let gone = Set(deleted.map { $0.name(in: TimelineID(1)) })
                 let left = names.filter { !gone.contains($0) }
-                return BackupListing(HistoryID(1), left.map { StoredObject(name: $0, size: 1, modifiedMs: 0) })
+                return BackupListing(TimelineID(1), left.map { StoredObject(name: $0, size: 1, modifiedMs: 0) })
             }
-            sweepPacks(of: listing())
+            sweepRemoteSegments(of: listing())
             let catalog = BackupCatalog(listing())
             for branch in catalog.branches { _ = BackupCatalog(listing(), branch: branch.writer) }
             guard catalog.branches.count == 1, let last = catalog.ranges.last?.entries.upperBound,
                 let base = catalog.base(forEntry: last)?.name
             else { return }
             let writer = catalog.branches[0].writer
-            let sweep = BackupSweep(listing(), keeping: [KeptBase(base)], from: base.first, mark: last, writer: writer)
-            require(sweep.damage == nil, "a restorable base is complete")
+            let sweep = BackupSweep(
+                listing(), keeping: [KeptBaseBackup(base)], from: base.first, mark: last, writer: writer)
+            require(sweep.damage == nil, "a restorable base backup is complete")
             let after = listing(without: sweep.manifests + sweep.garbage)
-            let again = BackupSweep(after, keeping: [KeptBase(base)], from: base.first, mark: last, writer: writer)
-            require(again.damage == nil, "a sweep deletes nothing that a kept base needs")
+            let again = BackupSweep(
+                after, keeping: [KeptBaseBackup(base)], from: base.first, mark: last, writer: writer)
+            require(again.damage == nil, "a sweep deletes nothing that a kept base backup needs")
         })
 
-    /// Sweeps a history that has no live pack. Its own claims stand for those of other histories.
-    private static func sweepPacks(of listing: BackupListing) {
-        var history: BackupHistory?
-        BackupHistory.apply(.begin(listing.history, token: 2, first: 1, reason: nil), to: &history, index: 9, clock: 0)
-        guard let history else { return }
-        _ = listing.hasForeignObjects(for: history)
-        var sweep = PackSweep([listing], live: [], history)
+    /// Sweeps a timeline that has no live remote segment. Its own claims stand for those of other timelines.
+    private static func sweepRemoteSegments(of listing: BackupListing) {
+        var timeline: BackupTimeline?
+        BackupTimeline.apply(
+            .begin(listing.timeline, token: 2, first: 1, reason: nil), to: &timeline, index: 9, clock: 0)
+        guard let timeline else { return }
+        _ = listing.hasForeignObjects(for: timeline)
+        var sweep = RemoteSegmentSweep([listing], live: [], timeline)
         sweep.spare(listing.claims)
-        for case .pack(let writer, let counter) in sweep.garbage {
-            let id = PackID(history: listing.history, writer: writer, counter: counter)
-            require(listing.claims.allSatisfy { $0.precedes(id) }, "a sweep deletes no claimed pack")
+        for case .remoteSegment(let writer, let counter) in sweep.garbage {
+            let id = RemoteSegmentID(timeline: listing.timeline, writer: writer, counter: counter)
+            require(listing.claims.allSatisfy { $0.precedes(id) }, "a sweep deletes no claimed remote segment")
         }
     }
 
     static let backupManifest = FuzzTarget(
-        "backup-manifest", "the manifest of a base",
+        "backup-manifest", "the manifest of a base backup",
         seeds: {
             let manifest = BackupManifest(
                 cluster: ClusterID(high: 1, low: 2), first: 3, last: LogPoint(index: 4, term: 5, chain: 6),
@@ -96,8 +100,9 @@ extension FuzzTarget {
             require(found.map(\.entry.index) == entries.map(\.index), "the search finds all intact entries")
         })
 
-    static let pack = FuzzTarget(
-        "pack", "the object of a pack, and the batches from which a pack is made", hasTexts: false,
+    static let remoteSegment = FuzzTarget(
+        "remote-segment", "the object of a remote segment, and the batches from which a segment is made",
+        hasTexts: false,
         seeds: {
             let batches = (0..<3).map { (offset: Int64) in
                 let batch = ByteSlice.batch(["value"], timestamp: offset)
@@ -107,25 +112,28 @@ extension FuzzTarget {
             return [.joined(batches), .joined(built(from: .joined(batches))?.pieces ?? [])]
         },
         run: { input in
-            if let (pack, pieces) = built(from: input) {
-                let found = PackIndex.describe(.joined(pieces), as: packID, storedIndex: 1)
-                require(found?.pack == pack || pack.endOffset == .max, "a new pack describes itself")
+            if let (segment, pieces) = built(from: input) {
+                let found = RemoteSegmentIndex.describe(.joined(pieces), as: segmentID, storedIndex: 1)
+                require(found?.segment == segment || segment.endOffset == .max, "a new remote segment describes itself")
             }
-            guard let pack = PackIndex.describe(input, as: packID, storedIndex: 1)?.pack else { return }
-            let bytes = input.dropFirst(pack.byteCount)
-            let index = try PackIndex(decoding: bytes, of: pack)
+            guard let segment = RemoteSegmentIndex.describe(input, as: segmentID, storedIndex: 1)?.segment else {
+                return
+            }
+            let bytes = input.dropFirst(segment.byteCount)
+            let index = try RemoteSegmentIndex(decoding: bytes, of: segment)
             require(index.encoded() == bytes, "the index survives encoding")
-            require(index.rows(from: pack.endOffset - 1).count == 1, "the last row has the last offset")
-            require(index.row(reaching: pack.maxTimestamp, from: 0) != nil, "a row has the largest timestamp")
-            var reader = ByteReader(ByteWriter.bytes { pack.encode(into: &$0) })
-            require(try Pack(from: &reader) == pack, "a snapshot can have the pack")
+            require(index.rows(from: segment.endOffset - 1).count == 1, "the last row has the last offset")
+            require(index.row(reaching: segment.maxTimestamp, from: 0) != nil, "a row has the largest timestamp")
+            var reader = ByteReader(ByteWriter.bytes { segment.encode(into: &$0) })
+            require(try RemoteSegment(from: &reader) == segment, "a snapshot can have the remote segment")
         })
 
-    private static let packID = PackID(history: HistoryID(1), writer: WriterID(index: 2, token: 3), counter: 4)
+    private static let segmentID = RemoteSegmentID(
+        timeline: TimelineID(1), writer: WriterID(index: 2, token: 3), counter: 4)
 
-    private static func built(from batches: ByteSlice) -> (pack: Pack, pieces: [ByteSlice])? {
-        var builder = PackBuilder(PartitionKey(topic: 0, partition: 0), from: 0, rowBytes: 150)
-        return accepted { try builder.add([batches]) }.flatMap { builder.finish(as: packID, storedIndex: 1) }
+    private static func built(from batches: ByteSlice) -> (segment: RemoteSegment, pieces: [ByteSlice])? {
+        var builder = RemoteSegmentBuilder(PartitionKey(topic: 0, partition: 0), from: 0, rowBytes: 150)
+        return accepted { try builder.add([batches]) }.flatMap { builder.finish(as: segmentID, storedIndex: 1) }
     }
 
     static let bucketXML = FuzzTarget(

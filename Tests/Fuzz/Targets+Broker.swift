@@ -92,9 +92,9 @@ extension FuzzTarget {
     }
 
     static var commands: [Command] {
-        let first = recordCommands + queueCommands + historyCommands.map { .backups(.history($0)) }
-        let writer = first.firstIndex(of: .backups(.history(.addWriter(token: 4)))) ?? 0
-        return first + packCommands(of: WriterID(index: UInt64(writer + 1), token: 4))
+        let first = recordCommands + queueCommands + timelineCommands.map { .backups(.timeline($0)) }
+        let writer = first.firstIndex(of: .backups(.timeline(.addWriter(token: 4)))) ?? 0
+        return first + remoteSegmentCommands(of: WriterID(index: UInt64(writer + 1), token: 4))
     }
 
     private static var recordCommands: [Command] {
@@ -130,25 +130,26 @@ extension FuzzTarget {
         ]
     }
 
-    /// Moves the records of the replacement to a pack, and then retires it.
-    private static func packCommands(of writer: WriterID) -> [Command] {
+    /// Moves the records of the replacement to a remote segment, and then retires it.
+    private static func remoteSegmentCommands(of writer: WriterID) -> [Command] {
         let key = PartitionKey(topic: 0, partition: 1)
         let enabling = ConfigChange(name: "remote.storage.enable", value: "true")
-        let pack = Pack(
-            id: PackID(history: HistoryID(1), writer: writer, counter: 1), baseOffset: 0, endOffset: 3,
+        let segment = RemoteSegment(
+            id: RemoteSegmentID(timeline: TimelineID(1), writer: writer, counter: 1), baseOffset: 0, endOffset: 3,
             maxTimestamp: 900, storedIndex: 4, batchLength: 100, indexLength: 60, indexChecksum: 0)
         return [
             .topics(.configure(topic: 0, changes: [enabling], replacesAll: false)),
-            .records(.addPack(key, pack, generation: 1)), .records(.expire(key, before: 3)),
+            .records(.addRemoteSegment(key, segment, generation: 1)), .records(.expire(key, before: 3)),
         ]
     }
 
-    private static var historyCommands: [HistoryCommand] {
-        let base = BackupBase(
+    private static var timelineCommands: [TimelineCommand] {
+        let base = BaseBackup(
             first: 3, last: 4, timeMs: 5, stateLength: 6, writer: .init(index: 7, token: 8), counter: 9)
         return [
-            .begin(HistoryID(1), token: 2, first: 3, reason: nil), .addWriter(token: 4), .mark(6, timeMs: 5),
-            .addBase(KeptBase(base)), .skip(first: 11), .expire(before: 2), .releasePacks(through: 0),
+            .begin(TimelineID(1), token: 2, first: 3, reason: nil), .addWriter(token: 4), .mark(6, timeMs: 5),
+            .addBaseBackup(KeptBaseBackup(base)), .skip(first: 11), .expire(before: 2),
+            .releaseRemoteSegments(through: 0),
         ]
     }
 

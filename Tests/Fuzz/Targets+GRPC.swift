@@ -42,7 +42,7 @@ extension FuzzTarget {
         },
         run: { input in
             let cluster = try RocketMQCluster(count: 1, node: { $0.cacheBytes = 4096 })
-            let clients = try [false, false, true].map { try cluster.connectGRPC(needsLogin: $0) }
+            let clients = try [false, false, true].map { try cluster.connectGRPC(needsAuthentication: $0) }
             var (choices, headers) = (ByteReader(input), CallHeaders())
             // The simulated clock begins at this date.
             let (secret, date) = (ByteSlice(utf8: "secret"), "20231114T221320Z")
@@ -70,6 +70,6 @@ extension FuzzTarget {
             require(try other.code(.sendMessage) == .ok, "a client is served")
             let (gateway, fault) = (other.gateway, cluster.leader.fault)
             require(fault == nil, "no client stops a node: \(String(describing: fault))")
-            require(gateway.heldBytes == 0 && gateway.grpc.consumers.waitingCount == 0, "sessions keep nothing")
+            require(gateway.heldBytes == 0 && gateway.grpc.consumers.pendingCount == 0, "sessions keep nothing")
         })
 }

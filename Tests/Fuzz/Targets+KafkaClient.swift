@@ -60,7 +60,7 @@ private enum KafkaApplication: UInt8, CaseIterable {
     func run(replacing replacements: [Int: ByteSlice]) throws -> [ByteSlice] {
         var settings = ClientSettings(bootstrap: ["node:9092"])
         settings.maximumResponseBytes = 1 << 20
-        if self == .producer { settings.login = .plain(user: "user") { "secret" } }
+        if self == .producer { settings.credentials = .plain(user: "user") { "secret" } }
         let network = ScriptedNetwork()
         let engine = try ClientEngine(settings, network: network)
         var responses: [ByteSlice] = []

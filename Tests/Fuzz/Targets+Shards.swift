@@ -13,7 +13,7 @@ extension FuzzTarget {
         let listeners = [ListenerAddress("rocketmq", Endpoint(host: "a", port: 1))]
         return ShardStatus(
             shard: 1, cluster: ClusterID(high: 1, low: 2), term: 3, leader: NodeID(1),
-            voters: [.init(id: NodeID(1), works: true, listeners: listeners)], listed: [0, 1], heard: [0],
+            voters: [.init(id: NodeID(1), works: true, listeners: listeners)], listed: [0, 1], reachable: [0],
             topicsDigest: shardTopics.digest)
     }
 

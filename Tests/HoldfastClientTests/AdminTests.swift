@@ -107,21 +107,21 @@ struct AdminTests {
         let admin = try admin(cluster) { $0 = settings }
         let error = await #expect(throws: HoldfastError.self) { try await admin.listTopics() }
         let reason = try #require(error?.code == .timedOut ? error : nil).description
-        #expect(reason.contains("leader") && !reason.contains("login"), "\(reason)")
+        #expect(reason.contains("leader") && !reason.contains("authentication"), "\(reason)")
     }
 
     /// The leader lacks the port by which the client came, so metadata does not list it.
     @Test func theErrorNamesTheSettingThatTheLeaderLacks() async throws {
-        let login = Login.plain(user: "alice") { "secret" }
-        for (tls, login, expected) in [
+        let credentials = SASLCredentials.plain(user: "alice") { "secret" }
+        for (tls, credentials, expected) in [
             (nil, nil, "has not announced its address"), (TLSSettings(), nil, "set ssl-port-offset"),
-            (nil, login, "set sasl-port-offset"), (TLSSettings(), login, "set sasl-ssl-port-offset"),
-        ] as [(TLSSettings?, Login?, String)] {
+            (nil, credentials, "set sasl-port-offset"), (TLSSettings(), credentials, "set sasl-ssl-port-offset"),
+        ] as [(TLSSettings?, SASLCredentials?, String)] {
             let cluster = FakeCluster()
             cluster.unlisted = [1]
-            cluster.password = login.map { _ in "secret" }
+            cluster.password = credentials.map { _ in "secret" }
             var settings = ClientSettings(bootstrap: ["node2:9092"])
-            (settings.tls, settings.login) = (tls, login)
+            (settings.tls, settings.credentials) = (tls, credentials)
             let admin = try admin(cluster) { $0 = settings }
             let error = await #expect(throws: HoldfastError.self) { try await admin.listTopics() }
             let reason = try #require(error?.code == .timedOut ? error : nil).description

@@ -81,7 +81,7 @@ import Testing
         }
     }
 
-    @Test func aLoopFailsIfTheClusterTheTopicOrTheRightIsGone() async throws {
+    @Test func aLoopFailsIfTheClusterTheTopicOrThePermissionIsGone() async throws {
         await read(try .init(9), gives: 0..<3, error: "timed out", settings: unbuffered) { $0.down = [1, 2, 3] }
         await read(try .init(9), until: .never, gives: 0..<3, error: "was deleted", settings: unbuffered) {
             $0.group.topicGeneration += 1

@@ -13,7 +13,7 @@ import Testing
         for _ in 0..<3 { try await client.producer().enqueue(ProducerRecord(topic: "t", partition: 99, value: "x")) }
         let error = await #expect(throws: HoldfastError.self) { try await client.shutdown(within: .seconds(600)) }
         expect(error?.code, .invalidArgument)
-        expect(error?.description.hasPrefix("3 records have failed: topic 't' has no partition 99"), true)
+        expect(error?.description.hasPrefix("3 records failed: topic 't' has no partition 99"), true)
     }
 
     @Test(arguments: ["send", "flush", "result", "flush and result"], [false, true])
@@ -31,7 +31,7 @@ import Testing
         if failsAgain { try await producer.enqueue(bad) }
         var report: String?
         do { try await client.shutdown(within: .seconds(600)) } catch { report = error.description }
-        expect(report?.hasPrefix("1 record has failed"), failsAgain ? true : nil)
+        expect(report?.hasPrefix("1 record failed"), failsAgain ? true : nil)
     }
 
     /// With `isAdvertised`, the bootstrap address works, and the cluster names addresses that do not.

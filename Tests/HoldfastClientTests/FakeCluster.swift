@@ -112,7 +112,7 @@ final class FakeCluster {
 
     /// Called when a client is about to connect.
     var onConnect: (BrokerAddress) -> Void = { _ in }
-    /// Password that clients need to log in by PLAIN, under any name. Nil requires no login.
+    /// Password that clients need to log in by PLAIN, under any name. Nil requires no authentication.
     var password: String?
 
     // MARK: Requests

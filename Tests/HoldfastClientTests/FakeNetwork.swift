@@ -43,8 +43,8 @@ final class FakeNetwork: ClientDriver, @unchecked Sendable {
     }
 
     /// The user's name selects the password, because the application's function would need real time.
-    func password(of login: Login, _ completion: @escaping Completion<String>) -> () -> Void {
-        completions.append { completion(.success(login.user == "alice" ? "secret" : "wrong")) }
+    func password(of credentials: SASLCredentials, _ completion: @escaping Completion<String>) -> () -> Void {
+        completions.append { completion(.success(credentials.user == "alice" ? "secret" : "wrong")) }
         return {}
     }
 

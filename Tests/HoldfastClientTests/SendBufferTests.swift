@@ -26,7 +26,7 @@ struct SendBufferTests {
 
     private func release() { client.runtime.post { [network] in network.holdsAnswers = false } }
 
-    private func waitingSend(_ value: String, _ producer: Producer) async -> Task<RecordPosition, any Error> {
+    private func pendingSend(_ value: String, _ producer: Producer) async -> Task<RecordPosition, any Error> {
         let before = producer.buffer.waitingCount
         let task = Task { try await producer.send(value, to: "t") }
         while producer.buffer.waitingCount == before { await Task.yield() }
@@ -36,7 +36,7 @@ struct SendBufferTests {
     @Test func callersWaitInOrderAndACancelledOneSendsNothing() async throws {
         let (producer, _) = try await fullProducer()
         var tasks: [Task<RecordPosition, any Error>] = []
-        for value in ["a", "b", "c", "d"] { tasks.append(await waitingSend(value, producer)) }
+        for value in ["a", "b", "c", "d"] { tasks.append(await pendingSend(value, producer)) }
         tasks[1].cancel()
         await #expect(throws: HoldfastError.cancelled) { try await tasks[1].value }
         release()
@@ -47,8 +47,8 @@ struct SendBufferTests {
 
     @Test func theWaitForBufferSpaceHasADeadline() async throws {
         let (producer, _) = try await fullProducer()
-        _ = await waitingSend("a", producer)
-        let second = await waitingSend("b", producer)
+        _ = await pendingSend("a", producer)
+        let second = await pendingSend("b", producer)
         network.isClockRunning.withLock { $0 = true }
         let error = await #expect(throws: HoldfastError.self) { try await second.value }
         #expect(error?.code == .timedOut && error?.mayBeStored == false)
@@ -83,7 +83,7 @@ struct SendBufferTests {
 
     @Test func aShutdownDeliversTheBufferAndRefusesMore() async throws {
         let (producer, receipt) = try await fullProducer()
-        let waiting = await waitingSend("late", producer)
+        let waiting = await pendingSend("late", producer)
         let shutdown = Task { [client] in try await client.shutdown() }
         await #expect(throws: HoldfastError.shutDown) { try await waiting.value }
         release()

@@ -13,7 +13,7 @@ enum Layers {
     /// The modules between the node and its gateways.
     static let services: Set<String> = ["Operations", "QueueSessions", "LeaderProxy", "GatewayCore"]
     private static let cores: Set<String> = [
-        "Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node", "Queues", "Access", "Founding", "Backup",
+        "Bytes", "Ports", "Raft", "Records", "Broker", "LogStore", "Node", "Queues", "Access", "Bootstrap", "Backup",
     ]
 
     /// The modules of a node's process, from the bottom up.
@@ -27,8 +27,8 @@ enum Layers {
     /// Our own modules that each module may import, by the names of their folders.
     static let own: [String: Set<String>] = [
         "CSystem": [],
-        "WebPage": [],
-        "CPageAccess": ["WebPage"],
+        "WebUI": [],
+        "CWebUIAccess": ["WebUI"],
         "CChecksum": [],
         "Bytes": ["CChecksum"],
         "Ports": ["Bytes"],
@@ -45,7 +45,7 @@ enum Layers {
             "Bytes", "Ports", "Raft", "Records", "Compression", "Compaction", "Broker", "LogStore", "Replication",
         ],
         "Backup": ["Bytes", "Ports", "Raft", "Records", "Compression", "Broker", "LogStore", "Replication", "Node"],
-        "Founding": ["Bytes", "Ports", "Raft", "LogStore", "Node"],
+        "Bootstrap": ["Bytes", "Ports", "Raft", "LogStore", "Node"],
         "Queues": ["Bytes", "Ports", "Records", "NamePatterns", "Compression", "Broker", "Node"],
         "Access": ["Bytes", "Ports", "Records", "NamePatterns", "Digests", "Broker", "Node"],
         "KafkaWire": ["Bytes", "Records"],
@@ -80,7 +80,7 @@ enum Layers {
         "Monitoring": belowProgram.union(program(below: "Monitoring")).union(["ClientSockets"]),
         "Definitions": belowProgram.union(program(below: "Definitions")),
         "AdminAPI": belowProgram.union(program(below: "AdminAPI")).union([
-            "KafkaGateway", "AMQPGateway", "Compression", "CPageAccess",
+            "KafkaGateway", "AMQPGateway", "Compression", "CWebUIAccess",
         ]),
         "ManagementAPI": belowProgram.union(program(below: "ManagementAPI")).union([
             "AMQPGateway", "AMQPWire", "NamePatterns",

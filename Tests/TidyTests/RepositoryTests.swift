@@ -60,9 +60,9 @@ import Testing
         expectNone(repository.files.flatMap(StructureRule.checkReports))
     }
 
-    @Test func rightsAreMadeInFewPlaces() {
-        expectNone(repository.files.flatMap(StructureRule.checkRights))
-        expectNone(StructureRule.checkNodeRights(repository.files))
+    @Test func permissionsAreMadeInFewPlaces() {
+        expectNone(repository.files.flatMap(StructureRule.checkPermissions))
+        expectNone(StructureRule.checkNodePermissions(repository.files))
     }
 
     @Test func theServerNamesProtocolsOnlyInItsListOfGateways() {

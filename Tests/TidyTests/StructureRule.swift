@@ -13,7 +13,7 @@ enum StructureRule {
         "Sources/Programs/Configuration/Protocols/", "Sources/Programs/AdminAPI/Protocols/",
         "Sources/Programs/ManagementAPI/",
     ]
-    /// Names by which a gateway would read or change the state without a check of rights.
+    /// Names by which a gateway would read or change the state without a permission check.
     private static let uncheckedNames: Set<String> = [
         "Broker", "Leader", "propose", "TimestampLookup", "RangeReader", "SubscriptionManager", "QueueManager",
         "appendUnchecked",
@@ -21,7 +21,7 @@ enum StructureRule {
     /// Like `uncheckedNames`, for members with their receivers. Alone, these words have other meanings in protocols.
     private static let uncheckedMembers: Set<String> = [
         "hub.broker", "replica.broker", "gateway.broker", "replica.leader", "replica.reader", "subscriptions.manager",
-        "leader.admit", "users.rights",
+        "leader.admit", "users.permissions",
     ]
     /// Parts of the paths of the parsers outside codecs, gateways and services.
     private static let otherParsers = [
@@ -36,8 +36,8 @@ enum StructureRule {
     private static let readersOfInput = [
         "/Definitions/", "/ManagementAPI/", "/MembershipRequest", "/MessageInput", "/AMQPConfiguration+Messages",
     ]
-    /// Files of gateways that may use `nodeRights`, each with the work that no client has requested.
-    static let usersOfNodeRights: [String: String] = [
+    /// Files of gateways that may use `nodePermissions`, each with the work that no client has requested.
+    static let usersOfNodePermissions: [String: String] = [
         "Sources/Protocols/Kafka/KafkaGateway/Groups/GroupCoordinator.swift":
             "loads groups, and stores their members and assignments",
         "Sources/Protocols/Kafka/KafkaGateway/Groups/OffsetsPublisher.swift":
@@ -100,7 +100,8 @@ enum StructureRule {
         }
     }
 
-    /// Gateways use the node's operations, and not the parts behind them. They reach the state only through `Rights`.
+    /// Gateways use the node's operations, and not the parts behind them. They reach the state only through
+    /// `Permissions`.
     static func checkGateway(_ file: SourceFile) -> [Violation] {
         guard let module = file.module, module.hasSuffix("Gateway") || Layers.services.contains(module) else {
             return []
@@ -114,15 +115,16 @@ enum StructureRule {
             + members(in: file).filter { uncheckedMembers.contains($0.text) }
         return found
             + unchecked.map {
-                file.violation($0.line, "gateway", "names `\($0.text)`: use a grant, `submit` or `rights.view`")
+                file.violation($0.line, "gateway", "names `\($0.text)`: use a grant, `submit` or `permissions.view`")
             }
     }
 
-    /// Only `Layers.services` make `Rights` from an identity, because they know who has logged in.
-    static func checkRights(_ file: SourceFile) -> [Violation] {
+    /// Only `Layers.services` make `Permissions` from an identity, because they know who has logged in.
+    static func checkPermissions(_ file: SourceFile) -> [Violation] {
         guard let module = file.module, module != "Access", !Layers.services.contains(module) else { return [] }
-        return members(in: file).filter { $0.text == "authorizer.rights" }.map {
-            file.violation($0.line, "rights", "only the services below the gateways may call `authorizer.rights`")
+        return members(in: file).filter { $0.text == "authorizer.permissions" }.map {
+            file.violation(
+                $0.line, "permissions", "only the services below the gateways may call `authorizer.permissions`")
         }
     }
 
@@ -150,15 +152,19 @@ enum StructureRule {
         return found.map { file.violation($0.line, "memory", "`\($0.text)` is unchecked: use `ByteWriter`") }
     }
 
-    /// A gateway uses `nodeRights` in exactly the `listed` files.
-    static func checkNodeRights(_ files: [SourceFile], listed: [String: String] = usersOfNodeRights) -> [Violation] {
+    /// A gateway uses `nodePermissions` in exactly the `listed` files.
+    static func checkNodePermissions(_ files: [SourceFile], listed: [String: String] = usersOfNodePermissions)
+        -> [Violation]
+    {
         let uses = files.filter { $0.module?.hasSuffix("Gateway") == true }.flatMap { file in
-            file.tokens.filter { $0.text == "nodeRights" }.map {
-                file.violation($0.line, "rights", "use the client's rights, or add the file to `usersOfNodeRights`")
+            file.tokens.filter { $0.text == "nodePermissions" }.map {
+                file.violation(
+                    $0.line, "permissions", "use the client's permissions, or add the file to `usersOfNodePermissions`")
             }
         }
         let needless = Set(listed.keys).subtracting(uses.map(\.path)).sorted().map {
-            Violation(path: $0, line: 0, rule: "rights", words: "remove this needless entry of `usersOfNodeRights`")
+            Violation(
+                path: $0, line: 0, rule: "permissions", words: "remove this needless entry of `usersOfNodePermissions`")
         }
         return uses.filter { listed[$0.path] == nil } + needless
     }

@@ -41,9 +41,9 @@ import Testing
         "hub.proposer.propose([command])", "replica.leader?.term", "func store(on leader: Leader)",
         "leader.admit(batch)",
         "replica.reader.locate(key)", "TimestampLookup(replica)", "RangeReader.Stretch", "let a: SubscriptionManager",
-        "let a: QueueManager", "try hub.subscriptions.manager()", "hub.users.rights(of: name)",
+        "let a: QueueManager", "try hub.subscriptions.manager()", "hub.users.permissions(of: name)",
     ])
-    func gatewaysReachTheStateOnlyThroughRights(text: String) {
+    func gatewaysReachTheStateOnlyThroughPermissions(text: String) {
         for module in ["KafkaGateway", "AMQPGateway", "RocketMQGateway"] {
             #expect(StructureRule.checkGateway(file(text, module + "/A.swift")).count == 1)
         }
@@ -52,9 +52,9 @@ import Testing
     }
 
     @Test(arguments: [
-        "import HoldfastBroker", "ConfigResource.broker", "let broker = node.id", "rights.view.topic(named: name)",
+        "import HoldfastBroker", "ConfigResource.broker", "let broker = node.id", "permissions.view.topic(named: name)",
         "let error: BrokerError", "replica.isLeader", "replica.leaderID", "response.leader", "level = .leader",
-        "pulls.reader.read(key)", "link.rights", "hub.submit(commands, for: rights)", "// hub.broker",
+        "pulls.reader.read(key)", "link.permissions", "hub.submit(commands, for: permissions)", "// hub.broker",
         "authenticator.admit(request)",
     ])
     func theWordsOfProtocolsAreAccepted(text: String) {
@@ -72,13 +72,14 @@ import Testing
         #expect(StructureRule.checkReports(file("queue.ready", "Programs/CLICore/A.swift")).isEmpty)
     }
 
-    @Test func onlyTheCoreMakesRights() {
-        let call = "hub.authorizer.rights(of: client)"
+    @Test func onlyTheCoreMakesPermissions() {
+        let call = "hub.authorizer.permissions(of: client)"
         for module in ["AMQPGateway", "Server", "Simulator"] {
-            #expect(StructureRule.checkRights(file(call, module + "/A.swift")).count == 1)
+            #expect(StructureRule.checkPermissions(file(call, module + "/A.swift")).count == 1)
         }
-        #expect(StructureRule.checkRights(file(call, "GatewayCore/A.swift")).isEmpty)
-        #expect(StructureRule.checkRights(file("hub.authorizer.nodeRights", "Programs/Server/A.swift")).isEmpty)
+        #expect(StructureRule.checkPermissions(file(call, "GatewayCore/A.swift")).isEmpty)
+        #expect(
+            StructureRule.checkPermissions(file("hub.authorizer.nodePermissions", "Programs/Server/A.swift")).isEmpty)
     }
 
     @Test func theCoreKeepsItsLayers() {
@@ -90,13 +91,13 @@ import Testing
         #expect(StructureRule.checkSpools(file("settings.isSpool", "Programs/Server/A.swift")).isEmpty)
     }
 
-    @Test func theListHasExactlyTheFilesThatUseTheRightsOfTheNode() {
-        let (use, path) = ("hub.authorizer.nodeRights", "Protocols/Kafka/KafkaGateway/A.swift")
+    @Test func theListHasExactlyTheFilesThatUseThePermissionsOfTheNode() {
+        let (use, path) = ("hub.authorizer.nodePermissions", "Protocols/Kafka/KafkaGateway/A.swift")
         let listed = ["Sources/" + path: "timeouts"]
-        #expect(StructureRule.checkNodeRights([file(use, path)], listed: listed).isEmpty)
-        #expect(StructureRule.checkNodeRights([file(use, "GatewayCore/A.swift")], listed: [:]).isEmpty)
-        #expect(StructureRule.checkNodeRights([file(use, path)], listed: [:]).map(\.line) == [1])
-        #expect(StructureRule.checkNodeRights([file("// " + use, path)], listed: listed).map(\.line) == [0])
+        #expect(StructureRule.checkNodePermissions([file(use, path)], listed: listed).isEmpty)
+        #expect(StructureRule.checkNodePermissions([file(use, "GatewayCore/A.swift")], listed: [:]).isEmpty)
+        #expect(StructureRule.checkNodePermissions([file(use, path)], listed: [:]).map(\.line) == [1])
+        #expect(StructureRule.checkNodePermissions([file("// " + use, path)], listed: listed).map(\.line) == [0])
     }
 
     @Test(arguments: ["let kafkaPort = 1", "AMQPSettings()", "import HoldfastMQTTWire", "name == \"RocketMQ\""])

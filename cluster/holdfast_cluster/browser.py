@@ -49,5 +49,5 @@ def new_tab(browser: Browser, size: str = "wide", **options: Any) -> Page:
 
 
 def address(node: Node, view: str = "") -> str:
-    """Address of a view of the page, such as "topic?name=orders"."""
+    """Address of a view of the web UI, such as "topic?name=orders"."""
     return f"http://{node.admin}/#/{view}"

@@ -118,7 +118,7 @@ def encrypted_node(folder: Path) -> type[Node]:
 
 
 def secure_options(folder: Path, *, needs_client: bool = True, has_plain_port: bool = True) -> tuple[str, ...]:
-    """Options of `holdfast serve` for listeners with TLS, with logins and with both.
+    """Options of `holdfast serve` for listeners with TLS, with SASL and with both.
 
     Their ports are SSL, SASL and SASL_SSL above the Kafka port of each node.
     """

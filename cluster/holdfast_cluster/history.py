@@ -318,7 +318,7 @@ class RoundVerdict:
     inconsistent: gaps in the offsets, or a consumer that has read something else than is stored
     unseen: stored, but not read by a consumer
     anomalies, refused: errors that a consumer or a producer reported
-    ended, leaks: nodes that ended without a cause, and those that hold too much memory or too many descriptors
+    exited, leaks: nodes that exited without a cause, and those that hold too much memory or too many descriptors
     elections: elections without a fault; mistimed: records whose append time is not the time of the majority
     confirmed, redelivered: totals of the queue clients; `QueueChecker` also counts lost and phantom messages
     returned: delivered after its ack; forgotten: gone without an ack; unflagged: delivered again without the flag
@@ -341,7 +341,7 @@ class RoundVerdict:
     unseen: int = 0
     anomalies: int = 0
     refused: int = 0
-    ended: int = 0
+    exited: int = 0
     leaks: int = 0
     elections: int = 0
     mistimed: int = 0
@@ -372,7 +372,7 @@ class RoundVerdict:
         "unseen",
         "anomalies",
         "refused",
-        "ended",
+        "exited",
         "leaks",
         "returned",
         "forgotten",
@@ -500,7 +500,7 @@ def _judge_acknowledged(
         verdict.acknowledged += 1
         if packed == NO_PLACE:
             if not any(site.writer << 40 | number in stored for stored in log.values()):
-                verdict.note("lost", f"{site.site}: record {number} was acknowledged, but is nowhere")
+                verdict.note("lost", f"{site.site}: record {number} was acknowledged, but is missing")
                 verdict.lost_records.add((site.writer, number))
             continue
         partition, offset = packed >> 48, packed & (1 << 48) - 1

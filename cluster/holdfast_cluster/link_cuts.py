@@ -70,7 +70,7 @@ def set_cuts(cluster: Cluster, cuts: Cuts) -> None:
         except ClusterError as error:
             name = name_flag(cluster.directory)
             raise ClusterError(
-                f"{error}. It may run without the setting unsafe-cut-file; restart the nodes with: "
+                f"{error}. It may be running without the setting unsafe-cut-file; restart the nodes with: "
                 f"cluster/down{name}; cluster/up{name}"
             ) from None
 
@@ -86,9 +86,9 @@ def wait_for_status(node: Node) -> dict[str, Any] | None:
 def describe(cuts: Cuts) -> list[str]:
     """One sentence for each link that is cut."""
     return [
-        f"nothing passes between nodes {sender} and {receiver}"
+        f"no traffic passes between nodes {sender} and {receiver}"
         if (receiver, sender) in cuts
-        else f"nothing passes from node {sender} to node {receiver}"
+        else f"no traffic passes from node {sender} to node {receiver}"
         for sender, receiver in sorted(cuts)
         if sender < receiver or (receiver, sender) not in cuts
     ]

@@ -2,7 +2,7 @@
 
 Uses only the standard library, so that it runs before .venv/ exists. A cluster has one directory:
 
-    cluster.json          cluster id, ports, and which nodes founded it, joined, left and were formatted
+    cluster.json          cluster id, ports, and which nodes bootstrapped it, joined, left and were formatted
     cluster.key           key of the cluster, see keys.py
     cuts                  links that are cut, see link_cuts.py
     node-N/data           data directory of the node
@@ -129,7 +129,7 @@ class Node:
         return ["--amqp-listen", self.amqp]
 
     def management_options(self) -> list[str]:
-        """Without logins, the management API listens only on loopback."""
+        """Without authentication, the management API listens only on loopback."""
         return ["--management-listen", f"127.0.0.1:{self.management_port}"]
 
     def rocketmq_options(self) -> list[str]:
@@ -144,7 +144,7 @@ class Node:
                 name = name_flag(self.cluster.directory)
                 raise ClusterError(
                     f"node {self.number} was formatted before, but {self.data} is gone. Restore it, or copy the data "
-                    f"from the other nodes with: cluster/reseed{name} {self.number}, or start from nothing with: "
+                    f"from the other nodes with: cluster/reseed{name} {self.number}, or start from scratch with: "
                     f"cluster/up{name} --fresh (deletes the data of all nodes)"
                 )
             return
@@ -152,7 +152,7 @@ class Node:
         if self.number in shape.added:
             role = ["--join"]
         else:
-            role = ["--peers", shape.address_list("peer", shape.founders())]
+            role = ["--peers", shape.address_list("peer", shape.initial_voters())]
         command = [
             str(self.cluster.binary),
             "format",
@@ -210,7 +210,7 @@ class Node:
     def signal(self, number: int) -> None:
         pid = self.pid
         if pid is not None:
-            with suppress(ProcessLookupError):  # The process has just ended.
+            with suppress(ProcessLookupError):  # The process has just exited.
                 os.kill(pid, number)
 
     def kill(self) -> bool:
@@ -222,26 +222,26 @@ class Node:
         return True
 
     def wait_gone(self, seconds: float) -> None:
-        wait_until(lambda: self.pid is None, seconds, f"node {self.number} to end")
+        wait_until(lambda: self.pid is None, seconds, f"node {self.number} to exit")
 
     def stop(self, seconds: float = 20) -> int | None:
-        """Ends the node with SIGTERM and returns its exit code, if known. Raises ClusterError if it must be killed.
+        """Stops the node with SIGTERM and returns its exit code, if known. Raises ClusterError if it must be killed.
 
         The node does not wait for its RocketMQ clients to move, because it gets a second signal.
         """
 
-        def has_ended() -> bool:
+        def has_exited() -> bool:
             # The kernel merges two signals that the node has not read yet, so sending exactly two is not enough.
             self.signal(signal.SIGTERM)
             return self.pid is None
 
         if self.pid is not None:
             try:
-                wait_until(has_ended, seconds, f"node {self.number} to end")
+                wait_until(has_exited, seconds, f"node {self.number} to exit")
             except ClusterError:
                 self.kill()
                 raise ClusterError(
-                    f"node {self.number} did not end within {seconds} s of SIGTERM and was killed; "
+                    f"node {self.number} did not exit within {seconds} s of SIGTERM and was killed; "
                     f"its log ends:\n{self.log_tail()}"
                 ) from None
         return None if self.child is None else self.child.returncode
@@ -312,7 +312,7 @@ class Cluster:
     """All nodes of one cluster.
 
     `node_type` is the class of the nodes. The fault suite has its own, to place nodes in its networks.
-    An `ephemeral` cluster belongs to one run of a test or benchmark. Its nodes end with this process, and variables
+    An `ephemeral` cluster belongs to one run of a test or benchmark. Its nodes exit with this process, and variables
     HOLDFAST_… of the environment do not reach them.
     """
 
@@ -324,7 +324,7 @@ class Cluster:
         ephemeral: bool = False,
         serve_options: Sequence[str] = (),
         format_options: Sequence[str] = (),
-        node_type: type[Node] = Node,
+        node_type: Callable[[Cluster, int], Node] = Node,
     ) -> None:
         self.directory = Path(directory)
         self.shape = shape
@@ -342,7 +342,7 @@ class Cluster:
         return None if shape is None else Cluster(directory, shape, binary)
 
     @staticmethod
-    def create(directory: Path, nodes: int, ports: Ports, binary: Path | str, **options: Any) -> Cluster:
+    def create(directory: Path, nodes: int, ports: Ports, binary: Path | str | None, **options: Any) -> Cluster:
         ports.check(nodes)
         cluster = Cluster(directory, Shape(nodes, str(uuid.uuid4()), ports), binary, **options)
         cluster.save()
@@ -398,10 +398,10 @@ class Cluster:
                 advice = ""
                 if "which this build cannot read" in node.log_tail(1):
                     advice = (
-                        f"\nAnother build made this cluster. Start from nothing with: "
+                        f"\nAnother build created this cluster. Start from scratch with: "
                         f"cluster/up{name_flag(self.directory)} --fresh (deletes the data of all nodes)"
                     )
-                raise ClusterError(f"node {node.number} ended; its log ({node.log}) ends:\n{node.log_tail()}{advice}")
+                raise ClusterError(f"node {node.number} exited; its log ({node.log}) ends:\n{node.log_tail()}{advice}")
 
     def wait_ready(self, seconds: float = 30, nodes: Sequence[Node] | None = None) -> Node:
         """Waits until `nodes` (by default all) are ready and the cluster has a leader. Returns the leader."""
@@ -425,7 +425,7 @@ class Cluster:
         asked = self.running() if via is None else via
         if not asked:
             raise ClusterError(
-                "no other node runs, and a majority has to agree. Start the nodes with: "
+                "no other node is running, and a majority has to agree. Start the nodes with: "
                 f"cluster/up{name_flag(self.directory)}"
             )
         admin = ",".join(node.admin for node in asked)
@@ -433,7 +433,7 @@ class Cluster:
         try:
             done = subprocess.run(command, capture_output=True, text=True, timeout=seconds, env=keyed_environment(self))
         except subprocess.TimeoutExpired:
-            raise ClusterError(f"{' '.join(command)} did not end within {seconds} s") from None
+            raise ClusterError(f"{' '.join(command)} did not finish within {seconds} s") from None
         if done.returncode != 0:
             raise ClusterError(f"cluster {' '.join(map(str, words))}: {done.stderr.strip()}")
         return done.stderr
@@ -450,7 +450,7 @@ class Cluster:
             self.add(node, seconds)
         except ClusterError as error:
             raise ClusterError(
-                f"{error}\nnode {number} is not a voter yet. When a majority of the other nodes runs, "
+                f"{error}\nnode {number} is not a voter yet. When a majority of the other nodes is running, "
                 f"use: cluster/reseed{name_flag(self.directory)} {number}"
             ) from None
         return node
@@ -473,7 +473,7 @@ class Cluster:
         )
 
     def shrink(self, node: Node) -> None:
-        """Removes a node and waits until its process has ended. Its data stays, but no node can use it again."""
+        """Removes a node and waits until its process has exited. Its data stays, but no node can use it again."""
         self.change("remove", "--node", node.number, via=[other for other in self.running() if other is not node])
         node.wait_gone(20)
         self.nodes.remove(node)
@@ -502,7 +502,7 @@ class Cluster:
         self.add(node, seconds, as_learner)
 
     def kill_all(self) -> None:
-        """Sends SIGKILL to all nodes at once, then waits until they have ended."""
+        """Sends SIGKILL to all nodes at once, then waits until they have exited."""
         running = self.running()
         for node in running:
             node.signal(signal.SIGKILL)

@@ -23,5 +23,5 @@ def require_binary(variable: str = "CLUSTER_HOLDFAST") -> Path:
     """Path of the program that cluster/lib/needs.sh exports as `variable`: CLUSTER_HOLDFAST or CLUSTER_DEVTOOLS."""
     binary = os.environ.get(variable)
     if not binary or not os.access(binary, os.X_OK):
-        raise ClusterError(f"{variable}={binary!r} is no executable file; the commands in cluster/ set it")
+        raise ClusterError(f"{variable}={binary!r} is not an executable file; the commands in cluster/ set it")
     return Path(binary)

@@ -22,7 +22,7 @@ BROKER_OFFSET = 1035
 # With several shards, the brokers of shard N have the SHARD_PORTS ports from 10910 + N * SHARD_PORTS on. These ranges
 # repeat at a distance of SHARD_PERIOD.
 SHARD_PORTS, SHARD_PERIOD = 10, 200
-# A temporary cluster has a block of consecutive ports, 10 for each of these: Kafka, Kafka with TLS, with logins, with
+# A temporary cluster has a block of consecutive ports, 10 for each of these: Kafka, Kafka with TLS, with SASL, with
 # both, AMQP, AMQP with TLS, peers, admin, RocketMQ, RocketMQ with TLS. A gap of 20 follows, and then the management API
 # and that with TLS. With this size, a cluster's RocketMQ brokers fall into the gap of a later block. So clusters side
 # by side only need different blocks.

@@ -103,7 +103,7 @@ def running_as(name: str, *errors: type[Exception]) -> Generator[None]:
     except (ClusterError, *errors) as error:
         sys.exit(f"{name}: {error}")
     except KeyboardInterrupt:
-        print(f"{name}: interrupted; everything it started is stopped", file=sys.stderr)
+        print(f"{name}: interrupted; everything it started has been stopped", file=sys.stderr)
         sys.exit(130)
 
 

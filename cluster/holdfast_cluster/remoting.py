@@ -1,6 +1,6 @@
 """A small client for RocketMQ's remoting protocol, for exact cases and wrong input. Standard library only.
 
-It never repeats a request and follows no route: the caller chooses the node and sees every response.
+It never retries a request and follows no route: the caller chooses the node and sees every response.
 """
 
 from __future__ import annotations
@@ -267,9 +267,9 @@ class Connection:
             try:
                 piece = self.socket.recv(1 << 16)
             except ConnectionError as error:
-                raise Closed(f"the broker has reset the connection: {error}") from error
+                raise Closed(f"the broker reset the connection: {error}") from error
             if not piece:
-                raise Closed("the broker has closed the connection")
+                raise Closed("the broker closed the connection")
             data += piece
         body_start = 8 + int.from_bytes(data[5:8], "big")
         header, body = json.loads(data[8:body_start]), bytes(data[body_start:end])

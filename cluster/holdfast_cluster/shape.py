@@ -16,20 +16,20 @@ from holdfast_cluster.ports import Ports
 class Shape:
     """Identity, ports and nodes of a cluster, as stored in cluster.json."""
 
-    # Number of founders. They are the nodes 1 to `nodes`.
+    # Number of initial voters. They are the nodes 1 to `nodes`.
     nodes: int
     cluster_id: str
     ports: Ports
     formatted: list[int] = field(default_factory=list)
-    # Nodes that joined the running cluster. A founder that was removed and has joined again is among them.
+    # Nodes that joined the running cluster. An initial voter that was removed and has joined again is among them.
     added: list[int] = field(default_factory=list)
     removed: list[int] = field(default_factory=list)
 
-    def founders(self) -> list[int]:
+    def initial_voters(self) -> list[int]:
         return list(range(1, self.nodes + 1))
 
     def ever(self) -> list[int]:
-        return sorted({*self.founders(), *self.added})
+        return sorted({*self.initial_voters(), *self.added})
 
     def members(self) -> list[int]:
         return [n for n in self.ever() if n not in self.removed]
@@ -53,6 +53,6 @@ class Shape:
             return None
         except (ValueError, KeyError, TypeError) as error:
             raise ClusterError(
-                f"{path} is damaged ({error}). Start from nothing with: "
+                f"{path} is damaged ({error}). Start from scratch with: "
                 f"cluster/up{name_flag(path.parent)} --fresh (deletes the data of all nodes)"
             ) from error

@@ -59,7 +59,7 @@ def share_key(first: Cluster, cluster: Cluster) -> None:
 
 
 def states(node: Node) -> list[str]:
-    """State of each shard as `node` sees it: "up", "silent" or "waiting"."""
+    """State of each shard as `node` sees it: "up", "unreachable" or "waiting"."""
     return [shard["state"] for shard in (node.status() or {}).get("shards", [])]
 
 

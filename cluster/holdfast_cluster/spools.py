@@ -49,7 +49,7 @@ class Spool(Node):
 
         def is_ready() -> object:
             self.cluster.fail_if_ended([self])
-            return self.ready() and self.figures()["waiting"]
+            return self.ready() and self.figures()["backlog"]
 
         wait_until(is_ready, 60, "the spool to be ready")
         return self
@@ -70,7 +70,7 @@ class Spool(Node):
 
     def wait_empty(self, seconds: float = 120) -> dict[str, Any]:
         return self.wait_for(
-            lambda figures: figures["delivering"] and figures["waiting"]["records"] == 0,
+            lambda figures: figures["delivering"] and figures["backlog"]["records"] == 0,
             "the spool to be empty",
             seconds,
         )

@@ -21,5 +21,5 @@ def wait_until(condition: Callable[[], T | Literal[False] | None], seconds: floa
         if value:
             return value
         if time.monotonic() >= deadline:
-            raise ClusterError(f"after {seconds:g} s still waiting for {what}")
+            raise ClusterError(f"timed out after {seconds:g} s waiting for {what}")
         time.sleep(POLL_SECONDS)

@@ -367,7 +367,7 @@ def batches(data: bytes) -> list[tuple[int, int, int]]:
 
 
 def until(deadline_seconds: float, what: str, attempt: Callable[[], T | None]) -> T:
-    """Repeats `attempt()` until its result is not None, and returns that. Raises WireError when the time is up."""
+    """Retries `attempt()` until its result is not None, and returns that. Raises WireError when the time is up."""
     deadline = time.monotonic() + deadline_seconds
     last = "no attempt was made"
     while True:

@@ -53,7 +53,7 @@ def lock_decoder_cache_of_kafka_python():
     StructField.compiled_decode_from = locked
 
 
-def repeat_outdated_metadata_requests_of_kafka_python():
+def retry_outdated_metadata_requests_of_kafka_python():
     """Works around a race in kafka-python 3.0.12, if a consumer subscribes while a metadata request is under way.
 
     The answer lacks the new topic, but counts as the update for it. The consumer then reads nothing for five minutes.
@@ -89,11 +89,11 @@ def refresh_metadata_after_refused_offset_requests_of_aiokafka():
 def pytest_configure(config):
     refresh_metadata_after_refused_offset_requests_of_aiokafka()
     lock_decoder_cache_of_kafka_python()
-    repeat_outdated_metadata_requests_of_kafka_python()
+    retry_outdated_metadata_requests_of_kafka_python()
     # SIGTERM and SIGHUP interrupt the run as Ctrl-C does, so that the fixtures stop their nodes.
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
-    # cluster/test sends SIGTERM to the workers, too. Their controller waits until they have ended: if it were
+    # cluster/test sends SIGTERM to the workers, too. Their controller waits until they have exited: if it were
     # interrupted itself, it would kill them before their fixtures have stopped.
     if config.getoption("numprocesses", None):
         signal.signal(signal.SIGTERM, lambda *_: None)

@@ -25,7 +25,7 @@ podLabels: {}
 podAnnotations: {}
 # Any user but root will do; choose it at the installation. On OpenShift, set all three to null.
 podSecurityContext: {runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}
-# The pods have a ServiceAccount of their own. It has no rights, and its token is not mounted.
+# The pods have a ServiceAccount of their own. It has no permissions, and its token is not mounted.
 # An annotation such as eks.amazonaws.com/role-arn gives nodes and Jobs a role for the bucket.
 serviceAccountAnnotations: {}
 # Time for which a restarted node must be ready before the next one stops. Clients find its new address meanwhile.

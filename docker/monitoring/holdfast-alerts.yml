@@ -15,7 +15,7 @@ groups:
         labels: {severity: '{{ if eq $labels.level "red" }}critical{{ else }}warning{{ end }}'}
         annotations:
           summary: "Cluster {{ $labels.job }} has the alarm {{ $labels.code }}"
-          description: "'holdfast alarm list' and the page name what is affected, and say what to do."
+          description: "'holdfast alarm list' and the web UI show what is affected and what to do."
           runbook: "Operations/Troubleshooting.md#{{ $labels.code }}"
 
       - alert: HoldfastSpoolAlarm
@@ -24,7 +24,7 @@ groups:
         labels: {severity: '{{ if eq $labels.level "red" }}critical{{ else }}warning{{ end }}'}
         annotations:
           summary: "Spool {{ $labels.instance }} has the alarm {{ $labels.code }}"
-          description: "'holdfast spool status' names the problem."
+          description: "'holdfast spool status' shows the problem."
           runbook: "Operations/Troubleshooting.md#{{ $labels.code }}"
 
   - name: holdfast-nodes
@@ -46,8 +46,8 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "No node of cluster {{ $labels.job }} answers"
-          description: "Start the nodes. If they run, check the network and Prometheus's token."
+          summary: "No node of cluster {{ $labels.job }} is responding"
+          description: "Start the nodes. If they are running, check the network and Prometheus's token."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastNodeDown
@@ -55,15 +55,15 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} does not answer"
-          description: "Read 'journalctl -u holdfast' on its machine. If the node runs, check Prometheus's token."
+          summary: "Node {{ $labels.instance }} is not responding"
+          description: "Read 'journalctl -u holdfast' on its machine. If it is running, check Prometheus's token."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastNodeRestarts
         expr: changes(holdfast_start_time_seconds[15m]) > 3
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} starts again and again"
+          summary: "Node {{ $labels.instance }} keeps restarting"
           description: "The last line of its journal before each start names the fault."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
@@ -71,8 +71,8 @@ groups:
         expr: max by (job) (changes(holdfast_term[15m])) > 5
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.job }} changes its leader often"
-          description: "Look for lost packets and for machines without free processor time, or raise election-ms."
+          summary: "Cluster {{ $labels.job }} has frequent leader changes"
+          description: "Look for packet loss and CPU saturation, or raise election-ms."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastEventLoopHeldUp
@@ -80,15 +80,15 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} reacts slowly"
-          description: "It may lose its leadership. Check the processors and the memory of its machine."
+          summary: "Node {{ $labels.instance }} is responding slowly"
+          description: "It may lose its leadership. Check CPU and memory usage on its machine."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastLostLogLines
         expr: increase(holdfast_lost_log_lines_total[15m]) > 0
         labels: {severity: info}
         annotations:
-          summary: "Node {{ $labels.instance }} drops log lines"
+          summary: "Node {{ $labels.instance }} is dropping log lines"
           description: "The reader of its standard error is too slow."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
@@ -109,7 +109,7 @@ groups:
         expr: increase(holdfast_damaged_entries_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "The disk of node {{ $labels.instance }} returns wrong data"
+          summary: "The disk of node {{ $labels.instance }} is returning corrupt data"
           description: "The node repairs the entries from the other nodes. Replace the disk soon."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
@@ -118,7 +118,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Producers of cluster {{ $labels.job }} wait long for acknowledgements"
+          summary: "Producers of cluster {{ $labels.job }} are seeing high acknowledgement latency"
           description: "Compare the sync times of the nodes on the dashboard to find a slow disk."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
@@ -153,24 +153,24 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} has an old message that is not acked"
-          description: "Its consumers are too slow, or one of them hangs."
+          summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} has an old unacked message"
+          description: "Its consumers are too slow, or one of them is stuck."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastDeadLetters
         expr: sum by (job, vhost, queue) (increase(holdfast_queue_dead_lettered_total[15m])) > 0
         labels: {severity: info}
         annotations:
-          summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} makes dead letters"
-          description: "Its messages are rejected, expire or exceed a limit of the queue."
+          summary: "Queue {{ $labels.queue }} in {{ $labels.vhost }} is dead-lettering messages"
+          description: "Its messages are being rejected, expiring or exceeding a queue limit."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastPublishesAbandoned
         expr: increase(holdfast_amqp_abandoned_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has given up messages of AMQP publishers"
-          description: "Publishers without confirms may have lost messages: no leader, low disks or a quota."
+          summary: "{{ $labels.instance }} has discarded messages from AMQP publishers"
+          description: "Publishers without confirms may have lost messages: no leader, low disks or a rate quota."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastMessagesDiscarded
@@ -178,30 +178,30 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has discarded {{ $labels.kind }} messages"
-          description: "Their producers do not know. Use publisher confirms, acks=all or synchronous sends."
+          description: "Their producers were not told. Use publisher confirms, acks=all or synchronous sends."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastGroupMakesDeadLetters
         expr: max by (job, group) (delta(holdfast_group_dead_letters[15m])) > 0
         labels: {severity: info}
         annotations:
-          summary: "Group {{ $labels.group }} makes dead letters"
-          description: "Its consumers have failed on all retries. Remove the cause, and run 'holdfast group redrive'."
+          summary: "Group {{ $labels.group }} is dead-lettering messages"
+          description: "Its consumers have exhausted all retries. Fix the cause, and run 'holdfast group redrive'."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastOnewayRequestsFail
         expr: sum by (job) (increase(holdfast_rocketmq_failed_oneway_requests_total[15m])) > 0
         labels: {severity: info}
         annotations:
-          summary: "Oneway requests of RocketMQ clients fail in cluster {{ $labels.job }}"
-          description: "The clients are not told, so their messages may be lost. The nodes' logs name the reason."
+          summary: "Oneway requests from RocketMQ clients are failing in cluster {{ $labels.job }}"
+          description: "The clients are not told, so their messages may be lost. The nodes' logs give the reason."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastMessagesDropped
         expr: max by (job, reason) (increase(holdfast_queues_drops_total{reason!~"purged|deleted"}[15m])) > 0
         labels: {severity: info}
         annotations:
-          summary: "Messages are dropped with the reason {{ $labels.reason }}"
+          summary: "Messages are being dropped with reason {{ $labels.reason }}"
           description: "The leader's log and 'holdfast queue list' name the queues."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
@@ -212,7 +212,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Spool {{ $labels.instance }} does not answer"
+          summary: "Spool {{ $labels.instance }} is not responding"
           description: "Its producers cannot send. Read 'journalctl -u holdfast-spool' on its machine."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
@@ -220,6 +220,6 @@ groups:
         expr: holdfast_spool_oldest_seconds > 300
         labels: {severity: warning}
         annotations:
-          summary: "Records wait in spool {{ $labels.instance }} for {{ $value | humanizeDuration }}"
-          description: "Only one disk has them. 'holdfast spool status' names the problem."
+          summary: "Records have been waiting in spool {{ $labels.instance }} for {{ $value | humanizeDuration }}"
+          description: "Only one disk has them. 'holdfast spool status' shows the problem."
           runbook: "Operations/Troubleshooting.md#other-alerts"

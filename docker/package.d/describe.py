@@ -1,14 +1,14 @@
 """describe.py manual|settings PROGRAM: prints the manual page or the commented configuration file.
 
-Both are made from the help of PROGRAM, so they have every command and every setting of that build.
+Both are made from `PROGRAM help --json`, so they have every command and every setting of that build.
 """
 
 import datetime
+import json
 import re
 import subprocess
 import sys
 import textwrap
-from collections import Counter
 
 SETTINGS_HEAD = """\
 # Settings of a Holdfast node. It reads them when it starts: systemctl restart holdfast
@@ -46,24 +46,10 @@ scrape configuration and alert rules for Prometheus, and a dashboard for Grafana
 sets up a cluster. The pages beside it describe operation, security, backups and upgrades."""
 
 
-def help_of(program, command=""):
-    """Paragraphs of a help page."""
-    done = subprocess.run([program, "help", *command.split()], stdout=subprocess.PIPE, text=True, check=True)
-    return done.stdout.strip().split("\n\n")
-
-
-def rows(table):
-    """(left, right) of each row below the title of a table. The right side may be on a line of its own."""
-    return re.findall(r"^  (\S.*?)(?:  +|\n +)(\S.*)$", table, re.MULTILINE)
-
-
-def settings(program):
+def settings(described):
     yield SETTINGS_HEAD
-    for left, right in rows(next(part for part in help_of(program, "serve") if part.startswith("flags:"))):
-        name, placeholder = left.removeprefix("--").split()
-        words, default = re.fullmatch(r"(.*?)(?: \[(.*)\])?", right).groups()
-        if name == "config":
-            continue
+    for setting in described["settings"]["node"]:
+        name, placeholder, words, default = (setting[key] for key in ("name", "values", "help", "default"))
         if default and "|" in placeholder:
             words += f" ({placeholder})"
         yield textwrap.fill(words[0].upper() + words[1:], 100, initial_indent="# ", subsequent_indent="# ")
@@ -77,45 +63,37 @@ def roff(text):
     return re.sub(r"^\.", r"\\&.", text, flags=re.MULTILINE)
 
 
-def flag_list(table):
-    for left, right in rows(table):
-        yield f".TP\n\\fB{roff(left)}\\fR\n{roff(right)}"
+def flag_list(flags):
+    for flag in flags:
+        yield f".TP\n\\fB{roff(flag['label'])}\\fR\n{roff(flag['help'])}"
 
 
-def command_section(command, page, shared):
-    """Lines for one command. `shared` has the titles of the tables of flags that have a section of their own."""
-    summary, usage, *parts = page
-    yield f".SS {roff(command)}\n{roff(summary)}\n.PP\n\\fB{roff(usage.removeprefix('usage: '))}\\fR"
-    for part in parts:
-        if part in shared:
-            yield f".PP\nCluster flags: see {shared[part]}."
-        elif part.startswith(("flags:", "cluster flags")):
-            yield from flag_list(part)
-        else:
-            # Lines of a list or a table stay apart. Other lines are filled.
-            yield ".PP\n" + roff(part).replace("\n", "\n.br\n" if "  " in part else "\n")
+def command_section(command):
+    yield f".SS {roff(command['name'])}\n{roff(command['summary'])}\n.PP\n\\fB{roff(command['usage'])}\\fR"
+    yield from flag_list(command["flags"])
+    for part in filter(None, command["details"].split("\n\n")):
+        # Lines of a list or a table stay apart. Other lines are filled.
+        yield ".PP\n" + roff(part).replace("\n", "\n.br\n" if "  " in part else "\n")
+    for example in command["examples"]:
+        yield f".PP\nExample: {roff(example)}"
 
 
-def manual(program):
-    title, usage, commands, *_ = help_of(program, "--all")
-    version, purpose = title.split(": ", 1)
+def manual(described):
+    version, purpose = described["title"].split(": ", 1)
     yield f'.TH HOLDFAST 1 {datetime.date.today()} "{version}"\n.nh\n.ad l'
     yield f".SH NAME\nholdfast \\- {roff(purpose.rstrip('.'))}"
-    yield f".SH SYNOPSIS\n{roff(usage.removeprefix('usage: '))}"
-    yield ".SH DESCRIPTION\nOne program runs a node and uses a cluster. It has these commands:\n.PD 0"
-    for command, summary in rows(commands):
-        yield f".TP 22\n.B {roff(command)}\n{roff(summary)}"
+    yield ".SH SYNOPSIS\nholdfast COMMAND [flags]"
+    yield ".SH DESCRIPTION\nThe same program is the server and the command-line client. It has these commands:\n.PD 0"
+    for command in described["commands"]:
+        yield f".TP 22\n.B {roff(command['name'])}\n{roff(command['summary'])}"
     yield ".PD\n.SH COMMANDS\nDefaults are in square brackets."
-    pages = {command: help_of(program, command) for command, _ in rows(commands)}
-    tables = Counter(part for page in pages.values() for part in page if part.startswith("cluster flags"))
-    shared = {table: "CLUSTER FLAGS" for table, count in tables.items() if count > 1}
-    for command, page in pages.items():
-        yield from command_section(command, page, shared)
-    for table, title in shared.items():
-        yield f".SH {title}\n{roff(table.splitlines()[0].replace('cluster', 'Cluster', 1))}"
-        yield from flag_list(table)
+    for command in described["commands"]:
+        yield from command_section(command)
+    yield f".SH COMMON FLAGS\n{roff(described['common']['details'])}"
+    yield from flag_list(described["common"]["flags"])
     yield MANUAL_END
 
 
 if __name__ == "__main__":
-    print("\n".join({"manual": manual, "settings": settings}[sys.argv[1]](sys.argv[2])))
+    output = subprocess.run([sys.argv[2], "help", "--json"], stdout=subprocess.PIPE, check=True).stdout
+    print("\n".join({"manual": manual, "settings": settings}[sys.argv[1]](json.loads(output))))

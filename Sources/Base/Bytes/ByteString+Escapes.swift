@@ -80,7 +80,7 @@ extension String {
 }
 
 /// Finds the characters of a text that a reader would not see, or that change how a viewer shows the rest of the line.
-/// The page has the same rule.
+/// The web UI has the same rule.
 package struct InvisibleCharacters {
     /// Number of combining marks that one letter may carry. No script needs more, and more would cover other lines.
     private static let maximumMarks = 6

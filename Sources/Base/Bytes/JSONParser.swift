@@ -55,7 +55,7 @@ private struct JSONParser {
         case UInt8(ascii: "t"): return try word("true", .bool(true))
         case UInt8(ascii: "f"): return try word("false", .bool(false))
         case UInt8(ascii: "n"): return try word("null", .null)
-        case nil: throw error("the text ends early")
+        case nil: throw error("unexpected end of input")
         default: return try number()
         }
     }
@@ -118,11 +118,11 @@ private struct JSONParser {
             default: content.append(byte)
             }
         }
-        throw error("the string does not end")
+        throw error("unterminated string")
     }
 
     private mutating func escape() throws(JSONError) -> [UInt8] {
-        guard let byte = next else { throw error("the escape does not end") }
+        guard let byte = next else { throw error("unterminated escape") }
         position += 1
         switch byte {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): return [byte]

@@ -8,7 +8,8 @@ package enum NameKind: String, CaseIterable, Sendable {
     case queue = "AMQP name"
     case user = "user name"
     case tag = "user tag"
-    /// User in an access rule or a quota. It can be the subject of a certificate, which is longer than a user's name.
+    /// User in an access rule or a rate quota. It can be the subject of a certificate, which is longer than a user's
+    /// name.
     case principal = "principal"
     case host = "host"
     case rack = "rack"
@@ -43,6 +44,6 @@ package enum NameKind: String, CaseIterable, Sendable {
 
     /// Text for the client if `name` is too long; otherwise nil.
     package func refusal(of name: ByteString) -> String? {
-        name.count <= maximumBytes ? nil : "the \(rawValue) has \(name.count) bytes; the limit is \(maximumBytes)"
+        name.count <= maximumBytes ? nil : "the \(rawValue) is \(name.count) bytes; the limit is \(maximumBytes)"
     }
 }

@@ -43,7 +43,7 @@ final class MeteredPattern {
 
     init(_ text: [UInt8], options: UInt32) throws(NamePatternError) {
         if text.count > Self.maximumBytes {
-            throw NamePatternError("it has \(text.count) bytes, at most \(Self.maximumBytes) are allowed")
+            throw NamePatternError("it is \(text.count) bytes, at most \(Self.maximumBytes) are allowed")
         }
         var errorCode = Int32(0)
         var errorOffset = 0

@@ -81,7 +81,7 @@ private final class Rule {
 
     init(_ text: [UInt8], _ replacement: [UInt8]) throws(NamePatternError) {
         guard max(text.count, replacement.count) <= MeteredPattern.maximumBytes else {
-            throw NamePatternError("a pattern or a replacement has more than \(MeteredPattern.maximumBytes) bytes")
+            throw NamePatternError("a pattern or a replacement is longer than \(MeteredPattern.maximumBytes) bytes")
         }
         let options = UInt32(PCRE2_ANCHORED) | UInt32(PCRE2_ENDANCHORED) | UInt32(PCRE2_NEVER_UTF)
         let pattern: MeteredPattern

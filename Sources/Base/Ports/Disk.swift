@@ -130,11 +130,11 @@ package enum DiskOperation: Sendable {
 
     case write(DiskFile, offset: UInt64, [ByteSlice])
     /// Writes to the page cache, without a promise of order or durability. A file has one place for hints, so of
-    /// several waiting hints only the last one needs to be written.
+    /// several pending hints only the last one needs to be written.
     case hint(DiskFile, offset: UInt64, [ByteSlice])
     /// Calls `Disk.reclaim`. Without this, a later write to a part of an unreadable block would fail.
     case reclaim(DiskFile, Range<UInt64>)
-    /// Calls `fdatasync`. If several waiting batches sync the same file, one call may serve them all.
+    /// Calls `fdatasync`. If several pending batches sync the same file, one call may serve them all.
     case sync(DiskFile)
     case rename(from: String, to: String)
     /// Removes a file. Its name disappears at once, but its space may be freed later. A missing file is no error.
@@ -149,7 +149,7 @@ package enum DiskOperation: Sendable {
 /// Result of a batch, a read or a job of a `DiskQueue`. Results of batches arrive in the order of submission.
 package enum DiskCompletion: Sendable {
     case finished(token: UInt64)
-    /// An operation of a batch failed. The node must stop voting and acknowledging, and end the process.
+    /// An operation of a batch failed. The node must stop voting and acknowledging, and terminate the process.
     case failed(token: UInt64, DiskError)
     case read(token: UInt64, ByteSlice)
     case readFailed(token: UInt64, DiskError)

@@ -14,7 +14,7 @@ extension DraftDisk {
 
     package func list(_ directory: String) throws(DiskError) -> [DirectoryEntry] { try base.list(directory) }
     package func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> DiskFile { try base.open(path, mode) }
-    /// Always nil: a waiting call may still use the old id.
+    /// Always nil: a pending call may still use the old id.
     package func renumber(_ file: DiskFile) -> DiskFile? { nil }
     package func size(_ file: DiskFile) throws(DiskError) -> UInt64 { try base.size(file) }
     package func creationTime(_ file: DiskFile) -> UInt64 { base.creationTime(file) }

@@ -6,9 +6,9 @@ import HoldfastBytes
 /// Layout of a fragment: `FragmentAssembler.marker` (u8), lane (u8), size of the whole frame (u32), the next bytes.
 package struct LaneScheduler {
     private struct Lane {
-        /// Pieces of all waiting frames, without the bytes that were taken.
+        /// Pieces of all pending frames, without the bytes that were taken.
         var pieces = Deque<ByteSlice>()
-        /// Size of each waiting frame, in bytes.
+        /// Size of each pending frame, in bytes.
         var sizes = Deque<Int>()
         /// Number of bytes of the first frame that were taken.
         var taken = 0

@@ -73,7 +73,7 @@ package struct ObjectPage: Equatable, Sendable {
 /// Objects in a bucket or a directory. A name is relative to the store's prefix, and has `/` between its parts.
 ///
 /// No call blocks. Each calls `done` exactly once, on the event loop, and never before it has returned. Requests run at
-/// the same time, and finish in any order. The store repeats no request, and its caller limits how many are open.
+/// the same time, and finish in any order. The store retries no request, and its caller limits how many are open.
 package protocol ObjectStore: AnyObject {
     typealias Completion<Value> = (Result<Value, ObjectStoreError>) -> Void
 

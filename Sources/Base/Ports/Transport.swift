@@ -5,7 +5,7 @@ package enum TransportEvent: Sendable {
     /// The link is open. The other node has proved that it belongs to this cluster, and has this id.
     case connected(NodeID)
     case disconnected(NodeID)
-    /// The peer has no link, and its machine has refused a connection. So its process has ended.
+    /// The peer has no link, and its machine has refused a connection. So its process has exited.
     case stopped(NodeID)
     /// One whole frame from the peer, without its length prefix.
     case frame(from: NodeID, ByteSlice)

@@ -34,7 +34,7 @@ package struct BackupManifest: Equatable, Sendable {
     let stateChecksum: UInt32
     let configuration: GroupConfiguration
 
-    func describes(_ base: BackupBase) -> Bool {
+    func describes(_ base: BaseBackup) -> Bool {
         first == base.first && last.index == base.last && stateLength == base.stateLength
     }
 

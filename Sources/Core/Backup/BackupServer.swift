@@ -41,9 +41,9 @@ package final class BackupServer {
         let behind = BackupError("node \(context.node) has not caught up with entry \(index) yet")
         guard machine.appliedIndex >= max(index, 1) else { return respond(.failure(behind)) }
         guard !sessions.isBeginning else {
-            return respond(.failure(BackupError("node \(context.node) begins another backup")))
+            return respond(.failure(BackupError("node \(context.node) is starting another backup")))
         }
-        let first = encodeBase(of: cluster) { [unowned self] result in
+        let first = encodeBaseBackup(of: cluster) { [unowned self] result in
             sessions.isBeginning = false
             sessions[id]?.state = result.value?.state ?? .empty
             respond(result.map(\.manifest).mapError { BackupError($0.description) })
@@ -56,17 +56,17 @@ package final class BackupServer {
 
     typealias Base = (manifest: BackupManifest, state: ByteSlice)
 
-    /// Encodes the current state in the background. Returns the manifest's `first`, which is at least `floor`. Returns
-    /// nil, and never calls `completed`, if this node's state and log do not fit together now.
-    func encodeBase(
-        of cluster: ClusterID, floor: UInt64 = 0, then completed: @escaping (Result<Base, DiskError>) -> Void
+    /// Encodes the current state in the background. Returns the manifest's `first`, which is at least `threshold`.
+    /// Returns nil, and never calls `completed`, if this node's state and log do not fit together now.
+    func encodeBaseBackup(
+        of cluster: ClusterID, threshold: UInt64 = 0, then completed: @escaping (Result<Base, DiskError>) -> Void
     ) -> UInt64? {
         guard !consensus.raft.lacksState, !consensus.raft.isReceivingSnapshot, !storage.awaitsReset,
             let term = storage.log.term(at: machine.appliedIndex),
             let chain = storage.log.chain(at: machine.appliedIndex)
         else { return nil }
         let last = LogPoint(index: machine.appliedIndex, term: term, chain: chain)
-        let first = max(storage.log.firstLiveIndex(of: machine.broker, through: last.index), floor)
+        let first = max(storage.log.firstLiveIndex(of: machine.broker, through: last.index), threshold)
         let configuration = consensus.configurations.entry(at: last.index).configuration
         let job = { @Sendable [state = machine.broker] (_: any Disk) throws(DiskError) -> Base in
             let pieces = state.encodeSnapshot()
@@ -112,7 +112,7 @@ package final class BackupServer {
         }
         readApplied(range, maximumBytes: min(maximumBytes, Self.chunkBytes)) { [unowned self] entries in
             guard let entries else {
-                let reason = first < storage.log.firstIndex ? "it is deleted" : "it is damaged"
+                let reason = first < storage.log.firstIndex ? "it was deleted" : "it is damaged"
                 return finish(.failure(BackupError("node \(context.node) cannot read entry \(first): \(reason)")))
             }
             storage.compute({ BackupPart.encode(entries) }) { finish(.success($0)) }

@@ -4,18 +4,18 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
 
-/// Adds one base and its entries to a store, for `holdfast backup`. It uses the parts that earlier runs have stored,
-/// also interrupted ones. No other writer may use the store meanwhile. All calls block.
+/// Adds one base backup and its entries to a store, for `holdfast backup`. It uses the parts that earlier runs have
+/// stored, also interrupted ones. No other writer may use the store meanwhile. All calls block.
 ///
-/// The history's id comes from the cluster's id, so that each run finds it without a log. Two logs may have the same
+/// The timeline's id comes from the cluster's id, so that each run finds it without a log. Two logs may have the same
 /// cluster id, for example after two restores. The later one then gets the next id.
 package struct BackupWriter {
     /// Maximum size of a part or of a piece of a state, in bytes. A part may exceed it by one reply of a node.
     package static let partBytes = BackupSettings().partBytes
-    /// Maximum number of histories for one cluster id.
+    /// Maximum number of timelines for one cluster id.
     private static let generations: UInt64 = 1 << 16
 
-    /// Sentences for the operator about damaged objects, other histories and packs.
+    /// Sentences for the operator about damaged objects, other timelines and remote segments.
     package private(set) var warnings: [String] = []
     /// Number of needed entries that the store had before this run.
     package private(set) var reusedEntries: Int?
@@ -23,17 +23,17 @@ package struct BackupWriter {
     private var backups: BackupStore
     private let token: UInt64
     private var counter: UInt64 = 0
-    private var target: (cluster: ClusterID, history: HistoryID, writer: WriterID)?
-    /// Intact parts of the history, as far as is known.
+    private var target: (cluster: ClusterID, timeline: TimelineID, writer: WriterID)?
+    /// Intact parts of the timeline, as far as is known.
     private var parts: [PartName] = []
     private var damaged: [PartName] = []
 
-    /// Lists the store. Throws if it has no history, and is not empty. `token` is a random number.
-    package init(_ store: any WaitingStore, token: UInt64) throws {
+    /// Lists the store. Throws if it has no timeline, and is not empty. `token` is a random number.
+    package init(_ store: any BlockingStore, token: UInt64) throws {
         backups = try BackupStore(store)
         self.token = token
-        if let name = backups.foreignName, backups.histories.isEmpty {
-            throw BackupError("it holds '\(name)' and no backup; choose an empty directory")
+        if let name = backups.foreignName, backups.timelines.isEmpty {
+            throw BackupError("it contains '\(name)' and no backup; choose an empty directory")
         }
     }
 
@@ -43,7 +43,7 @@ package struct BackupWriter {
             throw BackupError(
                 "the nodes belong to the clusters \(target.cluster) and \(manifest.cluster); check --admin")
         }
-        if target == nil { chooseHistory(for: manifest) }
+        if target == nil { chooseTimeline(for: manifest) }
         var missing = OffsetRanges()
         missing.insert(Int64(manifest.first)..<Int64(manifest.last.index) + 1)
         let needed = missing.count
@@ -59,84 +59,87 @@ package struct BackupWriter {
         let part = PartName(
             first: entries.lowerBound, last: entries.upperBound - 1, timeMs: Self.clamped(timeMs), stored: 0..<0,
             writer: target.writer, counter: counter)
-        try backups.store.put(BackupObject.part(part).name(in: target.history), pieces)
+        try backups.store.put(BackupObject.part(part).name(in: target.timeline), pieces)
         parts.append(part)
     }
 
     /// Stores the state, reads it and all entries again, and only then stores the manifest. Then removes all but the
-    /// newest `count` bases. Returns false if stored entries are wrong: the caller must begin again.
+    /// newest `count` base backups. Returns false if stored entries are wrong: the caller must begin again.
     package mutating func finish(_ manifest: BackupManifest, state: ByteSlice, keeping count: Int) throws -> Bool {
-        guard let (_, history, writer) = target else { fatalError("BackupWriter: no backup has begun") }
-        guard try hasEntries(of: manifest, in: history) else { return false }
+        guard let (_, timeline, writer) = target else { fatalError("BackupWriter: no backup has begun") }
+        guard try hasEntries(of: manifest, in: timeline) else { return false }
         counter += 1
         let broker = try Broker(snapshot: state)
-        let base = BackupBase(
+        let base = BaseBackup(
             first: manifest.first, last: manifest.last.index, timeMs: Self.clamped(broker.clock),
             stateLength: manifest.stateLength, writer: writer, counter: counter)
         for offset in stride(from: 0, to: state.count, by: Self.partBytes) {
             let piece = state.slice(offset, min(Self.partBytes, state.count - offset))
-            try backups.store.put(BackupObject.state(base, offset: UInt64(offset)).name(in: history), [piece])
+            try backups.store.put(BackupObject.state(base, offset: UInt64(offset)).name(in: timeline), [piece])
         }
-        let reader = try reader(of: history)
+        let reader = try reader(of: timeline)
         guard let stored = reader.listing.base(base), try reader.state(of: stored, manifest) != nil else {
-            throw BackupError("the state is wrong after it was written: \(reader.problems.joined(separator: "; "))")
+            throw BackupError(
+                "the state failed verification after it was written: \(reader.problems.joined(separator: "; "))")
         }
-        try backups.store.put(BackupObject.manifest(base).name(in: history), [manifest.encoded()])
-        let kept = reader.catalog.bases.map(\.name).suffix(count - 1) + [base]
+        try backups.store.put(BackupObject.manifest(base).name(in: timeline), [manifest.encoded()])
+        let kept = reader.catalog.baseBackups.map(\.name).suffix(count - 1) + [base]
         let sweep = BackupSweep(
-            reader.listing, keeping: kept.map { KeptBase($0, end: $0.last) }, from: base.first, mark: base.last,
+            reader.listing, keeping: kept.map { KeptBaseBackup($0, end: $0.last) }, from: base.first, mark: base.last,
             writer: writer)
-        for object in sweep.manifests + sweep.garbage { try backups.store.delete(object.name(in: history)) }
-        if case let packs = broker.remoteUsage.packs, packs > 0 {
+        for object in sweep.manifests + sweep.garbage { try backups.store.delete(object.name(in: timeline)) }
+        if case let segments = broker.remoteUsage.remoteSegments, segments > 0 {
             warnings.append(
-                "old records were not copied. They are only in the bucket, in \(packs) packs, and the cluster deletes "
-                    + "each pack backup-keep-hours after its records")
+                "records in tiered storage were not copied. They are only in the bucket, in \(segments) remote "
+                    + "segments, and the cluster deletes each segment backup-keep-hours after its records")
         }
         return true
     }
 
     private static func clamped(_ timeMs: Int64) -> Int64 { min(max(timeMs, 0), 1 << 61) }
 
-    private func reader(of history: HistoryID) throws -> BackupReader {
-        let objects = try backups.store.list(prefix: history.prefix)
-        return BackupReader(try Downloads(backups.store, copies: nil), history, objects: objects, branch: nil)
+    private func reader(of timeline: TimelineID) throws -> BackupReader {
+        let objects = try backups.store.list(prefix: timeline.prefix)
+        return BackupReader(try Downloads(backups.store, copies: nil), timeline, objects: objects, branch: nil)
     }
 
-    private mutating func chooseHistory(for manifest: BackupManifest) {
+    private mutating func chooseTimeline(for manifest: BackupManifest) {
         // The factor moves similar cluster ids far apart.
         let factor: UInt64 = 0x9E37_79B9_7F4A_7C15
         let first = ((manifest.cluster.high &* factor) ^ manifest.cluster.low) &* factor
-        let own = backups.histories.filter { $0.history.rawValue &- first < Self.generations }
-        guard let listing = own.max(by: { $0.history.rawValue &- first < $1.history.rawValue &- first }) else {
-            return beginHistory(HistoryID(first), of: manifest.cluster)
+        let own = backups.timelines.filter { $0.timeline.rawValue &- first < Self.generations }
+        guard let listing = own.max(by: { $0.timeline.rawValue &- first < $1.timeline.rawValue &- first }) else {
+            return beginTimeline(TimelineID(first), of: manifest.cluster)
         }
-        let last = (listing.parts.map(\.name.last) + listing.bases.map(\.name.last)).max() ?? 0
+        let last = (listing.parts.map(\.name.last) + listing.baseBackups.map(\.name.last)).max() ?? 0
         // The manifest has all that was committed when this run began. So a later entry comes from another log.
         guard last <= manifest.last.index else {
-            return beginHistory(HistoryID(listing.history.rawValue &+ 1), of: manifest.cluster)
+            return beginTimeline(TimelineID(listing.timeline.rawValue &+ 1), of: manifest.cluster)
         }
         // A writer comes after all earlier writers and their entries. Otherwise readers would see a fork.
-        let earlier = (listing.parts.map(\.name.writer) + listing.bases.map(\.name.writer)).map(\.index).max() ?? 0
-        target = (manifest.cluster, listing.history, WriterID(index: max(last, earlier) + 1, token: token))
+        let earlier =
+            (listing.parts.map(\.name.writer) + listing.baseBackups.map(\.name.writer)).map(\.index).max() ?? 0
+        target = (manifest.cluster, listing.timeline, WriterID(index: max(last, earlier) + 1, token: token))
         parts = listing.parts.map(\.name)
     }
 
-    private mutating func beginHistory(_ history: HistoryID, of cluster: ClusterID) {
-        target = (cluster, history, WriterID(index: 1, token: token))
+    private mutating func beginTimeline(_ timeline: TimelineID, of cluster: ClusterID) {
+        target = (cluster, timeline, WriterID(index: 1, token: token))
         parts = []
         damaged = []
-        if backups.histories.isEmpty { return }
+        if backups.timelines.isEmpty { return }
         warnings.append(
-            "this backup begins the history \(history.text). The backups of other clusters stay until "
-                + "'holdfast backup prune' removes them, and a restore needs --history")
+            "this backup starts timeline \(timeline.text). The backups of other clusters stay until "
+                + "'holdfast backup prune' removes them, and a restore needs --timeline")
     }
 
     /// Reads the entries of `manifest`. If some are wrong, prepares the next `begin` to ask for them again.
-    private mutating func hasEntries(of manifest: BackupManifest, in history: HistoryID) throws -> Bool {
+    private mutating func hasEntries(of manifest: BackupManifest, in timeline: TimelineID) throws -> Bool {
         let needed = manifest.first..<manifest.last.index + 1
-        let reader = try reader(of: history)
+        let reader = try reader(of: timeline)
         for part in damaged { reader.exclude(reader.name(.part(part))) }
-        // A restore from an earlier base may go on with these entries, so they must continue the entry before them.
+        // A restore from an earlier base backup may go on with these entries, so they must continue the entry before
+        // them.
         let start = parts.contains { $0.last + 1 == needed.lowerBound } ? needed.lowerBound - 1 : needed.lowerBound
         var isIntact = true
         do {
@@ -144,20 +147,20 @@ package struct BackupWriter {
                 if needed.contains($0.entry.index), !$0.isIntact { isIntact = false }
             }
         } catch is ForeignEntryError {
-            // Parts of another log pass their own checksums. Without a base, nobody needs any of them.
-            let isKept = !reader.catalog.bases.isEmpty
+            // Parts of another log pass their own checksums. Without a base backup, nobody needs any of them.
+            let isKept = !reader.catalog.baseBackups.isEmpty
             for part in reader.listing.parts.map(\.name) where !isKept || part.writer == target?.writer {
                 try backups.store.delete(reader.name(.part(part)))
             }
-            beginHistory(isKept ? HistoryID(history.rawValue &+ 1) : history, of: manifest.cluster)
+            beginTimeline(isKept ? TimelineID(timeline.rawValue &+ 1) : timeline, of: manifest.cluster)
             return false
         }
         damaged += reader.damagedParts
         warnings += reader.damagedParts.map { "\(reader.name(.part($0))) is damaged; this backup does not use it" }
         parts = reader.listing.parts.map(\.name).filter { !damaged.contains($0) }
         guard isIntact else { return false }
-        // An earlier base may still need the other entries of a damaged part.
-        let oldest = reader.catalog.bases.map(\.name.first).min() ?? needed.lowerBound
+        // An earlier base backup may still need the other entries of a damaged part.
+        let oldest = reader.catalog.baseBackups.map(\.name.first).min() ?? needed.lowerBound
         for part in damaged where max(part.first, oldest) >= needed.lowerBound && needed.contains(part.last) {
             try backups.store.delete(reader.name(.part(part)))
         }

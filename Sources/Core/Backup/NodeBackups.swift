@@ -20,7 +20,7 @@ package final class NodeBackups: BackupService {
         }
         let holds = replication.snapshots.holds
         holds.backupStarts = { [server] in server.sessions.nextEntries }
-        if store != nil { holds.bucketMark = { machine.broker.backups.history?.mark } }
+        if store != nil { holds.bucketMark = { machine.broker.backups.timeline?.mark } }
     }
 
     package func tick() { continuous?.tick() }

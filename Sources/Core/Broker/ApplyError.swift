@@ -11,7 +11,7 @@ package enum ApplyError: Error, Equatable, Sendable {
 extension ApplyError: CustomStringConvertible {
     package var description: String {
         switch self {
-        case .undecodable(let index, let reason): "entry \(index) does not decode: \(reason)"
+        case .undecodable(let index, let reason): "entry \(index) cannot be decoded: \(reason)"
         case .outOfOrder(let index, let applied): "entry \(index) after entry \(applied) was applied"
         }
     }

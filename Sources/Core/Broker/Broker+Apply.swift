@@ -15,7 +15,7 @@ extension Broker {
             throw .undecodable(index: index, error)
         }
         switch command {
-        case .access, .accounts, .quotas, .configuration, .virtualHosts, .imports: accessIndex = index
+        case .access, .accounts, .rateQuotas, .configuration, .virtualHosts, .imports: accessIndex = index
         default: break
         }
         return state.apply(command, by: author, index: index, term: term, timestamp: timestamp, &changes)
@@ -108,7 +108,7 @@ extension BrokerState {
         case .access(let command): access.apply(command, index: appliedIndex)
         case .accounts(let command): access.apply(command, index: appliedIndex)
         case .imports(let command): apply(command)
-        case .quotas(let command): quotas.apply(command, index: appliedIndex)
+        case .rateQuotas(let command): rateQuotas.apply(command, index: appliedIndex)
         case .configuration(let command): apply(command, by: author)
         case .clock(let command): apply(command)
         case .queues(let command): apply(command, &changes)
@@ -133,7 +133,7 @@ extension BrokerState {
             countDeletion(ofQueue: topic)
             routing.remove(queue: QueueID(topic), index: appliedIndex)
             changes.insert(PartitionKey(queue: topic))
-            if let list = directory.waitingLists.list(of: topic) { changes.insert(PartitionKey(queue: list)) }
+            if let list = directory.pendingLists.list(of: topic) { changes.insert(PartitionKey(queue: list)) }
         }
         var partitions = 0
         var name = ByteString?.none
@@ -141,7 +141,7 @@ extension BrokerState {
             partitions = directory.topics[slot].partitions.count
             name = directory.topics[slot].name
             noteRemoval(ofTopic: topic, isDeletion: true)
-            retirePacks(ofTopic: topic)
+            retireRemoteSegments(ofTopic: topic)
         }
         var configured: (slot: Int, old: TopicSettings)?
         if case .configure(let topic, _, _) = command, let slot = directory.slot(topic) {
@@ -155,7 +155,7 @@ extension BrokerState {
             locks.remove(topic: topic)
             subscriptions.remove(topic: topic)
         }
-        if case .configure(let topic, _, _) = command { deleteDisabledPacks(ofTopic: topic, &changes) }
+        if case .configure(let topic, _, _) = command { deleteDisabledRemoteSegments(ofTopic: topic, &changes) }
         switch (command, result) {
         case (.delete(let topic), .done), (.configure(let topic, _, _), .done), (_, .topicCreated(let topic)):
             configureWindow(ofTopic: topic)
@@ -167,7 +167,7 @@ extension BrokerState {
     private mutating func apply(_ command: ConfigCommand, by author: Principal) -> ApplyResult {
         let result = configs.apply(command, by: author)
         guard case .set(.brokers, _, _) = command else { return result }
-        let slots = backups.history == nil ? [] : directory.numbersByName.compactMap(directory.slot)
+        let slots = backups.timeline == nil ? [] : directory.numbersByName.compactMap(directory.slot)
         let old = slots.map { directory.topics[$0].settings }
         directory.resolveSettings(defaults: configs.topicDefaults)
         for (slot, settings) in zip(slots, old) { noteRetention(ofTopicAt: slot, replacing: settings) }

@@ -47,14 +47,14 @@ extension Broker {
         state.directory.apply(step, moved: [])
     }
 
-    /// Adds a pack that the log lacks or has refused, because an entry is lost. Returns false, and changes nothing,
-    /// unless the pack continues the partition. Turns `remote.storage.enable` on, unless the topic may have been told
-    /// to delete its packs.
-    package mutating func adopt(_ pack: Pack, into key: PartitionKey) -> Bool {
+    /// Adds a remote segment that the log lacks or has refused, because an entry is lost. Returns false, and changes
+    /// nothing, unless the segment continues the partition. Turns `remote.storage.enable` on, unless the topic may have
+    /// been told to delete its segments.
+    package mutating func adopt(_ segment: RemoteSegment, into key: PartitionKey) -> Bool {
         guard let topic = storedTopic(number: key.topic), !topic.settings.compacts else { return false }
         let mayDelete = topic.overrides.contains(ConfigEntry(name: ConfigCatalog.deleteOnDisableName, value: "true"))
         guard topic.settings.storesRemotely || !mayDelete,
-            state.directory.update(key, { $0.add(pack, generation: $0.generation) == nil }) == true
+            state.directory.update(key, { $0.add(segment, generation: $0.generation) == nil }) == true
         else { return false }
         if topic.settings.storesRemotely { return true }
         let index = appliedIndex

@@ -4,8 +4,8 @@ import HoldfastBytes
 /// results on every node. A copy costs only one reference, and may be read on another thread.
 package struct Broker: Sendable {
     private var storage: CopyOnWrite<BrokerState>
-    /// Log index after which no command has changed users, rights, quotas, settings or virtual hosts. It is not
-    /// replicated: after a snapshot, it begins at the snapshot's index. A declaration that creates its virtual host
+    /// Log index after which no command has changed users, permissions, rate quotas, settings or virtual hosts. It is
+    /// not replicated: after a snapshot, it begins at the snapshot's index. A declaration that creates its virtual host
     /// does not count.
     package internal(set) var accessIndex: UInt64
 
@@ -41,8 +41,8 @@ extension Broker {
     /// so data with unconfirmed timestamps does not expire.
     package var unconfirmedSince: Int64? { state.unconfirmedSince }
     package var configs: ConfigTable { _read { yield state.configs } }
-    package var quotas: QuotaTable { _read { yield state.quotas } }
-    package var quotasChangedAt: UInt64 { state.quotas.changedAt }
+    package var rateQuotas: RateQuotaTable { _read { yield state.rateQuotas } }
+    package var rateQuotasChangedAt: UInt64 { state.rateQuotas.changedAt }
     package var acls: AclTable { _read { yield state.access.acls } }
     package var users: ScramUsers { _read { yield state.access.users } }
     var directory: TopicDirectory { _read { yield state.directory } }

@@ -12,7 +12,7 @@ package struct BrokerChanges: Equatable, Sendable {
         package static let offsets = Parts(rawValue: 4)
         package static let groups = Parts(rawValue: 8)
         package static let access = Parts(rawValue: 16)
-        package static let quotas = Parts(rawValue: 32)
+        package static let rateQuotas = Parts(rawValue: 32)
         package static let configuration = Parts(rawValue: 64)
         fileprivate static let everyPartition = Parts(rawValue: 128)
     }
@@ -92,7 +92,7 @@ extension Command {
         case .offsets, .groups, .subscriptions: [.offsets, .groups]
         case .access, .accounts: .access
         case .imports, .backups, .testMark: []
-        case .quotas: .quotas
+        case .rateQuotas: .rateQuotas
         case .configuration: .configuration
         }
     }

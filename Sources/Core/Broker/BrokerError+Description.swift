@@ -6,50 +6,48 @@ extension BrokerError: CustomStringConvertible {
         switch self {
         case .unknownTopic: "there is no such topic"
         case .unknownPartition: "there is no such partition"
-        case .topicExists(let name): "topic '\(name)' exists already"
+        case .topicExists(let name): "topic '\(name)' already exists"
         case .invalidTopicName(let name, let fault): "topic name '\(name)' is not allowed: \(fault)"
         case .topicNameCollision(let name, let existing):
             "topic name '\(name)' differs from '\(existing)' only in '.' and '_'"
         case .invalidTopicID: "the topic id is reserved or belongs to another topic"
         case .invalidPartitionCount(let count, let limit): "\(count) partitions: a topic may have 1 to \(limit)"
         case .partitionCountNotLarger(let current, let requested):
-            "the topic has \(current) partitions and cannot be changed to \(requested): partitions are only added"
-        case .exhausted(let resource, let limit, let isShare):
-            (isShare
-                ? "the user has used up its share of the limit"
-                : "the \(resource.definition.scope) has reached its limit")
-                + " of \(limit) \(resource.definition.unit == .bytes ? "bytes for " : "")"
+            "the topic has \(current) partitions and cannot be changed to \(requested): partitions can only be added"
+        case .exhausted(let resource, let limit, let isQuota):
+            (isQuota ? "the user has used up its quota of the" : "the \(resource.definition.scope) has reached its")
+                + " limit of \(limit) \(resource.definition.unit == .bytes ? "bytes for " : "")"
                 + resource.definition.contents
         case .unknownConfig(let name): "unknown setting '\(name)'"
         case .invalidConfig(let name, let value, let expected): "\(name) cannot be '\(value)': expected \(expected)"
         case .duplicateConfig(let name): "setting '\(name)' is given twice"
         case .invalidBatch(let reason): "\(reason)"
-        case .messageTooLarge(let size, let limit): "a batch of \(size) bytes, the topic allows \(limit)"
+        case .messageTooLarge(let size, let limit): "the batch is \(size) bytes, but the topic allows \(limit)"
         case .headersTooLarge(let size, let limit):
             "the key and the headers of a record take \(size) bytes, and a queue allows \(limit)"
         case .timestampOutOfRange(let timestamp, let now, _):
             "timestamp \(timestamp) is too far from now, \(now); see the topic's message.timestamp."
                 + (timestamp < now ? "before.max.ms" : "after.max.ms")
-        case .severalIdempotentBatches: "several batches in one request for a partition, from an idempotent producer"
-        case .transactionMismatch: "a batch that does not say rightly whether it belongs to a transaction"
+        case .severalIdempotentBatches: "an idempotent producer sent several batches for one partition in one request"
+        case .transactionMismatch: "the batch's transactional flag is wrong"
         case .keyMissing(let positions):
-            "a compacted topic takes no record without a key, and \(positions.count) of the batch have none"
+            "a compacted topic requires a key for every record, and \(positions.count) in the batch have none"
         case .unreadableRecords: "the records of the batch cannot be decompressed"
-        case .invalidTransactionState: "there is no open transaction that this belongs to"
-        case .unknownTransaction: "the transactional id is not known with this producer id"
+        case .invalidTransactionState: "there is no open transaction for this request"
+        case .unknownTransaction: "the transactional id is not associated with this producer id"
         case .producerFenced: "another producer has taken over this transactional id"
-        case .concurrentTransactions: "the transaction before has not ended yet"
+        case .concurrentTransactions: "the previous transaction has not ended yet"
         case .transactionTooLarge: "too many partitions, groups or offsets in one transaction"
         case .invalidProducerEpoch(let current): "a newer epoch of this producer exists: \(current)"
         case .outOfOrderSequence(let expected):
-            expected.map { "records before these are missing: sequence \($0) is expected" }
-                ?? "records before these are missing: this producer is not known here"
-        case .duplicateSequence: "these records are stored, too long ago to say where"
+            expected.map { "earlier records are missing: sequence \($0) is expected" }
+                ?? "earlier records are missing: this producer is not known here"
+        case .duplicateSequence: "these records are already stored, but their offsets are no longer known"
         case .offsetOutOfRange(let start, let end): "the partition has offsets \(start) to \(end)"
         case .unknownGroup: "there is no such group"
         case .groupNotEmpty: "the group has members"
         case .offsetsExhausted: "the partition has used up all offsets"
-        case .tooMany(let things, let limit): "the cluster's limit of \(limit) \(things) is reached"
+        case .tooMany(let things, let limit): "the cluster's limit of \(limit) \(things) has been reached"
         case .topicIsQueue: "the topic is a queue with one partition; set only holdfast.dedup.*, or a stream's tiering"
         case .topicIsFIFO:
             "more partitions would break the order of this FIFO topic; stop its producers, let its consumers finish, "
@@ -64,7 +62,8 @@ extension BrokerError: CustomStringConvertible {
         case .levelTooLow(let needed, let current):
             "this needs cluster level \(needed), but the cluster is at level \(current); see 'holdfast cluster upgrade'"
         case .queueFull: "the queue has reached its length limit; try again"
-        case .shardSilent(let id, let name): "shard \(id) does not answer, and may have topic '\(name)'; try later"
+        case .shardUnreachable(let id, let name):
+            "shard \(id) is not responding, and may have topic '\(name)'; try again later"
         case .originalInTransaction: "an open transaction has a message with the same id; try again"
         case .tooManyIDs(let limit): "the batch has more than \(limit) message ids; send smaller batches"
         case .entryFull: "the node is busy with a full entry; try again"

@@ -12,8 +12,8 @@ package enum BrokerError: Error, Equatable, Sendable {
     case invalidTopicID
     case invalidPartitionCount(Int, limit: Int)
     case partitionCountNotLarger(current: Int, requested: Int)
-    /// The limit of a resource is reached. With `isShare`, only the user's share of it is used up.
-    case exhausted(Resource, limit: Int, isShare: Bool)
+    /// The limit of a resource is reached. With `isQuota`, only the user's quota of it is used up.
+    case exhausted(Resource, limit: Int, isQuota: Bool)
     case unknownConfig(name: ByteString)
     case invalidConfig(name: ByteString, value: ByteString, expected: String)
     case duplicateConfig(name: ByteString)
@@ -65,13 +65,13 @@ package enum BrokerError: Error, Equatable, Sendable {
     case queueFull
     /// A record has the id of a message in another producer's open transaction. The client should try again.
     case originalInTransaction
-    /// The change needs a topic in one shard, and a silent shard may have the same name. Only the leader checks this,
-    /// before it proposes. The client may try again.
-    case shardSilent(Int, topic: ByteString)
+    /// The change needs a topic in one shard, and an unreachable shard may have the same name. Only the leader checks
+    /// this, before it proposes. The client may try again.
+    case shardUnreachable(Int, topic: ByteString)
     case unknownExchange
     case exchangeInUse
     case virtualHostDeleted
-    /// The client lacks a right on a resource of this type, or has lost it while its request waited.
+    /// The client lacks a permission on a resource of this type, or has lost it while its request waited.
     case notAllowed(AclResourceType)
     case levelTooLow(needed: ClusterLevel, current: ClusterLevel)
     /// The log entry that the leader is filling has no space for the batches, or the request has too many compressed

@@ -18,7 +18,7 @@ struct BrokerState: Sendable {
     var locks = LockTable()
     var configs = ConfigTable()
     var dedup = DedupWindows()
-    var quotas = QuotaTable()
+    var rateQuotas = RateQuotaTable()
     var access = AccessTable()
     var transactions = TransactionDirectory()
     var routing = RoutingTable()

@@ -27,7 +27,7 @@ extension Command {
         case .access(let command): command.encode(into: &writer)
         case .accounts(let command): command.encode(into: &writer)
         case .imports(let command): command.encode(into: &writer)
-        case .quotas(let command): command.encode(into: &writer)
+        case .rateQuotas(let command): command.encode(into: &writer)
         case .configuration(let command): command.encode(into: &writer)
         case .clock(let command): command.encode(into: &writer)
         case .queues(let command): command.encode(into: &writer)
@@ -89,8 +89,8 @@ extension Command {
             command = .accounts(try AccountCommand(kind, from: &reader))
         } else if let kind = ImportCommand.Kind(rawValue: kind) {
             command = .imports(try ImportCommand(kind, from: &reader))
-        } else if let kind = QuotaCommand.Kind(rawValue: kind) {
-            command = .quotas(try QuotaCommand(kind, from: &reader))
+        } else if let kind = RateQuotaCommand.Kind(rawValue: kind) {
+            command = .rateQuotas(try RateQuotaCommand(kind, from: &reader))
         } else if let kind = ConfigCommand.Kind(rawValue: kind) {
             command = .configuration(try ConfigCommand(kind, from: &reader))
         } else if let kind = ClockCommand.Kind(rawValue: kind) {

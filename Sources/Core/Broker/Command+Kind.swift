@@ -23,7 +23,7 @@ extension Command {
             name("transactions", TransactionCommand.Kind.self), name("offsets", OffsetCommand.Kind.self),
             name("groups", GroupCommand.Kind.self), name("access", AccessCommand.Kind.self),
             name("accounts", AccountCommand.Kind.self), name("imports", ImportCommand.Kind.self),
-            name("quotas", QuotaCommand.Kind.self), name("configuration", ConfigCommand.Kind.self),
+            name("rateQuotas", RateQuotaCommand.Kind.self), name("configuration", ConfigCommand.Kind.self),
             name("clock", ClockCommand.Kind.self), name("queues", QueueCommand.Kind.self),
             name("routing", RoutingCommand.Kind.self), name("virtualHosts", VirtualHostCommand.Kind.self),
             name("subscriptions", SubscriptionCommand.Kind.self), name("backups", BackupCommand.Kind.self),

@@ -11,7 +11,7 @@ package enum Command: Equatable, Sendable {
     case access(AccessCommand)
     case accounts(AccountCommand)
     case imports(ImportCommand)
-    case quotas(QuotaCommand)
+    case rateQuotas(RateQuotaCommand)
     case configuration(ConfigCommand)
     case clock(ClockCommand)
     case queues(QueueCommand)

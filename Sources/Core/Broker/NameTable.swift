@@ -71,7 +71,7 @@ extension NameTable where Element: BinaryCodable {
     init(from reader: inout ByteReader) throws(DecodeError) {
         self.init()
         for element in try reader.read() as [Element] {
-            if slot(element.name) != nil { throw .badValue("repeated name", Int64(elements.count)) }
+            if slot(element.name) != nil { throw .badValue("duplicate name", Int64(elements.count)) }
             insert(element)
         }
     }

@@ -20,7 +20,7 @@ package struct SkippedCommands {
     private var hasSkippedProducerChange = false
     /// Topic number of each placeholder, by the name of the topic that it stands for.
     private var placeholders: [ByteString: UInt32] = [:]
-    /// Queues for whose waiting lists there are placeholders.
+    /// Queues for whose pending lists there are placeholders.
     private var listedQueues: Set<UInt32> = []
     private var skippedExclusiveQueues = 0
     /// Virtual hosts of which the old cluster has begun or ended a deletion.
@@ -58,7 +58,7 @@ package struct SkippedCommands {
             for name in broker.state.transactions.ongoing { unendedTransactions.insert(name) }
             notes.append(
                 "lost: the unknown contents of entry \(index). These may be the last records of a partition, acks, "
-                    + "offsets of groups, settings, rights, or the end of a transaction")
+                    + "group offsets, settings, permissions, or the end of a transaction")
         }
         // Records whose offsets do not continue their partition were refused in the old cluster, too.
         var ends: [PartitionKey: Int64] = [:]
@@ -91,13 +91,13 @@ package struct SkippedCommands {
             for part in replacement.parts { unreplacedPartitions.insert(part.key) }
             notes.append("entry \(index) only moves or compacts records; they stay as they were")
         case .queues(.update):
-            notes.append("lost: the acks of entry \(index); messages that it has settled or moved are delivered again")
+            notes.append("lost: the acks of entry \(index); messages that it settled or moved will be delivered again")
         case .transactions(.end(let end)):
             unendedTransactions.insert(end.name)
             hasSkippedProducerChange = true
             notes.append(
                 "lost: the \(end.commits ? "commit" : "abort") of transaction \(end.name); the transaction stays "
-                    + "open, and is aborted when its producer starts again or its time is over")
+                    + "open, and is aborted when its producer restarts or it times out")
         case .topics(.delete(let topic)):
             undeletedTopics.insert(topic)
             notes.append("lost: the deletion of \(broker.storedTopic(number: topic)?.name ?? "a topic"); it stays")
@@ -115,7 +115,7 @@ package struct SkippedCommands {
                 return
             }
             if let queue = command.listedQueue {
-                let name: ByteString = "the waiting list of \(broker.storedTopic(number: queue)?.name ?? "a queue")"
+                let name: ByteString = "the pending list of \(broker.storedTopic(number: queue)?.name ?? "a queue")"
                 let creates = wouldCreateList(of: queue, in: broker)
                 if keepNumber(of: name, if: creates, index, &broker) != nil { listedQueues.insert(queue) }
                 return
@@ -177,11 +177,11 @@ package struct SkippedCommands {
         return uncounted == 0 && undeletedTopics.isEmpty ? false : nil
     }
 
-    /// Whether the old cluster has created a waiting list for `queue`; nil if that is unknown.
+    /// Whether the old cluster has created a pending list for `queue`; nil if that is unknown.
     private func wouldCreateList(of queue: UInt32, in broker: Broker) -> Bool? {
         if skippedExclusiveQueues > 0, queue >= ExclusiveQueues.firstNumber { return nil }
         if undeletedTopics.contains(queue) || listedQueues.contains(queue) { return false }
-        return broker.hasTopic(queue) && broker.waitingList(of: queue) == nil
+        return broker.hasTopic(queue) && broker.pendingList(of: queue) == nil
     }
 
     // MARK: Later commands
@@ -252,10 +252,10 @@ extension Command {
         }
     }
 
-    /// Topic number of the queue whose waiting list the command creates; nil for all other commands.
+    /// Topic number of the queue whose pending list the command creates; nil for all other commands.
     fileprivate var listedQueue: UInt32? {
         guard case .queues(.declareInternal(let name)) = self else { return nil }
-        return WaitingLists.target(named: name)
+        return PendingLists.target(named: name)
     }
 
     fileprivate var mayBelongToImport: Bool {

@@ -71,6 +71,8 @@ struct LogState: Equatable, Sendable {
     var isKnownCopy = false
     /// See `LogStore.laterMembers`.
     var laterMembers: [UInt32] = []
+    /// See `LogStore.awaitedEntry`.
+    var awaitedEntry: LogPoint = .zero
 
     mutating func recordOldCopy() {
         isOldCopy = true
@@ -135,6 +137,7 @@ struct LogState: Equatable, Sendable {
         writer.uint8(isKnownCopy ? 1 : 0)
         writer.uint8(UInt8(laterMembers.count))
         for member in laterMembers { writer.uint32(member) }
+        writer.logPoint(awaitedEntry)
         writer.bytes([UInt8](repeating: 0, count: LogState.slotSize - writer.count))
         writer.patch(writer.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)
         return writer.finish()
@@ -192,6 +195,7 @@ struct LogState: Equatable, Sendable {
         let memberCount = try reader.uint8()
         guard memberCount <= maximumLaterMembers else { throw .badValue("later members", Int64(memberCount)) }
         for _ in 0..<memberCount { state.laterMembers.append(try reader.uint32()) }
+        state.awaitedEntry = try reader.logPoint()
         guard state.baseEpoch <= state.epoch, state.logStart > 0 else {
             throw .badValue("base epoch", Int64(state.baseEpoch))
         }

@@ -37,7 +37,7 @@ extension LogStoreError: CustomStringConvertible {
         case .notFormatted(let path): "\(path) is missing: the directory was never formatted, or has lost its vote"
         case .stateDamaged(let path, let what): "term and vote in \(path) are unreadable: \(what)"
         case .missingSegment(let directory, let first, let last):
-            "\(directory) lacks the segment with entries \(first) to \(last)"
+            "\(directory) is missing the segment with entries \(first) to \(last)"
         case .segmentDamaged(let path):
             "\(path): both copies of the segment header and the first entry's header are damaged"
         case .missingSnapshot(let directory, let logStart, let what):
@@ -46,7 +46,7 @@ extension LogStoreError: CustomStringConvertible {
         case .damaged(let path, let index): "entry \(index) in \(path) is damaged"
         case .unknownVersion(let path, let field, let value):
             "\(path) has \(field) \(value), which this build cannot read. Another build of Holdfast wrote this data, "
-                + "and it is unchanged. Use that build, or begin with an empty directory"
+                + "and it is unchanged. Use that build, or start with an empty directory"
         }
     }
 }

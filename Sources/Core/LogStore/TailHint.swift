@@ -4,7 +4,7 @@ import HoldfastPorts
 /// Record of where the log ends, in the third block of the state file. The log itself cannot show that its last entries
 /// are gone, because it then looks like a shorter log.
 ///
-/// The hint is written after each append, but not synced. So it is exact after the end of a process, and may be a few
+/// The hint is written after each append, but not synced. So it is exact after a process exit, and may be a few
 /// seconds old after a power failure. A damaged hint counts as a loss.
 struct TailHint: Equatable {
     static let offset: UInt64 = 8192

@@ -36,7 +36,7 @@ package final class Node {
     package var connectedPeers: Set<NodeID> { router.connectedPeers }
     package var status: NodeStatus { replica.replication.status(connectedPeers: connectedPeers) }
 
-    /// Drops all requests and waiters without a response. Called when a simulated process has ended.
+    /// Drops all requests and waiters without a response. Called when a simulated process has exited.
     package func abandon() {
         router.abandon()
         replica.replication.abandon()

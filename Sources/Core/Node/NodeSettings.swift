@@ -18,7 +18,7 @@ package struct NodeSettings: Sendable {
     package var maximumUncommittedBytes = 64 << 20
     /// Virtual hosts that a leader with this configuration creates, each only once. Nil lets clients use any name.
     package var virtualHosts: Set<ByteString>?
-    /// Time for which a consumer may hold a message before the web page warns of it.
+    /// Time for which a consumer may hold a message before the web UI warns of it.
     package var hungConsumerTime = Duration.minutes(2)
     /// Time within which an entry should be committed beside bulk producers. See `CommitWindow`.
     package var commitTarget = Duration.milliseconds(5)
@@ -26,7 +26,7 @@ package struct NodeSettings: Sendable {
     package var minimumWindowBytes = 256 << 10
     /// Memory for the cache of offset index files, which map offsets to the locations of batches.
     package var offsetIndexCacheBytes = 16 << 20
-    package var packReading = PackReadSettings()
+    package var remoteReading = RemoteReadSettings()
     /// Maximum number of checkpoints in a partition's offset index; at least 4. Checkpoints beyond this limit are
     /// merged.
     package var maximumIndexCheckpoints = 512
@@ -64,7 +64,7 @@ package struct NodeSettings: Sendable {
     package var appliesCleanupPolicies = true
     /// Whether the deduplication settings of topics and queues take effect.
     package var deduplicates = true
-    /// Whether `DiskShares` limits the disk space of each user.
+    /// Whether `DiskQuotas` limits the disk space of each user.
     package var enforcesDiskQuotas = true
     /// Whether batches get the time of their admission in place of the leader epoch. See `RecordBatch.epoch`.
     package var stampsStoreTime = false

@@ -10,8 +10,9 @@ extension NodeSettings {
 
 /// Publishes and transactions.
 extension QueueManager {
-    /// Finds the queues for a message that a client publishes. `publisher` is nil if the client has all rights and no
-    /// quota. A delayed message waits in a delay queue of `sender`; if that is nil, in one of its exchange's owner.
+    /// Finds the queues for a message that a client publishes. `publisher` is nil if the client has all permissions and
+    /// no rate quota. A delayed message waits in a delay queue of `sender`; if that is nil, in one of its exchange's
+    /// owner.
     package func route(
         _ message: RoutableMessage, host: ByteString, by publisher: (any Publisher)? = nil, sender: Principal? = nil,
         isMandatory: Bool = false
@@ -46,9 +47,9 @@ extension QueueManager {
     package var mayAwaitTransactions: Bool { context.broker.hasDedupWindows && context.leader.hasOpenTransactions }
 
     /// Whether an open transaction has the message's id in one of its queues. The message must wait for the end of that
-    /// transaction, which decides whether it is a repeat. With a `user`, only that user's transactions count.
+    /// transaction, which decides whether it is a duplicate. With a `user`, only that user's transactions count.
     package func awaitsTransaction(_ publication: Publication, of user: Principal? = nil) -> Bool {
-        var filter = RepeatFilter()
+        var filter = DuplicateFilter()
         filter.awaitedUser = user
         return publication.queues.contains {
             if case .undecided = filter.check(publication, in: $0, context) { true } else { false }
@@ -63,8 +64,8 @@ extension QueueManager {
         onRefused: (OperationOutcome.Kind) -> Void = { _ in }
     ) -> Bool {
         guard isOpen else { return false }
-        if context.diskShares.isExceeded, let rest = withoutBlockedQueues(publication) {
-            context.diskShares.refusals += 1
+        if context.diskQuotas.isExceeded, let rest = withoutBlockedQueues(publication) {
+            context.diskQuotas.refusals += 1
             for number in blockedQueues(of: publication) { registry.queue(QueueID(number)).map(countRefusal) }
             let refusal: OperationOutcome.Kind = rest.isUnroutable ? .refused : .partlyRefused
             if publish(rest, as: operation, success: refusal, onRefused: onRefused) { onRefused(refusal) }
@@ -75,12 +76,12 @@ extension QueueManager {
         var undecided = 0
         var found = 0
         var copies = MessageWriter.Copies()
-        var filter = RepeatFilter()
+        var filter = DuplicateFilter()
         for id in publication.queues {
             guard let queue = registry.queue(id) else { continue }
             found += 1
             switch filter.check(publication, in: id, context) {
-            case .repeated: log.addRepeat(in: UInt32(id))
+            case .duplicate: log.addDuplicate(in: UInt32(id))
             case .undecided: undecided += 1
             case .new where !writer.hasCapacity(in: queue, for: publication.message): full.append(queue)
             case .new(let messageID): writer.store(publication, &copies, in: queue, id: messageID)
@@ -223,8 +224,8 @@ extension QueueManager {
         progress.omitPlainHeaders()
     }
 
-    /// Whether each queue of a forwarder's messages that may be full has its waiting list. Begins to create the others.
-    package func hasWaitingLists(for publications: some Swift.Sequence<Publication>) -> Bool {
+    /// Whether each queue of a forwarder's messages that may be full has its pending list. Begins to create the others.
+    package func hasPendingLists(for publications: some Swift.Sequence<Publication>) -> Bool {
         var isComplete = true
         for publication in publications {
             for case let queue? in publication.queues.lazy.map(registry.queue) {
@@ -240,10 +241,10 @@ extension QueueManager {
     /// in a later entry, because they must be read first. `payer` is charged for them.
     ///
     /// With a `user` to await, a message is stored although another user's open transaction has its id. With
-    /// `usesWaitingLists`, a full queue refuses nothing; check `hasWaitingLists` first.
+    /// `usesPendingLists`, a full queue refuses nothing; check `hasPendingLists` first.
     package func commit(
         _ publications: [Publication], _ dispositions: [(Receipt, Disposition)], payer: ByteString? = nil,
-        awaiting user: Principal? = nil, usesWaitingLists: Bool = false
+        awaiting user: Principal? = nil, usesPendingLists: Bool = false
     ) throws(QueueError) {
         guard isOpen else { throw .notLeading }
         var publications = publications
@@ -253,22 +254,22 @@ extension QueueManager {
         let bytes = settleBytes + fit(&publications, into: maximumBytes - settleBytes)
         if bytes > maximumBytes { throw .transactionTooLarge(bytes: bytes, limit: maximumBytes) }
         try requireFitting(copies: publications.reduce(0) { $0 + $1.copyCount })
-        let (repeats, ids) = try RepeatFilter.apply(to: &publications, awaiting: user, context)
-        var added: [QueueID: MessageCount] = [:]
+        let (duplicates, ids) = try DuplicateFilter.apply(to: &publications, awaiting: user, context)
+        var added: [QueueID: MessageVolume] = [:]
         for publication in publications {
             let size = publication.message.body.count
-            for id in publication.queues { added[id, default: MessageCount()].add(bytes: size) }
+            for id in publication.queues { added[id, default: MessageVolume()].add(bytes: size) }
         }
         if added.count > maximumQueues { throw .tooManyQueuesInTransaction(limit: maximumQueues) }
         var listOfQueue: [QueueID: QueueID] = [:]
         for (id, sum) in added.sorted(by: { $0.key < $1.key }) {
             guard let queue = registry.queue(id) else { continue }
             if context.isBlocked(UInt32(id), forResult: publications.first?.isResult == true) {
-                context.diskShares.refusals += 1
+                context.diskQuotas.refusals += 1
                 countRefusal(by: queue)
                 throw .full(queue.name)
             }
-            if usesWaitingLists, let entrance = lists.entrance(to: queue, count: Int(sum.count), bytes: Int(sum.bytes))
+            if usesPendingLists, let entrance = lists.entrance(to: queue, count: Int(sum.count), bytes: Int(sum.bytes))
             {
                 if entrance !== queue { listOfQueue[id] = entrance.id }
                 continue
@@ -282,7 +283,7 @@ extension QueueManager {
             publications[position].queues = publications[position].queues.map { listOfQueue[$0] ?? $0 }
         }
         log.ensureCapacity(for: bytes)
-        for queue in repeats { log.addRepeat(in: UInt32(queue)) }
+        for queue in duplicates { log.addDuplicate(in: UInt32(queue)) }
         for (publication, ids) in zip(publications, ids) { writer.store(publication, ids: ids) }
         if publications.count + dispositions.count > 1 || publications.first?.copyCount ?? 0 > 1 {
             log.markTransaction(

@@ -110,7 +110,7 @@ extension QueueManager {
     }
 
     /// Removes the ready messages, and the dead letters that have waited long enough for an alarm. Replies with the
-    /// number of removed messages. Unacked messages stay, and so does the waiting list.
+    /// number of removed messages. Unacked messages stay, and so does the pending list.
     package func purge(
         queue name: QueueName, by client: QueueClient, as operation: OperationID? = nil, permit: RequestPermit? = nil,
         check: RemovalCheck? = nil, _ reply: @escaping QueueReply<Int>
@@ -136,7 +136,7 @@ extension QueueManager {
             queue.backlogs.removeAll { $0 === backlog }
         }
         queue.assigned.offsets = OffsetRanges()
-        queue.expiringAtOnce = MessageCount()
+        queue.expiringAtOnce = MessageVolume()
         for range in purged.ranges {
             context.charge(1)
             log.ensureCapacity(for: PendingQueueUpdate.settleBytes)
@@ -171,15 +171,15 @@ extension QueueManager {
         }
     }
 
-    /// Whether the queue has unsettled or waiting messages, or will have some before a deletion is applied.
+    /// Whether the queue has unsettled or pending messages, or will have some before a deletion is applied.
     private func hasMessages(_ queue: LeaderQueue) -> Bool {
         let end = context.proposedEndOffset(of: queue.key)
         return !queue.messages.ready.isEmpty || queue.unacked.count > 0 || !queue.backlogs.isEmpty
-            || queue.uncommitted.count > 0 || end ?? 0 > queue.messages.end || waitingCount(for: queue) > 0
+            || queue.uncommitted.count > 0 || end ?? 0 > queue.messages.end || pendingCount(for: queue) > 0
     }
 
-    /// Number of confirmed messages that wait outside the queue: in its waiting list, or postponed in a delay queue.
-    func waitingCount(for queue: LeaderQueue) -> Int64 { registry.waitingCount(for: queue) + mover.postponed[queue.id] }
+    /// Number of confirmed messages that wait outside the queue: in its pending list, or postponed in a delay queue.
+    func pendingCount(for queue: LeaderQueue) -> Int64 { registry.pendingCount(for: queue) + mover.postponed[queue.id] }
 
     /// Number of the retries for a group's retry topic that wait for their delay.
     package func delayedRetries(for topic: UInt32) -> Int64 { mover.retries[topic] }

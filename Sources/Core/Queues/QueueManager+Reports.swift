@@ -6,7 +6,7 @@ import HoldfastNode
 package struct QueueReport: Sendable {
     /// Number of the queue's topic.
     package let number: UInt32
-    package let account: MessageAccount
+    package let counts: MessageCounts
     package let losses: QueueLosses
     package let isStream: Bool
     package let declaration: QueueDeclaration
@@ -14,9 +14,9 @@ package struct QueueReport: Sendable {
     package let ready: Int
     /// Number of unacked messages, including those that wait to become dead letters.
     package let unacked: Int
-    package let deadLettersWaiting: Int
-    /// Number of messages in the waiting list, or postponed for this queue. They are neither ready nor unacked.
-    package let waitingForRoom: Int
+    package let deadLettersPending: Int
+    /// Number of messages in the pending list, or postponed for this queue. They are neither ready nor unacked.
+    package let pending: Int
     package let alarm: QueueAlarm?
     package let consumers: Int
     package let counters: QueueCounters
@@ -33,16 +33,16 @@ package struct QueueReport: Sendable {
 
 extension Replica {
     /// State of a queue; nil if it does not exist. On a node that is not the leader, all unsettled messages count as
-    /// ready, and the other numbers are 0, except for the waiting list.
+    /// ready, and the other numbers are 0, except for the pending list.
     package func report(ofQueue name: QueueName) -> QueueReport? {
         if let manager = leader?.queues { return manager.report(of: name) }
         guard let number = broker.number(ofQueue: name), let queue = broker.queue(ofTopic: number) else { return nil }
         return QueueReport(
-            number: number, account: broker.account(ofQueue: number), losses: queue.losses,
+            number: number, counts: broker.messageCounts(ofQueue: number), losses: queue.losses,
             isStream: QueueSettings(queue.declaration.arguments).isStream,
             declaration: queue.declaration, isExclusive: queue.session != nil,
-            ready: Int(broker.size(ofTopic: number).records), unacked: 0, deadLettersWaiting: 0,
-            waitingForRoom: Int(broker.waitingCount(for: number)), alarm: nil,
+            ready: Int(broker.size(ofTopic: number).records), unacked: 0, deadLettersPending: 0,
+            pending: Int(broker.pendingCount(for: number)), alarm: nil,
             consumers: 0, counters: QueueCounters(), publishedPerSecond: 0, deliveredPerSecond: 0,
             oldestMilliseconds: nil, policy: nil, isMuted: broker.isMuted(name), isRestoredCopy: queue.restored.isCopy)
     }
@@ -55,8 +55,8 @@ package struct QueueTotals: Sendable {
     package internal(set) var unacked = 0
     /// The part of `unacked` that is in streams, where a message stays ready, too.
     package internal(set) var unackedInStreams = 0
-    package internal(set) var deadLettersWaiting = 0
-    package internal(set) var waitingForRoom = 0
+    package internal(set) var deadLettersPending = 0
+    package internal(set) var pending = 0
     package internal(set) var consumers = 0
     package internal(set) var counters = QueueCounters()
     package internal(set) var losses = QueueLosses()
@@ -139,16 +139,16 @@ extension QueueManager {
 
     func report(of queue: LeaderQueue, reads: Bool) -> QueueReport {
         registry.refresh(queue)
-        let waiting = Int(queue.pendingDeadLetters)
-        let isEmpty = queue.messages.ready.isEmpty && queue.unacked.count + waiting == 0
-        let account = account(of: queue)
+        let deadPending = Int(queue.pendingDeadLetters)
+        let isEmpty = queue.messages.ready.isEmpty && queue.unacked.count + deadPending == 0
+        let counts = messageCounts(of: queue)
         return QueueReport(
-            number: queue.key.topic, account: account,
+            number: queue.key.topic, counts: counts,
             losses: context.broker.queue(ofTopic: queue.key.topic)?.losses ?? QueueLosses(),
             isStream: queue.settings.isStream,
             declaration: queue.declaration, isExclusive: queue.owner != nil, ready: queue.counts.ready,
-            unacked: queue.unacked.count + waiting, deadLettersWaiting: waiting,
-            waitingForRoom: Int(account.waitingForRoom),
+            unacked: queue.unacked.count + deadPending, deadLettersPending: deadPending,
+            pending: Int(counts.pending),
             alarm: queue.alarm.current,
             consumers: queue.consumers.count, counters: queue.traffic.counters,
             publishedPerSecond: queue.traffic.publishRate.perSecond(now: context.now),
@@ -159,26 +159,26 @@ extension QueueManager {
             isRestoredCopy: queue.restored.isCopy)
     }
 
-    /// Completes the replicated account of a queue with what only the leader knows.
-    private func account(of queue: LeaderQueue) -> MessageAccount {
-        var account = context.broker.account(ofQueue: queue.key.topic)
-        account.waitingForRoom += mover.postponed[queue.id]
+    /// Completes the replicated message counts of a queue with what only the leader knows.
+    private func messageCounts(of queue: LeaderQueue) -> MessageCounts {
+        var counts = context.broker.messageCounts(ofQueue: queue.key.topic)
+        counts.pending += mover.postponed[queue.id]
         let held = queue.settings.isStream ? 0 : Int64(queue.unacked.count)
-        account.hold(inFlight: held, deadPending: queue.pendingDeadLetters)
+        counts.hold(inFlight: held, deadPending: queue.pendingDeadLetters)
         if queue.unstable > 0, let partition = context.broker.partition(queue.key) {
-            account.blocker = context.broker.blocker(of: partition, now: context.agreedMilliseconds)
+            counts.blocker = context.broker.blocker(of: partition, now: context.agreedMilliseconds)
         }
-        guard account.blocker == nil else { return account }
+        guard counts.blocker == nil else { return counts }
         if case .deadLettersWait(let reason) = queue.alarm.current {
-            account.blocker = .deadLetters(reason.rawValue)
+            counts.blocker = .deadLetters(reason.rawValue)
         } else if context.isBlocked(queue.key.topic) {
-            account.blocker = .diskShare
-        } else if queue.mayRefuse, account.waitingForRoom > 0 || queue.exceedsLimit(adding: 1, bytes: 1) {
-            account.blocker = .full
-        } else if account.waiting > 0, held == 0, queue.consumers.count == 0 {
-            account.blocker = .noConsumer
+            counts.blocker = .diskQuota
+        } else if queue.mayRefuse, counts.pending > 0 || queue.exceedsLimit(adding: 1, bytes: 1) {
+            counts.blocker = .full
+        } else if counts.backlog > 0, held == 0, queue.consumers.count == 0 {
+            counts.blocker = .noConsumer
         }
-        return account
+        return counts
     }
 
     /// Queues with an alarm. `count` is their total number, and `some` lists at most `limit` of them.

@@ -21,11 +21,11 @@ package final class QueueManager: QueueService {
     private let importer = ImportRunner()
     let router: MessageRouter
     let writer: MessageWriter
-    let lists: WaitingListMover
+    let lists: PendingListMover
     let deadLetters: DeadLetterMover
     let dispatcher: Dispatcher
     let streams: StreamDispatcher
-    let mover: WaitingMover
+    let mover: PendingMover
     let delays: DelayScheduler
     package let halfMessages: HalfMessageStore
     let checker: HalfMessageChecker
@@ -47,8 +47,8 @@ package final class QueueManager: QueueService {
             context: context, scheduler: scheduler, registry: registry, log: log, lifecycle: lifecycle)
         router = MessageRouter(context, registry)
         writer = MessageWriter(context: context, registry: registry, log: log, scanner: scanner)
-        mover = WaitingMover(context: context, log: log, writer: writer)
-        lists = WaitingListMover(
+        mover = PendingMover(context: context, log: log, writer: writer)
+        lists = PendingListMover(
             context: context, scheduler: scheduler, monitor: monitor, registry: registry, reader: reader, log: log,
             writer: writer)
         deadLetters = DeadLetterMover(
@@ -114,7 +114,7 @@ package final class QueueManager: QueueService {
         delays.isDue = true
         halfMessages.isDue = true
         orphans.isDue = true
-        halfMessages.meter.isDue = context.diskShares.isShort
+        halfMessages.meter.isDue = context.diskQuotas.isShort
         checker.tick()
     }
 
@@ -142,7 +142,7 @@ package final class QueueManager: QueueService {
         isInEndTurn = true
         defer {
             isInEndTurn = false
-            context.budget.account = .requests
+            context.budget.kind = .requests
         }
         if !hasAdoptedHosts, context.settings.storesVirtualHosts {
             hasAdoptedHosts = true
@@ -150,10 +150,10 @@ package final class QueueManager: QueueService {
         }
         if isIdle { return }
         repeat {
-            context.budget.account = .replies
+            context.budget.kind = .replies
             registry.processChanges()
             log.replyToClients()
-            context.budget.account = .queues
+            context.budget.kind = .queues
             serveQueues()
             log.proposeEntries()
         } while isOpen && canContinue
@@ -161,7 +161,7 @@ package final class QueueManager: QueueService {
 
     /// Whether a pass of `endTurn` would do nothing. Each step of that pass has its condition here.
     private var isIdle: Bool {
-        log.isIdle && !registry.hasChanges && !hasQueueWork && !hasWaitingWork && !halfMessages.meter.isDue
+        log.isIdle && !registry.hasChanges && !hasQueueWork && !hasPendingWork && !halfMessages.meter.isDue
             && !isImporting
     }
 
@@ -171,13 +171,13 @@ package final class QueueManager: QueueService {
     }
 
     /// Whether the messages in internal queues need work.
-    private var hasWaitingWork: Bool {
+    private var hasPendingWork: Bool {
         halfMessages.isDue || checker.isDue || delays.isDue || orphans.isDue || mover.retries.isDue
     }
 
     /// Whether work is left for which this turn has budget.
     private var canContinue: Bool {
-        let hasWork = hasQueueWork || hasWaitingWork && !context.replica.isCongested
+        let hasWork = hasQueueWork || hasPendingWork && !context.replica.isCongested
         return hasWork && !context.budget.isSpent(.queues) || log.hasResults && !context.budget.isSpent(.replies)
     }
 
@@ -203,7 +203,7 @@ package final class QueueManager: QueueService {
         for _ in 0..<scheduler.dueCount {
             guard isOpen, !context.isBudgetSpent, let (queue, isConfirmed) = scheduler.takeDue() else { return }
             context.charge(Steps.queue)
-            guard queue.waiting.target == nil else {
+            guard queue.pendingList.target == nil else {
                 lists.serve(queue)
                 continue
             }
@@ -237,7 +237,7 @@ package final class QueueManager: QueueService {
                 $0.waiters.operations = []
             }
         }
-        monitor.reportNotices(now: nil)
+        monitor.reportLogEvents(now: nil)
         commits.end()
         cascades.end()
         failSubscribers()

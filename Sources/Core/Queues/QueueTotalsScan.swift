@@ -37,8 +37,8 @@ package struct QueueTotalsScan {
         totals.ready += report.ready
         totals.unacked += report.unacked
         if queue.settings.isStream { totals.unackedInStreams += report.unacked }
-        totals.deadLettersWaiting += report.deadLettersWaiting
-        totals.waitingForRoom += report.waitingForRoom
+        totals.deadLettersPending += report.deadLettersPending
+        totals.pending += report.pending
         totals.consumers += report.consumers
         totals.counters += report.counters
         totals.publishedPerSecond += report.publishedPerSecond

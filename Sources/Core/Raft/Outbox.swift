@@ -44,7 +44,7 @@ struct Outbox: Hashable, Sendable {
         }
     }
 
-    /// Handles a finished write of term and vote. Sends the waiting messages if no newer write is pending.
+    /// Handles a finished write of term and vote. Sends the pending messages if no newer write is pending.
     mutating func onSaved(term: Term, vote: MemberID?) {
         guard let number = pendingSaves.firstIndex(of: HardState(term: term, vote: vote)) else { return }
         guard !(number == pendingSaves.count - 1 && queuedSavePosition != nil) else { return }
@@ -66,6 +66,6 @@ struct Outbox: Hashable, Sendable {
         held.append(envelope)
     }
 
-    /// Drops the waiting messages of an older term, which nobody needs any more.
+    /// Drops the pending messages of an older term, which nobody needs any more.
     mutating func dropPending() { held.removeAll() }
 }

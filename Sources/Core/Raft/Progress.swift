@@ -155,7 +155,7 @@ extension Progress {
 
     package mutating func recordCommitSent(_ commit: LogIndex) { commitSent = max(commitSent, commit) }
 
-    /// Records that a periodic heartbeat was sent. Unless it passes waiting appends, its reply should come after the
+    /// Records that a periodic heartbeat was sent. Unless it passes pending appends, its reply should come after the
     /// replies to all earlier appends. If the heartbeat's reply comes first, an append was lost, or the follower is
     /// still writing to its disk.
     package mutating func recordHeartbeatSent(passesAppends: Bool) {

@@ -29,7 +29,7 @@ extension Raft {
         guard index > machine.committed, isOfCurrentTerm(index) else { return }
         let isFirst = machine.committed < noop
         commit(through: index)
-        if isFirst { startWaitingReads() }
+        if isFirst { startPendingReads() }
         // Followers learn the commit index from their next append, or from a heartbeat (`RaftSettings.commitUpdate`).
         replicateToAll()
         leaveIfRemoved()

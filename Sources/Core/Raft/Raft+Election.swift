@@ -44,7 +44,7 @@ extension Raft {
         electionElapsed += 1
         guard electionElapsed >= electionTimeout else { return }
         if isPromotable { return becomePreCandidate() }
-        // This member may not campaign. It still forgets its silent leader, so that it can vote for a new one.
+        // This member may not campaign. It still forgets its unreachable leader, so that it can vote for a new one.
         resetElectionTimer()
         leader = nil
         announce()

@@ -15,15 +15,15 @@ struct ReadQueue: Hashable, Sendable {
     /// True while the caller has not taken the heartbeats of `round` from the outputs. New reads can share that round.
     var isRoundUnsent = false
     /// Ids of reads that wait for the no-op of this term to be committed.
-    var waiting: [UInt64] = []
+    var pending: [UInt64] = []
     /// Reads that wait for the confirmation of their round, oldest first.
     var barriers: [Barrier] = []
 
-    var isEmpty: Bool { waiting.isEmpty && barriers.isEmpty }
+    var isEmpty: Bool { pending.isEmpty && barriers.isEmpty }
 
     mutating func removeAll() -> [UInt64] {
         defer { self = ReadQueue() }
-        return barriers.map(\.id) + waiting
+        return barriers.map(\.id) + pending
     }
 }
 
@@ -34,7 +34,7 @@ extension Raft {
         defer { finishInput() }
         guard role == .leader else { return .notLeader(leader: leader) }
         if machine.committed < noop {
-            reads.waiting.append(read)
+            reads.pending.append(read)
         } else {
             beginRead(read)
             releaseConfirmedReads()
@@ -52,10 +52,10 @@ extension Raft {
     }
 
     /// Starts the reads that waited for this term's no-op entry. Only now is the leader's commit index up to date.
-    mutating func startWaitingReads() {
-        let waiting = reads.waiting
-        reads.waiting = []
-        for read in waiting { beginRead(read) }
+    mutating func startPendingReads() {
+        let pending = reads.pending
+        reads.pending = []
+        for read in pending { beginRead(read) }
         releaseConfirmedReads()
     }
 

@@ -26,7 +26,7 @@ extension Raft {
     }
 
     /// Whether `member` has caught up, and has not lagged by more than `RaftSettings.maximumLagTicks` since. Clients
-    /// and load balancers see this, so that one large entry on a thin link does not take a node out of service.
+    /// and load balancers see this, so that one large entry on a slow link does not take a node out of service.
     ///
     /// A follower knows this only of itself, from its leader's heartbeats.
     package func isInSync(_ member: MemberID) -> Bool {
@@ -70,7 +70,7 @@ extension Raft {
         let needed = Quorum.size(voters: voters.count)
         guard working < needed else { return nil }
         return .noQuorum(
-            working: working, needed: needed, silent: missing.filter { !answers($0) },
+            working: working, needed: needed, unreachable: missing.filter { !answers($0) },
             behind: missing.filter { answers($0) })
     }
 

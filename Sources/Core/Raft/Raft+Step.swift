@@ -17,8 +17,8 @@ extension Raft {
     /// - messages from id 0, or from this member itself;
     /// - replies from nodes that are not members, except for the votes of witnesses. Their requests are accepted: the
     ///   membership may be old (paper §6);
-    /// - vote requests of a higher term while this member hears a leader, unless that leader has told the sender to
-    ///   campaign (paper §6, thesis §4.2.3).
+    /// - vote requests of a higher term while this member hears from a leader, unless that leader has told the sender
+    ///   to campaign (paper §6, thesis §4.2.3).
     private func shouldIgnore(_ message: RaftMessage, from sender: MemberID) -> Bool {
         if sender == 0 || sender == id { return true }
         switch message {
@@ -29,7 +29,7 @@ extension Raft {
         }
     }
 
-    /// True if this member leads, or has heard a leader within the shortest election timeout.
+    /// True if this member leads, or has heard from a leader within the shortest election timeout.
     private var hasActiveLeader: Bool {
         role == .leader || (leader != nil && electionElapsed < settings.electionTicks)
     }

@@ -22,7 +22,7 @@ extension RaftMessage {
         }
     }
 
-    /// Distinct id for each kind of message. `Outbox` uses it to keep only the newest waiting message of each kind.
+    /// Distinct id for each kind of message. `Outbox` uses it to keep only the newest pending message of each kind.
     var kind: Int {
         switch self {
         case .preVoteRequest: 0

@@ -56,6 +56,6 @@ package enum ChangeRefusalReason: Hashable, Sendable {
     /// The member has not caught up; see `Raft.hasCaughtUp`. Its disk has the entries through `matched`.
     case notCaughtUp(matched: LogIndex, last: LogIndex, answers: Bool)
     /// Too few of the new voters have caught up: this change and all later entries would have to wait. The voters in
-    /// `silent` do not answer. Those in `behind` answer, but have not caught up.
-    case noQuorum(working: Int, needed: Int, silent: [MemberID], behind: [MemberID])
+    /// `unreachable` do not answer. Those in `behind` answer, but have not caught up.
+    case noQuorum(working: Int, needed: Int, unreachable: [MemberID], behind: [MemberID])
 }

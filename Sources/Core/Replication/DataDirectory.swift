@@ -15,7 +15,7 @@ package enum DataDirectory {
         if let found = present.first(where: { NodeIdentity.fileNames.contains($0.name) || $0.name == groupDirectory }) {
             let hasIdentity = present.contains { NodeIdentity.fileNames.contains($0.name) }
             let advice = hasIdentity ? "" : " and no identity. If it was never in use, empty it and format it again"
-            throw .badIdentity("the directory is already formatted: it holds '\(found.name)'\(advice)")
+            throw .badIdentity("the directory is already formatted: it contains '\(found.name)'\(advice)")
         }
         var identity = identity
         identity.drawIncarnation(entropy)

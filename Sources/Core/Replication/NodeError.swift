@@ -3,7 +3,7 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Reason why a node must stop. The error is fatal: the process ends, with the description as its message.
+/// Reason why a node must stop. The error is fatal: the process exits, with the description as its message.
 package enum NodeError: Error, Sendable {
     /// A write or sync failed, so the contents of the disk are unknown.
     case disk(DiskError)
@@ -12,6 +12,8 @@ package enum NodeError: Error, Sendable {
     case divergence(index: UInt64, chainBefore: UInt64, chainSent: UInt64)
     /// The log of `peer`, which the cluster follows, differs at `index` from an entry that is committed here.
     case committedConflict(index: UInt64, peer: NodeID)
+    /// An accepted loss has removed `LogStore.awaitedEntry`, so records that this node has deleted may be live again.
+    case deletionLost(index: UInt64)
     /// An entry whose checksums are right, but whose contents cannot be decoded.
     case undecodableEntry(index: UInt64, DecodeError)
     /// An entry cannot be applied, for this reason. `kind` names the kind of its command.
@@ -70,11 +72,16 @@ extension NodeError: CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .disk(let failure): "\(failure); a failed write or sync is final, the node stops"
+        case .disk(let failure): "\(failure); a failed write or sync is fatal, so the node is stopping"
         case .log(let error): error.isLoss ? "\(error). \(Self.advice(after: error))" : "\(error)"
         case .divergence(let index, let before, let sent):
             "log diverged: the entry sent for index \(index) with chain checksum \(String(sent, radix: 16)) does not "
                 + "continue ours, \(String(before, radix: 16))"
+        case .deletionLost(let index):
+            """
+            this node deleted old records to free its disk, relying on entry \(index), which the cluster has since \
+            lost. Replace it with an empty node. If no majority is left, run 'holdfast recover' on another node
+            """
         case .committedConflict(let index, let peer):
             """
             entry \(index) is committed here, but node \(peer) has another one. This directory may have the only copy \
@@ -82,7 +89,7 @@ extension NodeError: CustomStringConvertible {
             --data DIR --to NEW'. Then replace the node with an empty directory
             """
         case .damageCut(let first):
-            "the damaged entry \(first) cannot be repaired; the log ends before it now, and the node starts again"
+            "the damaged entry \(first) cannot be repaired; the log now ends before it, and the node is restarting"
         case .undecodableEntry(let index, let error): "entry \(index) cannot be decoded: \(error)"
         case .machine(let fault, let entry, let kind):
             "log entry \(entry.index) (term \(entry.term), kind \(kind)) cannot be applied: "
@@ -91,16 +98,16 @@ extension NodeError: CustomStringConvertible {
         case .unreadableEntry(let index, let reason): "entry \(index) cannot be read: \(reason)"
         case .noCopyLeft(let group, let first, let last):
             "group \(group.rawValue): entries \(first) to \(last) are damaged here, and no member has a copy of them. "
-                + "To go on without them, see 'holdfast help recover'"
+                + "To continue without them, see 'holdfast help recover'"
         case .restartAfterRepair(let first, let last):
-            "entries \(first) to \(last) are repaired; the node starts again, to take over what they say"
+            "entries \(first) to \(last) were repaired; the node is restarting to apply them"
         case .damageSkipped(let end):
-            "damaged entries up to \(end) are deleted on the other nodes; the log begins after them now, and the node "
-                + "starts again"
+            "damaged entries up to \(end) were deleted on the other nodes; the log now begins after them, and the node "
+                + "is restarting"
         case .damageWithoutIndex(let first):
-            "the segment from entry \(first) and its index file are both damaged; the node starts again to repair them"
+            "the segment from entry \(first) and its index file are both damaged; the node is restarting to repair them"
         case .stateFetched(let index):
-            "the damaged snapshot is replaced by a peer's, of entry \(index); the node starts again with it"
+            "the damaged snapshot was replaced by a peer's, of entry \(index); the node is restarting with it"
         case .notFormatted:
             """
             not formatted: there is no identity file. A node of a new cluster is prepared with 'holdfast format'. \
@@ -116,7 +123,7 @@ extension NodeError: CustomStringConvertible {
                 + "that supports level \(level) ('holdfast version')"
         case .wrongDataDirectory(let node):
             """
-            the cluster knows node \(node) with another data directory than this one, and entries that it has \
+            the cluster knows node \(node) with a different data directory, and entries that it has \
             acknowledged are not here. Remove node \(node) from the cluster ('holdfast cluster remove --node \
             \(node)'), delete this directory, prepare it again ('holdfast format --join'), start the node, and add it \
             ('holdfast cluster add')

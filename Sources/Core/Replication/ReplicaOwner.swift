@@ -16,7 +16,7 @@ package protocol ReplicaOwner: AnyObject {
     func onRepaired()
 
     func onLeadershipBegan(_ leader: RaftLeader)
-    /// `notifiesWaiters` is false if a simulated process has ended.
+    /// `notifiesWaiters` is false if a simulated process has exited.
     func onLeadershipEnded(notifiesWaiters: Bool)
     /// Appends the entry for which the owner has promised the next log index, if there is one.
     func flushOpenEntry()

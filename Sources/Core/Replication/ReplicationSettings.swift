@@ -24,8 +24,8 @@ package struct ReplicationSettings: Sendable {
     /// Number of applied entries that also triggers a snapshot, if it is reached before `snapshotIntervalBytes`.
     package var snapshotIntervalEntries = 200_000
     package var snapshotChunkBytes = 1 << 20
-    /// Maximum lag of a silent follower, in entries, for which the leader keeps old segments. A follower with a larger
-    /// lag may need a snapshot.
+    /// Maximum lag of an unreachable follower, in entries, for which the leader keeps old segments. A follower with a
+    /// larger lag may need a snapshot.
     package var maximumFollowerLagEntries: UInt64 = 1_000_000
     /// Maximum size of the old segments that stay only for a follower or a backup. See `LogHolds`.
     package var maximumHeldBytes: UInt64 = 512 << 20

@@ -115,28 +115,28 @@ extension Admin {
         }
     }
 
-    // MARK: Quotas
+    // MARK: Rate quotas
 
-    /// All quotas, sorted by owner and name.
+    /// All rate quotas, sorted by owner and name.
     /// - Throws: the common errors of `Admin`.
-    public func listQuotas() async throws(HoldfastError) -> [Quota] {
-        try await call("listing the quotas", DescribeClientQuotasRequest()) {
+    public func listRateQuotas() async throws(HoldfastError) -> [RateQuota] {
+        try await call("listing the rate quotas", DescribeClientQuotasRequest()) {
             (response: DescribeClientQuotasResponse, _) in
-            try response.errorCode.check("the quotas", response.errorMessage)
+            try response.errorCode.check("the rate quotas", response.errorMessage)
             return (response.entries ?? []).flatMap { entry in
-                let owner = QuotaOwner(entry.entity)
+                let owner = RateQuotaOwner(entry.entity)
                 return entry.values.map {
-                    Quota(owner: owner, name: $0.key.description, value: Double(bitPattern: $0.valueBits))
+                    RateQuota(owner: owner, name: $0.key.description, value: Double(bitPattern: $0.valueBits))
                 }
             }.sorted { ($0.owner.order, ByteString($0.name)) < ($1.owner.order, ByteString($1.name)) }
         }
     }
 
-    /// Changes the named quotas of one owner; other quotas keep their values. Either all changes succeed or none.
-    /// - Parameter changes: names and values, see `Quota.name`. A nil value removes the quota.
+    /// Changes the named rate quotas of one owner; the others keep their values. Either all changes succeed or none.
+    /// - Parameter changes: names and values, see `RateQuota.name`. A nil value removes the rate quota.
     /// - Throws: `refused` if a name or a value is invalid.
-    public func setQuotas(
-        of owner: QuotaOwner, _ changes: [(name: String, value: Double?)]
+    public func setRateQuotas(
+        of owner: RateQuotaOwner, _ changes: [(name: String, value: Double?)]
     ) async throws(HoldfastError) {
         let request = AlterClientQuotasRequest.with {
             $0.entries = [
@@ -152,9 +152,9 @@ extension Admin {
                 }
             ]
         }
-        try await call("setting quotas", request) { (response: AlterClientQuotasResponse, _) in
-            let result = try response.entries.first.required("the quotas")
-            try result.errorCode.check("the quotas", result.errorMessage)
+        try await call("setting rate quotas", request) { (response: AlterClientQuotasResponse, _) in
+            let result = try response.entries.first.required("the rate quotas")
+            try result.errorCode.check("the rate quotas", result.errorMessage)
         }
     }
 }

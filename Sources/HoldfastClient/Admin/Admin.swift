@@ -1,11 +1,12 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 
-/// Administers a cluster: topics and their settings, groups, users, access rules and quotas.
+/// Administers a cluster: topics and their settings, groups, users, access rules and rate quotas.
 ///
-/// After a temporary error a request is repeated, for at most `ClientSettings.operationTimeout`.
-/// Every call can throw `unreachable`, `timedOut`, `loginRefused`, `notAuthorized`, `cancelled` or `shutDown`. Its own
-/// description names further errors. `HoldfastError.mayBeStored` tells whether a failed change may have been made.
+/// After a temporary error a request is retried, for at most `ClientSettings.operationTimeout`.
+/// Every call can throw `unreachable`, `timedOut`, `authenticationFailed`, `notAuthorized`, `cancelled` or `shutDown`.
+/// Its own description names further errors. `HoldfastError.mayBeStored` tells whether a failed change may have been
+/// made.
 public struct Admin: Sendable {
     let runtime: ClientRuntime
     private let kafka: KafkaClient

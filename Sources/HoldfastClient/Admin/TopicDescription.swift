@@ -8,7 +8,7 @@ public struct TopicDescription: Equatable, Sendable {
         public let number: Int32
         /// Broker id of the leader; nil while there is none.
         public let leader: Int32?
-        /// Leader epoch, which grows with every change of leader; -1 if unknown.
+        /// Leader epoch, which grows with every leader change; -1 if unknown.
         public let leaderEpoch: Int32
         /// Ids of the brokers that hold a copy of the partition.
         public let replicas: [Int32]

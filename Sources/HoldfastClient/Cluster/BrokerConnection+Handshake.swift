@@ -5,13 +5,13 @@ import HoldfastKafkaWire
 extension BrokerConnection {
     /// Asks for the broker's API versions (KIP-511), logs in, and checks the id of its cluster.
     func shakeHands(password: String, _ done: @escaping Completion<Void>) {
-        hint = engine.settings.tls == nil ? "; it may want TLS, or is no Kafka port" : ""
+        hint = engine.settings.tls == nil ? "; it may require TLS, or may not be a Kafka port" : ""
         // Version 3 has the features. Kafka serves it since 2.4.
-        if engine.settings.login != nil { versions[ApiKey.apiVersions.rawValue] = 3...3 }
+        if engine.settings.credentials != nil { versions[ApiKey.apiVersions.rawValue] = 3...3 }
         let request = ApiVersionsRequest(clientSoftwareName: "holdfast", clientSoftwareVersion: "1")
         send(request, ApiVersionsResponse.self) { [self] result in
             result.then(done) { response in
-                try response.errorCode.check("\(address) refused to name its API versions")
+                try response.errorCode.check("\(address) refused to list its API versions")
                 for theirs in response.apiKeys {
                     guard let ours = ApiKey(rawValue: theirs.apiKey).map({ SupportedApis[$0] }) else { continue }
                     let low = max(ours.minimumServed, theirs.minVersion)
@@ -23,8 +23,8 @@ extension BrokerConnection {
                 let prefix = "holdfast.cluster="
                 let feature = response.supportedFeatures.first { $0.name.hasPrefix(ByteString(prefix)) }
                 try requireOwnCluster(feature.map { $0.name.dropFirst(prefix.utf8.count).description })
-                guard let login = engine.settings.login else { return checkCluster(done) }
-                logIn(login, password) { $0.then(done) { self.checkCluster(done) } }
+                guard let credentials = engine.settings.credentials else { return checkCluster(done) }
+                logIn(credentials, password) { $0.then(done) { self.checkCluster(done) } }
             }
         }
     }
@@ -33,8 +33,8 @@ extension BrokerConnection {
     private func checkCluster(_ done: @escaping Completion<Void>) {
         let cutOff = "; it may have no connection to a leader"
         hint =
-            engine.settings.login == nil && engine.counters.connectionsOpened == 0
-            ? " at the first request; it may want a login" : cutOff
+            engine.settings.credentials == nil && engine.counters.connectionsOpened == 0
+            ? " at the first request; it may require authentication" : cutOff
         send(MetadataRequest(topics: []), MetadataResponse.self) { [self] result in
             result.then(done) { response in
                 try requireOwnCluster(response.clusterId?.description)
@@ -56,58 +56,62 @@ extension BrokerConnection {
     }
 
     /// Logs in by SASL (KIP-43, KIP-152).
-    private func logIn(_ login: Login, _ password: String, _ done: @escaping Completion<Void>) {
-        let name = login.mechanism.name
+    private func logIn(_ credentials: SASLCredentials, _ password: String, _ done: @escaping Completion<Void>) {
+        let name = credentials.mechanism.name
         send(SaslHandshakeRequest.with { $0.mechanism = ByteString(name) }, SaslHandshakeResponse.self) {
             [self] result in
             result.then(done) { choice in
                 let offered = choice.mechanisms.joined(separator: ", ")
                 let problem =
                     switch choice.errorCode {
-                    case .illegalSaslState: "takes no logins on this port"
-                    case .unsupportedSaslMechanism: "does not take \(name), only \(offered)"
-                    default: "refuses a login by \(name)"
+                    case .illegalSaslState: "has no authentication on this port"
+                    case .unsupportedSaslMechanism: "does not support \(name), only \(offered)"
+                    default: "refused authentication with \(name)"
                     }
                 try choice.errorCode.check("\(address) \(problem)")
-                guard login.mechanism == .plain else { return logInByScram(login, password, done) }
-                authenticate(ByteSlice(utf8: "\0\(login.user)\0\(password)"), login, done) { _ in done(.success(())) }
+                guard credentials.mechanism == .plain else { return logInByScram(credentials, password, done) }
+                authenticate(ByteSlice(utf8: "\0\(credentials.user)\0\(password)"), credentials, done) { _ in
+                    done(.success(()))
+                }
             }
         }
     }
 
-    private func logInByScram(_ login: Login, _ password: String, _ done: @escaping Completion<Void>) {
+    private func logInByScram(_ credentials: SASLCredentials, _ password: String, _ done: @escaping Completion<Void>) {
         #if TLS
             let nonce = String(engine.network.random(), radix: 36) + String(engine.network.random(), radix: 36)
-            let digest: Digest = login.mechanism == .scramSHA256 ? .sha256 : .sha512
-            let opening = ScramClient(digest, user: login.user, password: password, nonce: nonce)
+            let digest: Digest = credentials.mechanism == .scramSHA256 ? .sha256 : .sha512
+            let opening = ScramClient(digest, user: credentials.user, password: password, nonce: nonce)
             let distrust = { [address] (error: any Error) in
-                HoldfastError(.untrusted, "\(address) cannot be trusted with a login: \(error)")
+                HoldfastError(.untrusted, "\(address) cannot be trusted with credentials: \(error)")
             }
-            authenticate(opening.firstMessage, login, done) { [self] challenge in
+            authenticate(opening.firstMessage, credentials, done) { [self] challenge in
                 engine.network.compute {
                     var client = opening
                     return Result { (try client.finalMessage(for: challenge), client) }
                 } then: { result in
                     result.mapError(distrust).then(done) { proof, client in
-                        self.authenticate(proof, login, done) { signature in
+                        self.authenticate(proof, credentials, done) { signature in
                             done(Result { try client.verify(signature) }.mapError(distrust))
                         }
                     }
                 }
             }
         #else
-            done(.failure(HoldfastError(.unsupported, "a login by SCRAM needs the package trait TLS")))
+            done(.failure(HoldfastError(.unsupported, "SCRAM authentication needs the package trait TLS")))
         #endif
     }
 
     /// Sends one message of the SASL mechanism, and passes the broker's message to `next`.
     private func authenticate(
-        _ message: ByteSlice, _ login: Login, _ done: @escaping Completion<Void>, next: @escaping (ByteSlice) -> Void
+        _ message: ByteSlice, _ credentials: SASLCredentials, _ done: @escaping Completion<Void>,
+        next: @escaping (ByteSlice) -> Void
     ) {
         send(SaslAuthenticateRequest.with { $0.authBytes = message }, SaslAuthenticateResponse.self) {
             [address] result in
             result.then(done) { response in
-                try response.errorCode.check("\(address) does not let '\(login.user)' in", response.errorMessage)
+                try response.errorCode.check(
+                    "\(address) refused to authenticate '\(credentials.user)'", response.errorMessage)
                 next(response.authBytes)
             }
         }

@@ -45,18 +45,18 @@ package final class BrokerConnection: StreamHandler {
         self.address = address
         assembler = FrameAssembler(maximumFrame: max(engine.settings.maximumResponseBytes, 1))
         clientID = ByteSlice(utf8: engine.settings.clientID)
-        guard let login = engine.settings.login else {
+        guard let credentials = engine.settings.credentials else {
             open(password: "")
             return
         }
-        cancelPassword = engine.password(of: login) { [self] in $0.then(onHandshake, open) }
+        cancelPassword = engine.password(of: credentials) { [self] in $0.then(onHandshake, open) }
     }
 
     private func open(password: String) {
         stream = engine.network.connect(to: address, handler: self)
         let limit = Duration(engine.settings.connectTimeout)
         timer = engine.after(limit) { [self] in
-            let problem = hasSent ? "\(address) has not answered within" : "connecting to \(address) took longer than"
+            let problem = hasSent ? "\(address) did not respond within" : "connecting to \(address) took longer than"
             let guess = hasSent && pending.first?.key == .apiVersions ? hint : ""
             onFailure(.unreachable("\(problem) \(limit.wholeMilliseconds) ms\(guess)"))
         }
@@ -84,7 +84,7 @@ package final class BrokerConnection: StreamHandler {
     }
 
     /// Closes the connection. Its requests fail.
-    package func close() { onFailure(.lost("the client has closed the connection to \(address)")) }
+    package func close() { onFailure(.lost("the client closed the connection to \(address)")) }
 
     // MARK: Requests
 
@@ -156,7 +156,7 @@ package final class BrokerConnection: StreamHandler {
         guard milliseconds > 0 else { return }
         throttledUntil = engine.now + min(.milliseconds(milliseconds), engine.operationTimeout)
         engine.emit(
-            .throttled, "\(address) throttles this client for \(milliseconds) ms",
+            .throttled, "\(address) is throttling this client for \(milliseconds) ms",
             ["broker": address.description, "milliseconds": "\(milliseconds)"])
     }
 
@@ -172,7 +172,7 @@ package final class BrokerConnection: StreamHandler {
                 return watch()
             }
             let key = pending.first?.key ?? .produce
-            onFailure(.lost("\(address) has not answered \(key) within \(limit.wholeMilliseconds) ms"))
+            onFailure(.lost("\(address) did not respond to \(key) within \(limit.wholeMilliseconds) ms"))
         }
     }
 
@@ -186,7 +186,7 @@ package final class BrokerConnection: StreamHandler {
         do throws(FrameError) {
             while failure == nil, let frame = try assembler.next() {
                 guard frame.count >= 4, Int32(bitPattern: frame.uint32(at: 0)) == pending.first?.correlationId else {
-                    return onFailure(.lost("\(address) answers out of order"))
+                    return onFailure(.lost("\(address) responded out of order"))
                 }
                 pending.removeFirst().completion(.success(frame))
             }
@@ -204,7 +204,7 @@ package final class BrokerConnection: StreamHandler {
         // A TLS alert (RFC 8446, section 5.1): record type 21, then the version.
         case .badLength(0x1503_0000...0x1503_ffff, _):
             HoldfastError(.tlsMismatch, "\(address) requires TLS, and this client does not use it")
-        case .badLength: .unreachable("\(address) does not speak Kafka's protocol: \(error)")
+        case .badLength: .unreachable("\(address) does not speak the Kafka protocol: \(error)")
         }
     }
 

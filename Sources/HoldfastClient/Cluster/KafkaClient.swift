@@ -36,7 +36,7 @@ package final class KafkaClient: @unchecked Sendable {
 
     // MARK: Requests
 
-    /// Sends a request, and repeats it after temporary errors.
+    /// Sends a request, and retries it after temporary errors.
     /// - Parameters:
     ///   - request: evaluated for each attempt.
     ///   - read: returns the result from a response, or throws a `HoldfastError`.
@@ -141,12 +141,12 @@ package final class KafkaClient: @unchecked Sendable {
         guard let address = engine.metadata.brokers[node] else {
             // Metadata lists only listeners with the same security as the client's.
             let problem =
-                switch (engine.settings.tls != nil, engine.settings.login != nil) {
+                switch (engine.settings.tls != nil, engine.settings.credentials != nil) {
                 case (false, false): "has not announced its address yet"
                 case (true, false): "has no port for clients with TLS; set ssl-port-offset on every node"
-                case (false, true): "has no port for clients with a login; set sasl-port-offset on every node"
+                case (false, true): "has no port for clients with authentication; set sasl-port-offset on every node"
                 case (true, true):
-                    "has no port for clients with TLS and a login; set sasl-ssl-port-offset on every node"
+                    "has no port for clients with TLS and authentication; set sasl-ssl-port-offset on every node"
                 }
             return done(.failure(.temporary("the leader, broker \(node), \(problem)")))
         }
@@ -176,7 +176,7 @@ package final class KafkaClient: @unchecked Sendable {
         let known = engine.metadata.brokers.sorted { $0.key < $1.key }.map(\.value)
         let candidates = engine.bootstrap + known.filter { !engine.bootstrap.contains($0) }
         guard !candidates.isEmpty else {
-            return done(.failure(HoldfastError(.invalidArgument, "no bootstrap address is given")))
+            return done(.failure(HoldfastError(.invalidArgument, "no bootstrap address was given")))
         }
         // A fixed step could lead two callers that take turns to the same brokers for ever.
         let step = rotating || preferred == nil ? Int(engine.network.random() % UInt64(candidates.count)) : 0
@@ -195,7 +195,7 @@ package final class KafkaClient: @unchecked Sendable {
                 if isDone { return }
                 timer?.cancel()
                 // The other brokers would refuse the same login.
-                guard let error = result.error, error.code != .loginRefused, error.code != .shutDown else {
+                guard let error = result.error, error.code != .authenticationFailed, error.code != .shutDown else {
                     isDone = true
                     preferred = position
                     return done(result)
@@ -212,5 +212,6 @@ package final class KafkaClient: @unchecked Sendable {
 }
 
 extension HoldfastError {
-    static let noLeader = temporary("no leader is known; more than half of the nodes must run and reach each other")
+    static let noLeader = temporary(
+        "no leader is known; more than half of the nodes must be running and able to reach each other")
 }

@@ -68,7 +68,7 @@ public struct ConsumerSettings: Sendable {
     public var outOfRange: ReadStart?
     /// Maximum number of records in a `ConsumedBatch`.
     public var batchRecords = 1000
-    /// Size in bytes of the waiting records at which fetching stops. Each broker may add a response of a quarter of
+    /// Size in bytes of the buffered records at which fetching stops. Each broker may add a response of a quarter of
     /// this size. Decompression stops at half of this size. One batch can exceed each limit.
     public var bufferBytes = 16 << 20
     /// Maximum size of one partition's records in a response, in bytes. A larger batch arrives alone.

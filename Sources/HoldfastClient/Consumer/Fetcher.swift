@@ -211,7 +211,7 @@ final class Fetcher {
         if turns == before, response.partitions.contains(where: { $0.records.count ?? 0 > 0 }),
             topics.joined().allSatisfy(\.isActive)
         {
-            throw .temporary("the broker has sent other records than the requested ones")
+            throw .temporary("the broker sent different records from those requested")
         }
     }
 
@@ -243,7 +243,8 @@ final class Fetcher {
         guard engine.now >= since + engine.operationTimeout,
             let claim = waiting.first(where: { $0.failures.count == 0 })
         else { return }
-        let cause = HoldfastError.temporary("the broker has more records, but sends none; its bucket may be slow")
+        let cause = HoldfastError.temporary(
+            "the broker has more records, but is not sending them; its bucket may be slow")
         fail(.timedOut("reading \(claim.name)", cause: cause))
     }
 

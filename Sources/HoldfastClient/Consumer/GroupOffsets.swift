@@ -6,7 +6,7 @@ final class GroupOffsets {
     private typealias Waiter = (offsets: [(claim: PartitionClaim, offset: Int64)], completion: Completion<Void>)
 
     private let member: GroupMember
-    private var waiting: [Waiter] = [], sent: [Waiter] = []
+    private var pending: [Waiter] = [], sent: [Waiter] = []
     private var commitLoop: RetryLoop?, readLoop: RetryLoop?
     /// Lookups of topic ids for transactions.
     private var checks: [(loop: RetryLoop, completion: Completion<Void>)] = []
@@ -22,13 +22,13 @@ final class GroupOffsets {
             check.loop.cancel()
             check.completion(.failure(error))
         }
-        for waiter in exchange(&sent, with: []) + exchange(&waiting, with: []) {
+        for waiter in exchange(&sent, with: []) + exchange(&pending, with: []) {
             waiter.completion(.failure(error.with(mayBeStored: true)))
         }
     }
 
     func loss(of claim: PartitionClaim) -> HoldfastError {
-        HoldfastError(.fenced, "this loop has lost its place in \(claim.name); \(member.subject) reads it again")
+        HoldfastError(.fenced, "this loop has lost its place in \(claim.name); \(member.subject) will read it again")
     }
 
     /// Gives each claim its `start`, and replaces the last such call. Waits for open transactions (KIP-447).
@@ -69,13 +69,13 @@ final class GroupOffsets {
 
     /// Commits after all earlier commits. An offset never moves back.
     func commit(_ offsets: [(claim: PartitionClaim, offset: Int64)], _ completion: @escaping Completion<Void>) {
-        waiting.append((offsets, completion))
+        pending.append((offsets, completion))
         sendNext()
     }
 
     private func sendNext() {
-        guard sent.isEmpty, !waiting.isEmpty else { return }
-        swap(&sent, &waiting)
+        guard sent.isEmpty, !pending.isEmpty else { return }
+        swap(&sent, &pending)
         var claims = [PartitionClaim]()
         var seen = Set<ObjectIdentifier>()
         for (claim, offset) in sent.flatMap(\.offsets) {
@@ -165,11 +165,11 @@ final class GroupOffsets {
         let reached = max(batch.claim.committed, batch.claim.staged)
         guard claim.isOwned else { return completion(.failure(loss(of: claim))) }
         guard batch[0].offset >= reached, claim.transaction ?? transaction === transaction else {
-            let problem = "the batch of \(claim.name) is committed already, or follows one in another open transaction"
+            let problem = "the batch of \(claim.name) is already committed, or follows one in another open transaction"
             return completion(.failure(HoldfastError(.invalidArgument, problem)))
         }
         guard batch.previous <= reached else {
-            let problem = "an earlier batch of \(claim.name) is not committed; the loop gets it again"
+            let problem = "an earlier batch of \(claim.name) is not committed; the loop will get it again"
             return completion(.failure(HoldfastError(.refused, problem)))
         }
         claim.staged = batch.nextOffset

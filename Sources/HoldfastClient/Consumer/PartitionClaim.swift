@@ -66,7 +66,7 @@ package final class PartitionClaim: @unchecked Sendable {
     var isActive: Bool { isReadable.load(ordering: .relaxed) }
     /// A position after the end may be out of range, which only a fetch can tell.
     var isAtEnd: Bool { position ?? .min >= end ?? .max && (position == end || available >= 0) }
-    var deletion: HoldfastError { HoldfastError(.notFound, "topic '\(key.topic)' was deleted while it was read") }
+    var deletion: HoldfastError { HoldfastError(.notFound, "topic '\(key.topic)' was deleted while it was being read") }
 
     /// Offset before which all records are done. The lock ensures that `done` has passed no record that `held` lacks.
     var committable: Int64 { held.withLock { min($0.first ?? .max, done.load(ordering: .relaxed)) } }

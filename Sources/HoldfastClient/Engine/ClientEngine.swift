@@ -50,7 +50,7 @@ package final class ClientEngine: @unchecked Sendable {
         }
         bootstrap = try settings.bootstrap.map(parse)
         amqp = try settings.amqp.map(parse)
-        if bootstrap.isEmpty && amqp.isEmpty { throw HoldfastError(.invalidArgument, "no bootstrap address is given") }
+        if bootstrap.isEmpty && amqp.isEmpty { throw HoldfastError(.invalidArgument, "no bootstrap address was given") }
         try checkName(settings.clientID, "the client id")
         self.settings = settings
         self.network = network
@@ -122,15 +122,16 @@ package final class ClientEngine: @unchecked Sendable {
     }
 
     /// Asks the application for the password, with a deadline. Returns a function that cancels the request.
-    func password(of login: Login, _ completion: @escaping Completion<String>) -> () -> Void {
+    func password(of credentials: SASLCredentials, _ completion: @escaping Completion<String>) -> () -> Void {
         var timer: ClientTimer?
-        let cancel = network.password(of: login) { result in
+        let cancel = network.password(of: credentials) { result in
             timer?.cancel()
             completion(result)
         }
         timer = after(requestTimeout) {
             cancel()
-            completion(.failure(.unreachable("the application has not given the password of '\(login.user)' in time")))
+            completion(
+                .failure(.unreachable("the application did not provide the password of '\(credentials.user)' in time")))
         }
         return {
             timer?.cancel()
@@ -203,5 +204,5 @@ extension Duration {
 /// Throws if a name does not fit into a string of Kafka's protocol.
 func checkName(_ name: String, _ subject: @autoclosure () -> String) throws(HoldfastError) {
     guard name.utf8.count > Int16.max else { return }
-    throw HoldfastError(.invalidArgument, "\(subject()) has \(name.utf8.count) bytes; the limit is \(Int16.max)")
+    throw HoldfastError(.invalidArgument, "\(subject()) is \(name.utf8.count) bytes; the limit is \(Int16.max)")
 }

@@ -13,7 +13,7 @@ package protocol ClientNetwork: AnyObject {
     /// Runs `work` beside the client's thread, and then `completion` on that thread. Calls keep their order.
     func compute<Value: Sendable>(_ work: @escaping @Sendable () -> Value, then completion: @escaping (Value) -> Void)
     /// Asks the application for the password. Returns a function that cancels the request.
-    func password(of login: Login, _ completion: @escaping Completion<String>) -> () -> Void
+    func password(of credentials: SASLCredentials, _ completion: @escaping Completion<String>) -> () -> Void
 }
 
 /// A network that works only while its owner waits in `run`.

@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Repeats an attempt until it succeeds, fails for good, or reaches its deadline.
+/// Retries an attempt until it succeeds, fails for good, or reaches its deadline.
 package final class RetryLoop {
     private let engine: ClientEngine
     private let operation: String

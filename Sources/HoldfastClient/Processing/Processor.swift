@@ -45,7 +45,7 @@ struct Processor<Item>: Sendable {
             if runtime.isInterrupted { return .interrupted }
             beforePause()
             let engine = runtime.engine
-            let text = "the handler has failed: \(error)"
+            let text = "the handler failed: \(error)"
             let fields = fields()
             runtime.post { engine.emit(.retry, text, fields) }
             _ = await runtime.calls.suspend { [backoff] (call: Call<Void>) in

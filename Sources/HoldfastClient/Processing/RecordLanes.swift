@@ -20,13 +20,13 @@ final class RecordLanes: Sendable {
     private struct State {
         /// Running lanes, each with the records that wait behind its present one.
         var lanes: [Lane: Deque<ConsumedRecord>] = [:]
-        var waitingCount = 0, waitingBytes = 0
+        var pendingCount = 0, pendingBytes = 0
     }
 
-    private enum Admission { case started, waiting, full }
+    private enum Admission { case started, pending, full }
 
     /// Maximum number of records that wait in all lanes together.
-    private static let maximumWaiting = 1_000
+    private static let maximumPending = 1_000
 
     private let processor: Processor<ConsumedRecord>
     private let maximumBytes: Int
@@ -34,7 +34,7 @@ final class RecordLanes: Sendable {
     /// Signals the end of each attempt to the loop's task.
     private let changes = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
-    /// - Parameter maximumBytes: size of the waiting records at which no further one is added.
+    /// - Parameter maximumBytes: size of the pending records at which no further one is added.
     init(_ processor: Processor<ConsumedRecord>, maximumBytes: Int) {
         self.processor = processor
         self.maximumBytes = maximumBytes
@@ -75,11 +75,11 @@ final class RecordLanes: Sendable {
                 state.lanes[lane] = []
                 return .started
             }
-            guard state.waitingCount < Self.maximumWaiting, state.waitingBytes < maximumBytes else { return .full }
+            guard state.pendingCount < Self.maximumPending, state.pendingBytes < maximumBytes else { return .full }
             state.lanes[lane]?.append(record)
-            state.waitingCount += 1
-            state.waitingBytes += record.size
-            return .waiting
+            state.pendingCount += 1
+            state.pendingBytes += record.size
+            return .pending
         }
     }
 
@@ -117,8 +117,8 @@ final class RecordLanes: Sendable {
                 state.lanes[lane] = nil
                 return nil
             }
-            state.waitingCount -= 1
-            state.waitingBytes -= record.size
+            state.pendingCount -= 1
+            state.pendingBytes -= record.size
             return record
         }
     }

@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastRecords
 
-/// Collects records into batches, sends and repeats them, and reports one outcome for each record.
+/// Collects records into batches, sends and retries them, and reports one outcome for each record.
 package final class ProducerMachine: @unchecked Sendable {
     let engine: ClientEngine
     let settings: ProducerSettings

@@ -30,7 +30,7 @@ public final class Transactor: Sendable {
             value = try await body(Transaction(runtime: runtime, service: service, buffer: buffer))
             if Task.isCancelled { throw HoldfastError.cancelled }
         } catch {
-            // The caller needs the first error. The next transaction, or else the cluster, repeats a failed abort.
+            // The caller needs the first error. The next transaction, or else the cluster, retries a failed abort.
             _ = await end(commits: false)
             throw error
         }
@@ -94,7 +94,7 @@ final class TransactionService: ClientService, @unchecked Sendable {
 
     func end(commits: Bool, _ completion: @escaping Completion<Void>) {
         if let current, current.waitingCount > 0 {
-            machine.fail(HoldfastError(.invalidArgument, "the transaction has ended while a task was sending"))
+            machine.fail(HoldfastError(.invalidArgument, "the transaction ended while a task was sending"))
         }
         current?.refuse(TransactionMachine.ended)
         machine.end(commits: commits) { [self] result in

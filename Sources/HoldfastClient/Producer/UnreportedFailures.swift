@@ -18,7 +18,7 @@ final class UnreportedFailures: Sendable {
     func check() throws(HoldfastError) {
         let (count, last) = state.withLock { $0 }
         guard var error = last else { return }
-        error.description = "\(count == 1 ? "1 record has" : "\(count) records have") failed: \(error)"
+        error.description = "\(count == 1 ? "1 record" : "\(count) records") failed: \(error)"
         throw error
     }
 }

@@ -47,7 +47,7 @@ package final class AMQPChannel {
         if let failure { return completion(.failure(failure)) }
         let limit = connection.engine.requestTimeout
         let timer = connection.engine.after(limit) { [connection] in
-            let problem = "\(connection.address) has not answered within \(limit.wholeMilliseconds) ms"
+            let problem = "\(connection.address) did not respond within \(limit.wholeMilliseconds) ms"
             connection.onFailure(connection.blockage ?? .lost(problem))
         }
         calls.append((timer, completion))
@@ -80,7 +80,7 @@ package final class AMQPChannel {
         case (.header, (var reply, nil)?):
             let header = try ContentHeader(frame.payload)
             guard header.bodySize <= connection.engine.settings.maximumResponseBytes else {
-                let problem = "a message has \(header.bodySize) bytes; see maximumResponseBytes"
+                let problem = "a message is \(header.bodySize) bytes; see maximumResponseBytes"
                 sizeError = HoldfastError(.unsupported, problem)
                 throw HoldfastError.lost(problem)
             }

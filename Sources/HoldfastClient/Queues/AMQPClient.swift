@@ -10,13 +10,13 @@ package final class AMQPClient: @unchecked Sendable {
     package init(_ engine: ClientEngine) { self.engine = engine }
 
     /// Closes the connection. A later call opens a new one.
-    package func disconnect() { connection.take()?.onFailure(.lost("the client has closed the connection")) }
+    package func disconnect() { connection.take()?.onFailure(.lost("the client closed the connection")) }
 
     /// Makes one attempt to get a ready connection. `done` may run before this call returns.
     package func connect(_ done: @escaping Completion<AMQPConnection>) {
         if let connection, connection.failure == nil { return connection.whenReady(done) }
         guard !engine.amqp.isEmpty else {
-            return done(.failure(HoldfastError(.invalidArgument, "no AMQP address is given; set ClientSettings.amqp")))
+            return done(.failure(HoldfastError(.invalidArgument, "no AMQP address was given; set ClientSettings.amqp")))
         }
         let next = ((position ?? Int(engine.network.random() >> 33)) + 1) % engine.amqp.count
         position = next
@@ -24,7 +24,7 @@ package final class AMQPClient: @unchecked Sendable {
         connection?.whenReady(done)
     }
 
-    /// Sends a method, and repeats it after temporary errors. It has its own channel, so a refusal fails no other call.
+    /// Sends a method, and retries it after temporary errors. It has its own channel, so a refusal fails no other call.
     @discardableResult
     package func call(
         _ operation: String, _ method: AMQPMethod, _ completion: @escaping Completion<AMQPReply>

@@ -38,17 +38,17 @@ package final class AMQPConnection: StreamHandler {
     init(_ engine: ClientEngine, _ address: BrokerAddress) {
         self.engine = engine
         self.address = address
-        guard let login = engine.settings.login else {
+        guard let credentials = engine.settings.credentials else {
             open()
             return
         }
         let isProtected = engine.settings.tls != nil || address.isLoopback
-        guard isProtected || login.mechanism == .plain || engine.settings.allowsClearAMQPPassword else {
-            let problem = "an AMQP login would send the password in clear to \(address)"
+        guard isProtected || credentials.mechanism == .plain || engine.settings.allowsClearAMQPPassword else {
+            let problem = "AMQP authentication would send the password in cleartext to \(address)"
             failure = HoldfastError(.invalidArgument, "\(problem); use TLS, or set allowsClearAMQPPassword")
             return
         }
-        cancelPassword = engine.password(of: login) { [self] result in
+        cancelPassword = engine.password(of: credentials) { [self] result in
             switch result {
             case .failure(let error): onFailure(error)
             case .success(let given):
@@ -111,11 +111,11 @@ package final class AMQPConnection: StreamHandler {
 
     private var heartbeatSeconds: UInt16 { UInt16(clamping: max(engine.settings.amqpHeartbeat.components.seconds, 1)) }
 
-    /// Counts ticks instead of time, so that a pause of this process does not look like a silent node.
+    /// Counts ticks instead of time, so that a pause of this process does not look like an unreachable node.
     private func scheduleHeartbeat() {
         timer = engine.after(.seconds(heartbeatSeconds) / 2) { [self] in
             silentTicks += 1
-            if silentTicks > 4 { return onFailure(.lost("\(address) has missed two heartbeats")) }
+            if silentTicks > 4 { return onFailure(.lost("\(address) missed two heartbeats")) }
             if isDrained { output.heartbeat() }
             flush()
             scheduleHeartbeat()
@@ -151,7 +151,7 @@ package final class AMQPConnection: StreamHandler {
                 }
             }
         } catch {
-            onFailure(error as? HoldfastError ?? .lost("\(address) has sent a malformed frame: \(error)"))
+            onFailure(error as? HoldfastError ?? .lost("\(address) sent a malformed frame: \(error)"))
         }
     }
 
@@ -173,16 +173,17 @@ package final class AMQPConnection: StreamHandler {
         // The node may be cut off, while the other nodes serve.
         case .connectionBlocked(reason: "no leader"): throw .lost("\(address) has no leader")
         case .connectionBlocked(let reason):
-            blockage = .temporary("the cluster takes no messages: \(reason)")
-            engine.emit(.throttled, "\(address) takes no messages: \(reason)", ["broker": address.description])
+            blockage = .temporary("the cluster is not accepting messages: \(reason)")
+            engine.emit(.throttled, "\(address) is not accepting messages: \(reason)", ["broker": address.description])
         case .connectionUnblocked: blockage = nil
         case .connectionClose(let reply):
             let code = ReplyCode(rawValue: reply.code)
             let text = "\(address): \(reply.text)"
             if code == .connectionForced { throw .lost(text) }
             if code == .notImplemented { unsupportedMethod = reply.method }
-            throw isReady ? .temporary(text) : HoldfastError(code == .accessRefused ? .loginRefused : .refused, text)
-        default: throw .lost("\(address) has sent an unexpected method")
+            throw isReady
+                ? .temporary(text) : HoldfastError(code == .accessRefused ? .authenticationFailed : .refused, text)
+        default: throw .lost("\(address) sent an unexpected method")
         }
     }
 
@@ -191,12 +192,12 @@ package final class AMQPConnection: StreamHandler {
         // Another cluster must not get the password.
         let cluster = server["cluster_name"]?.text
         if let known = engine.clusterID, ByteString(known) != cluster {
-            throw .temporary("\(address) is no node of cluster \(known)")
+            throw .temporary("\(address) is not a node of cluster \(known)")
         }
         isHoldfast = server["product"]?.text == "Holdfast"
         engine.hasReachedAMQP = true
         if isHoldfast { engine.clusterID = cluster?.description }
-        let user = engine.settings.login?.user
+        let user = engine.settings.credentials?.user
         let usesCertificate = user == nil && mechanisms.split(separator: " ").contains("EXTERNAL")
         let secret = ByteString("\0\(user ?? "guest")\0\(exchange(&password, with: ""))")
         let capabilities: FieldTable = [
@@ -214,7 +215,7 @@ package final class AMQPConnection: StreamHandler {
 
     package func onFailure(_ cause: HoldfastError) {
         guard failure == nil else { return }
-        let hint = isGreeted ? "" : "; it may be no AMQP port"
+        let hint = isGreeted ? "" : "; it may not be an AMQP port"
         let error = !isReady && cause.code == .connectionLost ? .unreachable(cause.description + hint) : cause
         if isReady { engine.emit(.disconnected, error.description, ["broker": address.description]) }
         failure = error
@@ -241,5 +242,5 @@ extension BrokerAddress {
 /// Converts a name. Throws if it does not fit into a short string of AMQP.
 func shortString(_ text: String, _ subject: String) throws(HoldfastError) -> ByteString {
     if text.utf8.count <= 255 { return ByteString(text) }
-    throw HoldfastError(.invalidArgument, "\(subject) has \(text.utf8.count) bytes; the limit is 255")
+    throw HoldfastError(.invalidArgument, "\(subject) is \(text.utf8.count) bytes; the limit is 255")
 }

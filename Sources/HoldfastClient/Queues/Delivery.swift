@@ -36,8 +36,8 @@ public struct Delivery: Sendable {
         self.tag = tag
         self.buffer = buffer
         switch reply.method {
-        case .deliver(_, _, let isRepeat, let source, let key), .getOk(_, let isRepeat, let source, let key, _):
-            isRedelivered = isRepeat
+        case .deliver(_, _, let redelivered, let source, let key), .getOk(_, let redelivered, let source, let key, _):
+            isRedelivered = redelivered
             exchange = source.description
             routingKey = key.description
         default: fatalError("a delivery has the method \(reply.method)")
@@ -75,6 +75,6 @@ public struct Delivery: Sendable {
     private func settle(_ settlement: SubscriptionMachine.Settlement) throws(HoldfastError) {
         if buffer.settle(tag, settlement) { return }
         let problem = "the connection or the scope of the delivery has ended"
-        throw HoldfastError(.deliveryLost, "\(problem); queue '\(buffer.queue)' delivers the message again")
+        throw HoldfastError(.deliveryLost, "\(problem); queue '\(buffer.queue)' will redeliver the message")
     }
 }

@@ -45,7 +45,7 @@ extension Holdfast {
 
     /// Publishes a message, and waits until all its queues have stored it.
     ///
-    /// The client repeats the message after a failed connection, which can add a copy. A message without an id gets a
+    /// The client retries the message after a failed connection, which can add a copy. A message without an id gets a
     /// random one. The exchange "" routes to the queue whose name is the routing key.
     /// - Parameter isMandatory: whether a message that reaches no queue throws `unroutable`, or is dropped.
     /// - Throws: `notFound` if the exchange does not exist, `unroutable`, or `timedOut`. See

@@ -76,7 +76,7 @@ public struct Message: Sendable {
         let bytes = properties.encode()
         let limit = QueueMessage.maximumPropertyBytes
         guard bytes.count <= limit else {
-            throw .init(.invalidArgument, "headers and properties have \(bytes.count) bytes; the limit is \(limit)")
+            throw .init(.invalidArgument, "headers and properties are \(bytes.count) bytes; the limit is \(limit)")
         }
         return try QueueMessage(
             exchange: shortString(exchange, "the exchange's name"),
@@ -127,6 +127,6 @@ extension FieldTable {
         var writer = ByteWriter()
         encode(into: &writer)
         guard writer.count > 127 << 10 else { return }
-        throw HoldfastError(.invalidArgument, "the arguments have \(writer.count) bytes; the limit is 127 KiB")
+        throw HoldfastError(.invalidArgument, "the arguments are \(writer.count) bytes; the limit is 127 KiB")
     }
 }

@@ -2,7 +2,7 @@ import HoldfastAMQPWire
 import HoldfastBytes
 import HoldfastRecords
 
-/// Publishes messages in order, and repeats them until they are confirmed.
+/// Publishes messages in order, and retries them until they are confirmed.
 ///
 /// It has its own connection, because a node stops reading a connection whose messages it cannot take.
 package final class PublisherMachine: ClientService, @unchecked Sendable {
@@ -143,7 +143,7 @@ package final class PublisherMachine: ClientService, @unchecked Sendable {
                 finish(entry, entry.isReturned ? .unroutable(entry.message) : nil)
                 continue
             }
-            // Other queues may have the message, so a repeat for a full queue would add copies there. But a node
+            // Other queues may have the message, so a retry for a full queue would add copies there. But a node
             // without a leader also sends nacks, and ends the connection in the same turn.
             entry.mayBeStored = true
             nacked.append(entry)
@@ -157,7 +157,7 @@ package final class PublisherMachine: ClientService, @unchecked Sendable {
     }
 
     private func failNacked() {
-        let error = HoldfastError.temporary("the message is refused: a queue is full, or too few nodes answer")
+        let error = HoldfastError.temporary("the message was refused: a queue is full, or too few nodes are reachable")
         for entry in exchange(&nacked, with: []) { finish(entry, error) }
     }
 

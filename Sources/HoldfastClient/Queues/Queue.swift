@@ -85,7 +85,7 @@ public struct Queue: Sendable {
     ) async throws -> Value {
         let (value, isCommitted) = try await receive(prefetch: nil, body)
         if isCommitted { return value }
-        throw HoldfastError(.deliveryLost, "a connection has ended; queue '\(name)' may deliver some messages again")
+        throw HoldfastError(.deliveryLost, "a connection was closed; queue '\(name)' may deliver some messages again")
     }
 
     nonisolated(nonsending) func receive<Value>(

@@ -18,10 +18,10 @@
 
         func session(for address: BrokerAddress) -> (any ClientTLSSession)? {
             // The old certificates stay in use while the files are only partly replaced.
-            if SocketNetwork.now - loadedAt > .seconds(60), case .success(let renewed) = Self.load(settings) {
+            if SocketNetwork.now - loadedAt > .seconds(60), case .success(let reloaded) = Self.load(settings) {
                 SSL_CTX_free(context)
                 loadedAt = SocketNetwork.now
-                context = renewed
+                context = reloaded
             }
             return OpenSSLSession(context, address, verifies: settings.verifiesBrokers)
         }
@@ -62,7 +62,7 @@
 
         private static func problem(of file: String, _ content: String) -> String {
             switch holdfast_posix_check_file(file) {
-            case 0: "\(file) holds no usable \(content) in PEM format (OpenSSL: \(openSSLReason()))"
+            case 0: "\(file) contains no usable \(content) in PEM format (OpenSSL: \(openSSLReason()))"
             case -ENOENT: "\(file) does not exist"
             case -EISDIR: "\(file) is a directory"
             case let error: "\(file) cannot be read: \(errorText(error))"
@@ -71,7 +71,7 @@
     }
 
     extension SocketNetwork {
-        /// Uses TLS with certificates that the caller loads and renews.
+        /// Uses TLS with certificates that the caller loads and rotates.
         /// - Parameter openSSLContext: returns the `SSL_CTX` for a new connection, and the object that keeps it alive.
         package convenience init(
             openSSLContext: @escaping () -> (context: OpaquePointer, owner: AnyObject)
@@ -113,7 +113,7 @@
             var rest = plain
             while !rest.isEmpty {
                 let count = try checked { rest.withUnsafeBytes { SSL_write(session, $0.baseAddress, Int32($0.count)) } }
-                guard count > 0 else { throw .lost("\(address) has started a second TLS handshake") }
+                guard count > 0 else { throw .lost("\(address) started a second TLS handshake") }
                 rest = rest.dropFirst(count)
             }
             let count = BIO_ctrl_pending(SSL_get_wbio(session))

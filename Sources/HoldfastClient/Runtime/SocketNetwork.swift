@@ -5,7 +5,7 @@ import HoldfastCPosix
 package final class SocketNetwork: ClientDriver, @unchecked Sendable {
     private typealias Addresses = Result<[holdfast_posix_address], HoldfastError>
 
-    private static let silenceCheckInterval = Duration.milliseconds(500)
+    private static let reachabilityCheckInterval = Duration.milliseconds(500)
 
     let jobs: JobQueue
     private let makeTLSSession: (BrokerAddress) -> (any ClientTLSSession)?
@@ -18,7 +18,7 @@ package final class SocketNetwork: ClientDriver, @unchecked Sendable {
     private var passwords: [Int: (task: Task<Void, Never>, completion: Completion<String>)] = [:]
     private var passwordCount = 0
     private var polled: [pollfd] = []
-    private var nextSilenceCheck = Instant.zero
+    private var nextReachabilityCheck = Instant.zero
 
     init(makeTLSSession: @escaping (BrokerAddress) -> (any ClientTLSSession)?) throws(HoldfastError) {
         self.makeTLSSession = makeTLSSession
@@ -61,11 +61,11 @@ package final class SocketNetwork: ClientDriver, @unchecked Sendable {
         for stream in watched { polled.append(stream.interest) }
         polled.append(pollfd(fd: jobs.descriptor, events: Int16(POLLIN), revents: 0))
         let now = now
-        if now >= nextSilenceCheck {
-            nextSilenceCheck = now + Self.silenceCheckInterval
-            for stream in watched { stream.checkSilence() }
+        if now >= nextReachabilityCheck {
+            nextReachabilityCheck = now + Self.reachabilityCheckInterval
+            for stream in watched { stream.checkReachability() }
         }
-        let end = watched.isEmpty ? due : min(due ?? nextSilenceCheck, nextSilenceCheck)
+        let end = watched.isEmpty ? due : min(due ?? nextReachabilityCheck, nextReachabilityCheck)
         let limit = end.map { Int32(clamping: max(($0 - now).millisecondsRoundedUp, 0)) } ?? -1
         let isBusy = isDone || watched.contains(where: \.hasNews)
         guard poll(&polled, nfds_t(polled.count), isBusy ? 0 : limit) > 0 else { return }
@@ -139,15 +139,15 @@ package final class SocketNetwork: ClientDriver, @unchecked Sendable {
         }
     }
 
-    package func password(of login: Login, _ completion: @escaping Completion<String>) -> () -> Void {
+    package func password(of credentials: SASLCredentials, _ completion: @escaping Completion<String>) -> () -> Void {
         passwordCount += 1
         let number = passwordCount
         let task = Task.detached { [self] in
             let result: Result<String, HoldfastError>
             do {
-                result = .success(try await login.password())
+                result = .success(try await credentials.password())
             } catch {
-                result = .failure(.unreachable("the application has no password for '\(login.user)': \(error)"))
+                result = .failure(.unreachable("the application has no password for '\(credentials.user)': \(error)"))
             }
             jobs.post { self.passwords.removeValue(forKey: number)?.completion(result) }
         }

@@ -82,10 +82,10 @@ package final class SocketStream: ClientStream {
         handler?.onFailure(error)
     }
 
-    /// Lets the next `flush` fail if the broker's machine has fallen silent. Keepalive covers only idle connections.
-    func checkSilence() {
-        guard wasOpen, failure == nil, !isClosed, holdfast_posix_is_silent(descriptor) else { return }
-        failure = .lost("the machine of \(address) has fallen silent")
+    /// Lets the next `flush` fail if the broker's host has become unreachable. Keepalive covers only idle connections.
+    func checkReachability() {
+        guard wasOpen, failure == nil, !isClosed, holdfast_posix_is_unreachable(descriptor) else { return }
+        failure = .lost("the host of \(address) has become unreachable")
     }
 
     /// Sends what the kernel takes. Returns true if it has called the handler.
@@ -176,7 +176,7 @@ package final class SocketStream: ClientStream {
 
     private func ended(_ operation: String, _ result: Int) -> HoldfastError {
         if tls?.isEstablished == false {
-            return .unreachable("\(address) closed the connection in the TLS handshake; it may have no TLS")
+            return .unreachable("\(address) closed the connection during the TLS handshake; it may not use TLS")
         }
         let isClosed = [0, ECONNRESET, EPIPE].contains(Int32(-result))
         return .lost(isClosed ? "\(address) closed the connection" : "\(operation) \(address): \(errorText(result))")

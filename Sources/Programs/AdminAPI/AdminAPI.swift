@@ -28,7 +28,7 @@ package final class AdminAPI: AdminHandler {
     /// Maximum time to wait until this node has applied a change. The response is then sent anyway.
     private static let applyTimeout = Duration.seconds(1)
     /// Maximum number of requests that wait for a scan or for a search of messages.
-    private static let maximumWaiting = 256
+    private static let maximumPending = 256
     /// Steps of a long operation. The audit trail has only its beginning.
     private static let unloggedSteps: Set<ByteString> = [
         "/backup/index", "/backup/state", "/backup/entries", "/backup/end", "/restore/records",
@@ -53,7 +53,7 @@ package final class AdminAPI: AdminHandler {
         cache.removeAll()
     }
 
-    /// Handles a caller's request that `AdminGuard` or `AdminLogins` has accepted.
+    /// Handles a caller's request that `AdminGuard` or `AdminAuthenticator` has accepted.
     package func handle(_ request: HTTPRequest, from caller: AdminCaller, _ send: @escaping Responder) {
         let respond = { (response: HTTPResponse) in
             var response = response
@@ -73,7 +73,7 @@ package final class AdminAPI: AdminHandler {
         let type: ByteString =
             RestoreResource.binaryPaths.contains(path) ? "application/octet-stream" : "application/json"
         if route.method == .post, request.header("content-type")?.lowercased().hasPrefix(type) != true {
-            let message = "\(request.path) takes Content-Type: \(type)"
+            let message = "\(request.path) requires Content-Type: \(type)"
             return respond(AdminError(415, "bad-request", message).response)
         }
         let body = route.method == .post ? request.body : request.queryAsJSON
@@ -87,8 +87,8 @@ package final class AdminAPI: AdminHandler {
         }
         switch isConsistent ? .leader : route.target {
         case .local, .peer: runHere(respond)
-        // A response for a user with limited rights neither comes from the cache nor enters it.
-        case .allNodes where caller.isLimited || RightsCheck(caller, context)?.isStranger == true: runHere(respond)
+        // A response for a user with limited permissions neither comes from the cache nor enters it.
+        case .allNodes where caller.isLimited || PermissionCheck(caller, context)?.isStranger == true: runHere(respond)
         case .preferLeader where caller.isLimited: readFromLeader(caller.forwarding(path), body, runHere, respond)
         case .allNodes: cached(path, body, respond, runHere)
         case .preferLeader: cached(path, body, respond) { readFromLeader(path, body, runHere, $0) }
@@ -157,10 +157,10 @@ package final class AdminAPI: AdminHandler {
 
     // MARK: Running the handler
 
-    /// Checks a user's rights, and logs a change.
+    /// Checks a user's permissions, and logs a change.
     private func authorize(_ parameters: Parameters, isChange: Bool) throws(AdminError) {
-        if parameters.caller.hasNoRights { throw .wrongLogin }
-        let check = RightsCheck(parameters.caller, context)
+        if parameters.caller.hasNoPermissions { throw .authenticationFailed }
+        let check = PermissionCheck(parameters.caller, context)
         let members = parameters.unread
         try check?.require(for: parameters)
         guard isChange, !Self.unloggedSteps.contains(parameters.path) else { return }
@@ -183,7 +183,7 @@ package final class AdminAPI: AdminHandler {
             if route.target != .peer { try authorize(parameters, isChange: route.method == .post) }
             let handler = route.handler(resources)
             // The rules may change while a request waits for its turn, and while a read runs.
-            let check = route.target == .peer ? nil : RightsCheck(caller, context)
+            let check = route.target == .peer ? nil : PermissionCheck(caller, context)
             let checkAgain = { [parameters] () throws(AdminError) -> Void in try check?.require(for: parameters) }
             let respond = { (response: HTTPResponse) in
                 respondToErrors(respond) { () throws(AdminError) in
@@ -192,8 +192,8 @@ package final class AdminAPI: AdminHandler {
                 }
             }
             guard route.isScan else { return try handler(&parameters, respond) }
-            guard scans.count + resources.messages.pendingSearches < Self.maximumWaiting else {
-                throw AdminError(503, "busy", "node \(localID) has too many requests of this kind; ask again")
+            guard scans.count + resources.messages.pendingSearches < Self.maximumPending else {
+                throw AdminError(503, "busy", "node \(localID) has too many requests of this kind; try again")
             }
             scans.schedule {
                 respondToErrors(respond) { () throws(AdminError) in

@@ -16,7 +16,7 @@ package struct AdminGuard {
     private let names: [ByteString]
     private let anonymousReads: AnonymousReads
     private var hasOpenReads: Bool { anonymousReads == .everything }
-    /// Whether the client ports check no logins or rights. A token then cannot hide messages from local processes.
+    /// Whether the client ports have no access control. A token then cannot hide messages from local processes.
     private var hasOpenClients = false
     private var showsMessagesToAll = false
 
@@ -52,7 +52,7 @@ package struct AdminGuard {
         return anonymousReads == .publicNames && AdminRoute.publicPaths.contains(request.path)
     }
 
-    /// Rights of the token in `request`, for `/api/v1/access`.
+    /// Permissions of the token in `request`, for `/api/v1/access`.
     package func access(of request: HTTPRequest, isLocal: Bool) -> Document {
         let scope = scope(of: request)
         let isShown = scope == .admin || scope == .messages || showsMessages(to: request, isLocal: isLocal)
@@ -87,7 +87,7 @@ package struct AdminGuard {
         }
         guard let origin = request.header("origin")?.lowercased() else { return nil }
         if let host, origin == "http://\(host)" || origin == "https://\(host)" { return nil }
-        return AdminError(403, "foreign-origin", "pages of '\(origin.prefix(100))' may not use the admin port")
+        return AdminError(403, "foreign-origin", "web pages from '\(origin.prefix(100))' may not use the admin port")
     }
 
     /// Whether `host`, with or without a port, is an address or a name of this node.
@@ -102,9 +102,9 @@ package struct AdminGuard {
     private func checkToken(_ request: HTTPRequest, isLocal: Bool) -> AdminError? {
         let isRead = request.method == "GET" || request.method == "HEAD"
         let isContent = request.path == "\(AdminAPI.prefix)/messages" || request.query("message-id") != nil
-        let showsRights = request.path == "\(AdminAPI.prefix)/users" && !hasOpenClients
-        let isOpen = isContent ? showsMessages(to: request, isLocal: isLocal) : hasOpenReads && !showsRights
-        if isRead, isOpen || Self.probes.contains(request.path) || PageFiles.has(request.path) { return nil }
+        let showsPermissions = request.path == "\(AdminAPI.prefix)/users" && !hasOpenClients
+        let isOpen = isContent ? showsMessages(to: request, isLocal: isLocal) : hasOpenReads && !showsPermissions
+        if isRead, isOpen || Self.probes.contains(request.path) || WebUIFiles.has(request.path) { return nil }
         if isRead, !isContent, isAnonymous(request), servesAnonymously(request) { return nil }
         guard keys != nil else {
             return AdminError(
@@ -115,12 +115,13 @@ package struct AdminGuard {
         guard request.credentials("bearer") != nil else {
             return AdminError(
                 401, "no-token",
-                "this request needs a token ('holdfast help token'): give a command --key-file or "
+                "this request needs a token ('holdfast help token'): pass --key-file or "
                     + "--token-file, or send the header 'Authorization: Bearer TOKEN'. A user can log in instead")
         }
         guard let scope = scope(of: request) else {
             return AdminError(
-                401, "wrong-token", "the token was not made with this cluster's key; check --key-file or --token-file")
+                401, "wrong-token",
+                "the token was not created with this cluster's key; check --key-file or --token-file")
         }
         if scope == .backup {
             if request.path.hasPrefix("\(AdminAPI.prefix)/backup/") { return nil }
@@ -132,10 +133,11 @@ package struct AdminGuard {
                 403, "shard-only", "this token may only ask for the status and the topic names of the shard")
         }
         if !isRead, scope != .admin {
-            return AdminError(403, "read-only", "this token may only read; 'holdfast token' makes one for changes")
+            return AdminError(
+                403, "read-only", "this token is read-only; 'holdfast token' creates one that allows changes")
         }
         guard isContent, scope == .read else { return nil }
-        return AdminError(403, "figures-only", "this token reads no messages; make one with --read-messages")
+        return AdminError(403, "figures-only", "this token cannot read messages; create one with --read-messages")
     }
 }
 

@@ -5,7 +5,7 @@ import HoldfastBytes
 import HoldfastDefinitions
 import HoldfastMonitoring
 
-/// One operation of the admin API. `Sources/Programs/WebPage/files/openapi.json` describes all that callers can reach.
+/// One operation of the admin API. `Sources/Programs/WebUI/files/openapi.json` describes all that callers can reach.
 struct AdminRoute: Sendable {
     typealias Handler = (inout Parameters, _ respond: @escaping Responder) throws(AdminError) -> Void
     typealias Lookup = @Sendable (AdminResources) -> Handler
@@ -37,32 +37,32 @@ struct AdminRoute: Sendable {
     let target: Target
     /// Whether the handler may run long. Such a handler is queued in the `ScanScheduler`, or refused if that is full.
     let isScan: Bool
-    /// Rights that a user needs, all of them. Only a route for peers has none.
-    let rights: [AdminRight]
+    /// Permissions that a user needs, all of them. Only a route for peers has none.
+    let permissions: [AdminPermission]
     let handler: Lookup
 
     private static func get(
-        _ target: Target, needs right: AdminRight, _ others: AdminRight..., isScan: Bool = false,
+        _ target: Target, needs permission: AdminPermission, _ others: AdminPermission..., isScan: Bool = false,
         _ handler: @escaping Lookup
     ) -> AdminRoute {
-        AdminRoute(method: .get, target: target, isScan: isScan, rights: [right] + others, handler: handler)
+        AdminRoute(method: .get, target: target, isScan: isScan, permissions: [permission] + others, handler: handler)
     }
 
     private static func post(
-        _ target: Target, needs right: AdminRight, _ others: AdminRight..., isScan: Bool = false,
+        _ target: Target, needs permission: AdminPermission, _ others: AdminPermission..., isScan: Bool = false,
         _ handler: @escaping Lookup
     ) -> AdminRoute {
-        AdminRoute(method: .post, target: target, isScan: isScan, rights: [right] + others, handler: handler)
+        AdminRoute(method: .post, target: target, isScan: isScan, permissions: [permission] + others, handler: handler)
     }
 
     private static func peer(_ method: Method, isScan: Bool = false, _ handler: @escaping Lookup) -> AdminRoute {
-        AdminRoute(method: method, target: .peer, isScan: isScan, rights: [], handler: handler)
+        AdminRoute(method: method, target: .peer, isScan: isScan, permissions: [], handler: handler)
     }
 
     /// All routes by their paths, without `AdminAPI.prefix`.
     static let all: [ByteString: AdminRoute] = [
         "/access": .get(.local, needs: .anybody) { $0.overview.access },
-        "/login": .post(.local, needs: .login) { $0.overview.logIn },
+        "/login": .post(.local, needs: .authenticated) { $0.overview.logIn },
         "/overview": .get(.allNodes, needs: .monitor) { $0.overview.describe },
         "/node": .peer(.get) { $0.overview.report },
         Credentials.proofPath: .peer(.get) { $0.overview.proveKey },
@@ -112,7 +112,7 @@ struct AdminRoute: Sendable {
 
         "/queues": .get(.preferLeader, needs: .anybody, isScan: true) { $0.queues.search },
         "/queue": .get(.preferLeader, needs: .queues(.inspectQueue), isScan: true) { $0.queues.describe },
-        "/queue/list": .get(.leader, needs: .login) { $0.queues.list },
+        "/queue/list": .get(.leader, needs: .authenticated) { $0.queues.list },
         "/queue/declare": .post(.leaderThenApply, needs: .queues(.declareQueue)) { $0.queues.declare },
         "/queue/purge": .post(.leaderThenApply, needs: .queues(.purge)) { $0.queues.purge },
         "/queue/delete": .post(.leaderThenApply, needs: .queues(.deleteQueue)) { $0.queues.delete },
@@ -127,22 +127,22 @@ struct AdminRoute: Sendable {
         "/exchange/bind": .post(.leaderThenApply, needs: .queues(.bind)) { $0.exchanges.bind },
         "/exchange/unbind": .post(.leaderThenApply, needs: .queues(.unbind)) { $0.exchanges.unbind },
 
-        "/exchange/route": .get(.leader, needs: .queues(.inspectExchange), isScan: true) { $0.incidents.route },
-        "/history": .get(.allNodes, needs: .monitor) { $0.incidents.history },
-        "/samples": .peer(.get) { $0.incidents.reportSamples },
-        IncidentResource.copyPath: .peer(.post) { $0.incidents.receiveSamples },
-        "/events": .get(.allNodes, needs: .monitor) { $0.incidents.listEvents },
-        "/node/events": .peer(.get) { $0.incidents.reportEvents },
+        "/exchange/route": .get(.leader, needs: .queues(.inspectExchange), isScan: true) { $0.diagnostics.route },
+        "/history": .get(.allNodes, needs: .monitor) { $0.diagnostics.history },
+        "/samples": .peer(.get) { $0.diagnostics.reportSamples },
+        DiagnosticsResource.copyPath: .peer(.post) { $0.diagnostics.receiveSamples },
+        "/events": .get(.allNodes, needs: .monitor) { $0.diagnostics.listEvents },
+        "/node/events": .peer(.get) { $0.diagnostics.reportEvents },
         "/doctor": .get(.leader, needs: .monitor, isScan: true) { $0.doctor.examine },
         Doctor.nodePath: .peer(.get, isScan: true) { $0.doctor.report },
-        "/history/named": .get(.allNodes, needs: .history) { $0.incidents.named.gather },
-        "/samples/named": .peer(.get) { $0.incidents.named.report },
-        "/queue/history": .get(.preferLeader, needs: .queues(.inspectQueue)) { $0.incidents.queueHistory },
-        "/muted": .get(.leader, needs: .monitor) { $0.incidents.listMuted },
-        "/mute": .post(.leaderThenApply, needs: .administrator) { $0.incidents.mute },
-        "/unmute": .post(.leaderThenApply, needs: .administrator) { $0.incidents.mute },
+        "/history/named": .get(.allNodes, needs: .history) { $0.diagnostics.named.gather },
+        "/samples/named": .peer(.get) { $0.diagnostics.named.report },
+        "/queue/history": .get(.preferLeader, needs: .queues(.inspectQueue)) { $0.diagnostics.queueHistory },
+        "/muted": .get(.leader, needs: .monitor) { $0.diagnostics.listMuted },
+        "/mute": .post(.leaderThenApply, needs: .administrator) { $0.diagnostics.mute },
+        "/unmute": .post(.leaderThenApply, needs: .administrator) { $0.diagnostics.mute },
 
-        "/vhosts": .get(.leader, needs: .login) { $0.virtualHosts.list },
+        "/vhosts": .get(.leader, needs: .authenticated) { $0.virtualHosts.list },
         "/vhost/set": .post(.leaderThenApply, needs: .administrator) { $0.virtualHosts.set },
         "/vhost/delete": .post(.leaderThenApply, needs: .administrator) { $0.virtualHosts.delete },
         "/policies": .get(.leader, needs: .virtualHost) { $0.virtualHosts.listPolicies },
@@ -184,10 +184,10 @@ struct AdminRoute: Sendable {
     /// The routes that HTTP callers can reach.
     static let published = all.filter { $0.value.target != .peer }
 
-    /// Whole paths of the routes with the right `anybody`.
+    /// Whole paths of the routes with the permission `anybody`.
     static let publicPaths = Set<ByteString>(
         published.compactMap { path, route in
-            if case .anybody? = route.rights.first { "\(AdminAPI.prefix)\(path)" } else { nil }
+            if case .anybody? = route.permissions.first { "\(AdminAPI.prefix)\(path)" } else { nil }
         })
 }
 
@@ -204,7 +204,7 @@ package struct AdminResources {
     let outcomes: OutcomeResource
     package let queues: QueueResource
     let doctor: Doctor
-    let incidents: IncidentResource
+    let diagnostics: DiagnosticsResource
     package let exchanges: ExchangeResource
     package let virtualHosts: VirtualHostResource
     let accessKeys: AccessKeyResource
@@ -226,7 +226,7 @@ package struct AdminResources {
         outcomes = OutcomeResource(context)
         queues = QueueResource(context)
         doctor = Doctor(context)
-        incidents = IncidentResource(context, lags)
+        diagnostics = DiagnosticsResource(context, lags)
         exchanges = ExchangeResource(context)
         virtualHosts = VirtualHostResource(context)
         accessKeys = AccessKeyResource(context)

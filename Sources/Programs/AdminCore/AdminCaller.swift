@@ -6,18 +6,18 @@ import HoldfastSystemIO
 
 /// Sender of a request to the admin API.
 package struct AdminCaller {
-    package static let listener = ClientListener(name: "admin", needsLogin: true)
+    package static let listener = ClientListener(name: "admin", needsAuthentication: true)
     /// Start of a path on the `AdminForwarder` that names its caller. A JSON object follows.
     private static let forwardingPrefix: ByteString = "caller:"
 
     enum Authority {
-        /// No rights at all.
+        /// No permissions at all.
         case nothing
         /// No access rule applies: the caller is a node, or `AdminGuard` has allowed the request.
         case unlimited
-        case user(Rights)
-        /// Rights of a user whom no rule names.
-        case anonymous(Rights)
+        case user(Permissions)
+        /// Permissions of a user whom no rule names.
+        case anonymous(Permissions)
     }
 
     /// Name in the audit trail. Without a user, it is in parentheses.
@@ -40,7 +40,7 @@ package struct AdminCaller {
     package init(user: ByteString, host: ByteString, _ hub: GatewayHub) {
         name = user
         self.host = host
-        authority = .user(hub.users.rights(of: user, at: host, listener: Self.listener))
+        authority = .user(hub.users.permissions(of: user, at: host, listener: Self.listener))
     }
 
     /// This caller, free of all access rules.
@@ -53,28 +53,28 @@ package struct AdminCaller {
     /// This caller as a user without a name. Rules and `super-users` for `User:ANONYMOUS` do not apply to it.
     package func anonymous(_ hub: GatewayHub) -> AdminCaller {
         var caller = self
-        caller.authority = .anonymous(hub.users.rights(of: "", at: host, listener: Self.listener))
+        caller.authority = .anonymous(hub.users.permissions(of: "", at: host, listener: Self.listener))
         return caller
     }
 
-    /// Rights by the access rules; nil if the caller has all rights, or none.
-    package var rights: Rights? {
+    /// Permissions by the access rules; nil if the caller has all permissions, or none.
+    package var permissions: Permissions? {
         switch authority {
-        case .user(let rights), .anonymous(let rights): rights
+        case .user(let permissions), .anonymous(let permissions): permissions
         case .nothing, .unlimited: nil
         }
     }
 
     package var isUser: Bool { if case .user = authority { true } else { false } }
-    package var hasNoRights: Bool { if case .nothing = authority { true } else { false } }
+    package var hasNoPermissions: Bool { if case .nothing = authority { true } else { false } }
     /// Whether the caller may be unable to see something.
     package var isLimited: Bool { !may { $0.areUnlimited } }
-    /// User whose rights and quota apply to the dead letters of a queue that the caller declares.
+    /// User whose permissions and rate quota apply to the dead letters of a queue that the caller declares.
     package var owner: ByteString { isUser ? name : "" }
-    /// Principal in whose shares the caller's topics and groups count.
+    /// Principal in whose quotas the caller's topics and groups count.
     package var principal: Principal { Principal(declaredBy: owner) }
 
-    package func may(_ isAllowed: (Rights) -> Bool) -> Bool { rights.map(isAllowed) ?? !hasNoRights }
+    package func may(_ isAllowed: (Permissions) -> Bool) -> Bool { permissions.map(isAllowed) ?? !hasNoPermissions }
 
     package func sees(_ type: AclResourceType, _ name: @autoclosure () -> ByteString) -> Bool {
         may { $0.allow(.describe, type, name()) }
@@ -118,13 +118,13 @@ package struct AdminCaller {
         case "unlimited": caller = caller.unlimited
         case "anonymous": caller = caller.anonymous(hub)
         case "user" where hub.broker.users.contains(caller.name): break
-        default: throw .wrongLogin
+        default: throw .authenticationFailed
         }
         return (caller, try fields.required("path"))
     }
 }
 
 extension AdminError {
-    package static let wrongLogin = AdminError(
-        401, "wrong-login", "the name or password is wrong, or the session has ended")
+    package static let authenticationFailed = AdminError(
+        401, "authentication-failed", "the name or password is wrong, or the session has ended")
 }

@@ -27,42 +27,43 @@ package struct AdminError: Error {
     }
 
     package static func wrongMethod(_ path: ByteString, expected: String) -> AdminError {
-        AdminError(405, "bad-request", "\(path) takes \(expected)")
+        AdminError(405, "bad-request", "\(path) requires \(expected)")
     }
 
     package static let noResponse = AdminError(
-        504, "no-answer", "the leader did not answer; it may have carried out the request")
+        504, "no-answer", "the leader did not respond; it may have carried out the request")
 
     package static let outcomeUnknown = AdminError(
         503, "outcome-unknown", "leadership was lost before the change was committed; it may take effect later")
 
-    package static let notReady = AdminError(503, "not-ready", "the leader is new and not ready yet; ask again")
+    package static let notReady = AdminError(503, "not-ready", "the leader is new and not ready yet; try again")
 
     package static func noLeader(_ node: NodeID) -> AdminError {
-        AdminError(503, "no-leader", "node \(node) knows no leader; check that a majority of the nodes is running")
+        AdminError(503, "no-leader", "node \(node) has no leader; check that a majority of the nodes is running")
     }
 
     /// Describes why Raft has refused a change of the membership. `node` is the member that the change concerns.
     package init(_ refusal: ChangeRefusalReason, node: String, members: String) {
         switch refusal {
-        case .notLeader: self.init(503, "no-leader", "leadership was lost; ask again")
+        case .notLeader: self.init(503, "no-leader", "leadership was lost; try again")
         case .notReady: self = .notReady
-        case .transferring: self.init(503, "transferring", "leadership is being handed over; ask again")
+        case .transferring: self.init(503, "transferring", "leadership is being handed over; try again")
         case .pending(let index):
-            self.init(409, "change-pending", "an earlier change (entry \(index)) is not committed yet; ask again")
+            self.init(409, "change-pending", "an earlier change (entry \(index)) is not committed yet; try again")
         case .alreadyMember: self.init(409, "already-member", "node \(node) is already a member; members: \(members)")
         case .unknownMember: self.init(404, "not-a-member", "node \(node) is not a member; members: \(members)")
         case .lastVoter: self.init(409, "last-voter", "node \(node) is the only voter")
         case .notCaughtUp(let matched, let last, let answers):
-            let state = answers ? "has not caught up" : "does not answer"
+            let state = answers ? "has not caught up" : "is not responding"
             self.init(
                 409, "not-caught-up",
-                "node \(node) \(state); it has log entries up to \(matched) of \(last) on its disk; ask again later")
-        case .noQuorum(let working, let needed, let silent, let behind):
-            let causes = silent.map { "node \($0) does not answer" } + behind.map { "node \($0) has not caught up" }
+                "node \(node) \(state); it has log entries up to \(matched) of \(last) on its disk; try again later")
+        case .noQuorum(let working, let needed, let unreachable, let behind):
+            let causes =
+                unreachable.map { "node \($0) is not responding" } + behind.map { "node \($0) has not caught up" }
             self.init(
                 409, "no-quorum",
-                "after this change only \(working) of the voters would work, but \(needed) are needed: "
+                "after this change only \(working) of the voters would be available, but \(needed) are needed: "
                     + causes.joined(separator: ", ") + "; start the others first, and let them catch up")
         }
     }
@@ -70,7 +71,7 @@ package struct AdminError: Error {
     package init(_ obstacle: UpgradeError) {
         switch obstacle {
         case .absent(let node):
-            self.init(409, "member-absent", "node \(node) does not answer; start it, or remove it from the cluster")
+            self.init(409, "member-absent", "node \(node) is not responding; start it, or remove it from the cluster")
         case .olderBuild(let node, let levels):
             self.init(409, "older-build", "node \(node) supports only \(levels.words); restart it with the new build")
         }
@@ -84,20 +85,21 @@ package struct AdminError: Error {
         case .refused(.groupNotEmpty): self.init(409, "conflict", "the group has members; stop them first")
         case .refused(let error):
             switch error {
-            case .notAllowed: self.init(403, "missing-right", error.description)
+            case .notAllowed: self.init(403, "missing-permission", error.description)
             case .topicExists, .recordsAreRedriven: self.init(409, "conflict", error.description)
-            case .offsetsExhausted, .offsetMismatch, .staleReplacement, .originalInTransaction, .shardSilent:
+            case .offsetsExhausted, .offsetMismatch, .staleReplacement, .originalInTransaction, .shardUnreachable:
                 self.init(503, "refused", error.description)
             case .entryFull, .queueFull: self.init(503, "outcome-unknown", error.description)
             default: self = .badRequest(error.description)
             }
         case .reservedTopic(let reason): self = .badRequest(reason)
-        case .emptyGroupName: self = .badRequest("the name of the group is empty")
+        case .emptyGroupName: self = .badRequest("the group name is empty")
         case .notLeader: self = .outcomeUnknown
         case .timedOut: self.init(503, "outcome-unknown", "the change was not committed in time; it may take effect")
         case .writesBlocked: self.init(503, "refused", "records are refused because disks are low on space")
-        case .unreadable: self.init(503, "refused", "the log cannot be read now; ask again")
-        case .notEnoughReplicas: self.init(503, "refused", "fewer nodes answer than min.insync.replicas requires")
+        case .unreadable: self.init(503, "refused", "the log cannot be read now; try again")
+        case .notEnoughReplicas:
+            self.init(503, "refused", "fewer nodes are reachable than min.insync.replicas requires")
         case .notEnoughReplicasAfterAppend:
             self.init(503, "outcome-unknown", "the message has fewer copies than min.insync.replicas requires")
         }
@@ -140,7 +142,7 @@ extension AdminError {
         switch error {
         case .invalid(let reason): self = .badRequest(reason)
         case .unknownUser(let name):
-            let advice = name.hasPrefix("User:") ? "; leave out the prefix 'User:'" : ""
+            let advice = name.hasPrefix("User:") ? "; omit the prefix 'User:'" : ""
             self.init(404, "not-found", "there is no user '\(name.prefix(255))'\(advice)")
         case .unknownVirtualHost(let name): self.init(404, "not-found", "no vhost '\(name.escaped)'")
         case .noPermission: self.init(404, "not-found", "the user has no permission in this virtual host")

@@ -65,7 +65,7 @@ package final class AuditLog {
     package func endPeriod() {
         for (source, usage) in usages where usage.suppressed > 0 {
             let fields: LogFields = ["user": source.user, "action": source.action, "count": usage.suppressed]
-            logger.audit("changes were left out", fields)
+            logger.audit("changes were omitted", fields)
         }
         usages = usages.compactMapValues { $0.lines > Self.refill ? ($0.lines - Self.refill, 0) : nil }
     }
@@ -73,10 +73,10 @@ package final class AuditLog {
     package func report(to page: inout MetricsPage) {
         for kind in AuditEvent.Kind.allCases {
             page.counter(
-                "holdfast_audit_events_total", "events of the audit trail, logged or not", counts[kind] ?? 0,
+                "holdfast_audit_events_total", "audit events, including those not logged", counts[kind] ?? 0,
                 labels: "kind=\"\(kind)\"")
         }
-        page.counter("holdfast_audit_left_out_changes_total", "changes that were not logged", suppressedChanges)
+        page.counter("holdfast_audit_left_out_changes_total", "changes omitted from the audit log", suppressedChanges)
     }
 }
 

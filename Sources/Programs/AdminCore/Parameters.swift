@@ -29,7 +29,7 @@ package struct Parameters {
     package mutating func shortString(_ name: ByteString) throws(AdminError) -> ByteString? {
         guard let value = take(name) else { return nil }
         guard let bytes = value.name?.unescaped, bytes.count <= NameKind.queue.maximumBytes else {
-            throw .badRequest("'\(name)' is not a text of at most 255 bytes")
+            throw .badRequest("'\(name)' is not a string of at most 255 bytes")
         }
         return bytes
     }
@@ -37,7 +37,7 @@ package struct Parameters {
     package mutating func text(_ name: ByteString, maximumBytes: Int = 255) throws(AdminError) -> ByteString? {
         guard let value = take(name) else { return nil }
         guard let text = value.text, text.utf8.count <= maximumBytes else {
-            throw .badRequest("'\(name)' is not a text of at most \(maximumBytes) bytes")
+            throw .badRequest("'\(name)' is not a string of at most \(maximumBytes) bytes")
         }
         return ByteString(text)
     }
@@ -89,7 +89,7 @@ package struct Parameters {
     package mutating func stringMap(_ name: ByteString) throws(AdminError) -> [(name: ByteString, value: ByteString?)] {
         guard case .object(let members) = take(name) ?? .object([]),
             members.allSatisfy({ $0.1 == .null || $0.1.text != nil })
-        else { throw .badRequest("'\(name)' is not a JSON object of texts") }
+        else { throw .badRequest("'\(name)' is not a JSON object of strings") }
         return members.map { ($0.0, $0.1.name) }
     }
 }

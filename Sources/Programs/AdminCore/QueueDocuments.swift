@@ -10,8 +10,8 @@ import HoldfastReports
 package protocol QueueStatistics {
     var ready: Int { get }
     var unacked: Int { get }
-    var deadLettersWaiting: Int { get }
-    var waitingForRoom: Int { get }
+    var deadLettersPending: Int { get }
+    var pending: Int { get }
     var consumers: Int { get }
     var counters: QueueCounters { get }
     var losses: QueueLosses { get }
@@ -23,8 +23,8 @@ package protocol QueueStatistics {
 extension QueueStatistics {
     package func statistics<Fields: QueueStatisticFields>() -> Report<Fields> {
         [
-            \.ready: ready, \.unacked: unacked, \.deadLettersWaiting: deadLettersWaiting,
-            \.waitingForRoom: waitingForRoom, \.consumers: consumers, \.publishedPerSecond: publishedPerSecond,
+            \.ready: ready, \.unacked: unacked, \.deadLettersPending: deadLettersPending,
+            \.pending: pending, \.consumers: consumers, \.publishedPerSecond: publishedPerSecond,
             \.deliveredPerSecond: deliveredPerSecond, \.published: counters.published, \.delivered: counters.delivered,
             \.acked: counters.acked, \.redelivered: counters.redelivered, \.deadLettered: losses.dead,
             \.dropped: losses.droppedCount, \.drops: losses.dropped.json, \.oldestMilliseconds: oldestMilliseconds,

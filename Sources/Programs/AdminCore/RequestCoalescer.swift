@@ -2,20 +2,20 @@
 /// response, so no response is older than its request. Only the event loop uses it.
 package final class RequestCoalescer {
     private let compute: (@escaping Responder) -> Void
-    private var waiting: [Responder] = []
+    private var pending: [Responder] = []
     private var isRunning = false
 
     package init(_ compute: @escaping (@escaping Responder) -> Void) { self.compute = compute }
 
     package func request(_ respond: @escaping Responder) {
-        waiting.append(respond)
+        pending.append(respond)
         run()
     }
 
     private func run() {
-        guard !isRunning, !waiting.isEmpty else { return }
-        let batch = waiting
-        waiting = []
+        guard !isRunning, !pending.isEmpty else { return }
+        let batch = pending
+        pending = []
         isRunning = true
         compute { [self] response in
             for respond in batch { respond(response) }

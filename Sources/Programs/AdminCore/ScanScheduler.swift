@@ -22,7 +22,7 @@ package final class ScanScheduler {
     private unowned let loop: EventLoop
     private let now: () -> Instant
     /// Unfinished scans, in round-robin order. The first scan takes the next step.
-    private var waiting: [Scan] = []
+    private var pending: [Scan] = []
 
     /// `now` reads a monotonic clock.
     package init(_ loop: EventLoop, now: @escaping () -> Instant = { SystemClock.now }) {
@@ -30,7 +30,7 @@ package final class ScanScheduler {
         self.now = now
     }
 
-    package var count: Int { waiting.count }
+    package var count: Int { pending.count }
 
     /// Calls `visit` for each of `items`, then `done`. Neither runs inside this call.
     package func run<Item>(
@@ -42,8 +42,8 @@ package final class ScanScheduler {
 
     /// Calls `advance` until it returns false, then `done`. Neither runs inside this call.
     package func run(while advance: @escaping () -> Bool, then done: @escaping () -> Void) {
-        waiting.append(Scan(advance: advance, done: done))
-        if waiting.count == 1 { scheduleStep() }
+        pending.append(Scan(advance: advance, done: done))
+        if pending.count == 1 { scheduleStep() }
     }
 
     /// Runs `work` in an event loop turn of its own, so that requests that arrive together do not all start in one
@@ -65,13 +65,13 @@ package final class ScanScheduler {
     /// Runs one step of the first scan. The step lasts a quarter of the time that it waited, within limits. So scans
     /// still make progress when event loop turns are long.
     private func takeStep(waitingSince since: Instant) {
-        let scan = waiting[0]
+        let scan = pending[0]
         let start = now()
         let end = start + min(max((start - since) / 4, Self.shortestStep), Self.longestStep)
         var hasMore = scan.advance()
         while hasMore, now() < end { hasMore = scan.advance() }
-        if hasMore { waiting.append(scan) } else { scan.done() }
-        waiting.removeFirst()
-        if !waiting.isEmpty { scheduleStep() }
+        if hasMore { pending.append(scan) } else { scan.done() }
+        pending.removeFirst()
+        if !pending.isEmpty { scheduleStep() }
     }
 }

@@ -26,6 +26,6 @@ extension CommandLineTool {
             "Access": "token new-key user acl permission", "Cluster": "status health doctor limits alarm cluster",
             "Nodes": "dev format serve spool", "Backups": "backup verify restore restore-topic recover skip-entry",
             "Setup": "completion version help context",
-        ]
-    ) { Setting.namesOfAllKinds }
+        ],
+        settings: { Setting.namesOfAllKinds }, settingsReference: { Setting.reference })
 }

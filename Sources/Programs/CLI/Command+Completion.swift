@@ -3,7 +3,7 @@ import HoldfastCLICore
 extension Command {
     /// Prints the completion script for a shell. The script calls this command again, with the words typed so far.
     static let completion = Command(
-        "completion", "print a script that completes commands in your shell", operands: "[WORD]...",
+        "completion", "print a shell completion script", operands: "[WORD]...",
         flags: [Flag("shell", "bash|zsh|fish", "your shell", need: .required, isOperand: true)],
         details: """
             To install it:
@@ -11,9 +11,10 @@ extension Command {
               zsh    add to ~/.zshrc after compinit:   eval "$(holdfast completion zsh)"
               fish   run once:   holdfast completion fish > ~/.config/fish/completions/holdfast.fish
 
-            The script itself calls 'holdfast completion SHELL -- WORD...' with the words typed so far. The command then
-            prints the candidates for the last word, one per line.
-            """
+            The script calls 'holdfast completion SHELL -- WORD...' with the words typed so far, which prints the
+            candidates for the last word, one per line.
+            """,
+        examples: ["holdfast completion bash"]
     ) { arguments throws(CommandError) in
         let shell = try arguments.choice("shell", Shell.self)
         guard !arguments.operands.isEmpty else {

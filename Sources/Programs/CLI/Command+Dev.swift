@@ -10,28 +10,28 @@ import HoldfastSystemIO
 
 extension Command {
     private static let devFlags = [
-        Flag("host", "NAME", "also serve other machines or containers, which know this one as NAME"),
-        Flag("data", "DIR", "keep the messages in this directory (default: a temporary one, deleted at the end)"),
+        Flag("host", "NAME", "accept clients from other hosts or containers, and advertise this host name"),
+        Flag("data", "DIR", "data directory [a temporary directory, deleted on exit]"),
         Flag("kafka-listen", "HOST:PORT", "address for Kafka clients", default: "127.0.0.1:9092"),
         Flag("amqp-listen", "HOST:PORT|off", "address for RabbitMQ clients", default: "127.0.0.1:5672"),
         Flag(
-            "rocketmq-listen", "HOST:PORT|off", "RocketMQ name server; the broker has its port + 1035",
+            "rocketmq-listen", "HOST:PORT|off", "address of the RocketMQ name server; the broker uses this port + 1035",
             default: "127.0.0.1:9876"),
-        Flag("admin-listen", "HOST:PORT", "address for the web page", default: "127.0.0.1:8081"),
-        Flag("kafka-advertise", "HOST:PORT", "address of the Kafka port, if a container publishes it as another"),
-        Flag("rocketmq-advertise", "HOST:PORT", "the same for the name server; publish the broker 1035 higher"),
-        Flag("config", "FILE", "file with further settings of 'holdfast serve'"),
+        Flag("admin-listen", "HOST:PORT", "address of the web UI", default: "127.0.0.1:8081"),
+        Flag("kafka-advertise", "HOST:PORT", "Kafka address to advertise, if a container maps the port"),
+        Flag("rocketmq-advertise", "HOST:PORT", "name server address to advertise; map the broker to this port + 1035"),
+        Flag("config", "FILE", "file with additional settings of 'holdfast serve'"),
     ]
 
     static let dev = Command(
-        "dev", "run a single node for development and tests, without any preparation",
-        flags: devFlags,
+        "dev", "run a single node for development and testing, with no setup", flags: devFlags,
         details: """
-            The node serves all protocols and the web page until it receives SIGTERM or SIGINT (Ctrl-C). It prints its
-            addresses when it is ready. It has only one copy of each message, and asks for no login.
+            The node serves all protocols and the web UI until it receives SIGTERM or SIGINT (Ctrl-C). It prints its
+            addresses when it is ready. Messages are not replicated, and authentication is off.
 
-            The settings of 'holdfast serve' work as environment variables, such as HOLDFAST_DEFAULT_PARTITIONS=3.
-            """
+            Settings of 'holdfast serve' can be passed as environment variables, such as HOLDFAST_DEFAULT_PARTITIONS=3.
+            """,
+        examples: ["holdfast dev", "holdfast dev --data ./holdfast-data"]
     ) { arguments throws(CommandError) in
         let parent = Environment.variables["TMPDIR"].flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
         let temporary = "\(parent)/holdfast-dev-\(String(SystemEntropy().next(), radix: 36))"
@@ -60,7 +60,8 @@ extension Command {
 
 /// The node of `holdfast dev`, with its data directory.
 private struct DevNode {
-    /// File that marks a directory of `holdfast dev`. The data of a real node must not be served without its logins.
+    /// File that marks a directory of `holdfast dev`. The data of a real node must not be served without
+    /// authentication.
     private static let marker = "dev"
 
     let configuration: Configuration
@@ -94,7 +95,8 @@ private struct DevNode {
         if files.isEmpty {
             try disk.replace(Self.marker, with: [], directory: "")
         } else if !files.contains(where: { $0.name == Self.marker && !$0.isDirectory }) {
-            throw CommandError.failed("\(disk.root) has files that 'holdfast dev' did not make; use an empty directory")
+            throw CommandError.failed(
+                "\(disk.root) contains files that 'holdfast dev' did not create; use an empty directory")
         }
         if !files.contains(where: { NodeIdentity.fileNames.contains($0.name) }) {
             let entropy = SystemEntropy()
@@ -112,7 +114,7 @@ private struct DevNode {
     private func greeting(_ key: ClusterKey?) -> String {
         var rows = configuration.publicAddresses
         if let key, !configuration.checksClients { rows.append(("admin token", AdminToken(.admin, key: key).text)) }
-        rows.append(("data", configuration.data + (isTemporary ? " (deleted at the end; --data DIR keeps it)" : "")))
+        rows.append(("data", configuration.data + (isTemporary ? " (deleted on exit; --data DIR keeps it)" : "")))
         let width = (rows.map(\.name.count).max() ?? 0) + 2
         return "Holdfast \(Version.text) is ready. Ctrl-C stops it.\n"
             + rows.map { "  \($0)\(String(repeating: " ", count: width - $0.count))\($1)\n" }.joined()

@@ -9,32 +9,35 @@ import HoldfastSystemIO
 
 extension Command {
     static let format = Command(
-        "format", "prepare the data directory of a new node",
+        "format", "initialize the data directory of a new node",
         flags: [
             Flag("config", "FILE", "configuration file of the node; replaces --data, --node-id and --peers"),
             Flag("data", "DIR", "data directory; created if missing, but its parent must exist"),
-            Flag("cluster-id", "UUID", "id of the cluster, equal on all nodes; 'uuidgen' makes one", need: .required),
-            Flag("node-id", "N", "number of this node, different on every node"),
-            Flag("peers", "1=HOST:PORT,...", "for a new cluster: addresses of all its nodes, this one included"),
-            Flag(switch: "join", "for a node that joins a running cluster, instead of --peers"),
+            Flag(
+                "cluster-id", "UUID", "cluster id, the same on all nodes; generate one with 'uuidgen'",
+                need: .required),
+            Flag("node-id", "N", "unique id of this node"),
+            Flag("peers", "1=HOST:PORT,...", "addresses of all nodes of a new cluster, including this one"),
+            Flag(switch: "join", "join a running cluster; use instead of --peers"),
             Flag("key-file", "FILE", "cluster key to copy: cluster.key of another node [HOLDFAST_KEY_FILE]"),
-            Flag("segment-bytes", "BYTES", "size of the first log file", default: "134217728"),
+            Flag("segment-bytes", "BYTES", "size of the first log segment", default: "134217728"),
         ],
         details: """
-            Run this once for each node, before its first 'holdfast serve'. A directory that is formatted already is not
-            changed. Run it as the user that runs the node.
+            Run this once per node, before the first 'holdfast serve', as the user that runs the node. A directory that
+            is already formatted is left unchanged.
 
-            All nodes need the same cluster key. Format the first node without --key-file: this creates DIR/cluster.key.
-            Give a copy of that file to the others. If all --peers are on loopback, a node takes the key of a directory
-            beside DIR that has the same cluster id and belongs to you.
+            All nodes need the same cluster key. Format the first node without --key-file to create DIR/cluster.key, and
+            copy that file to the others. If all --peers are loopback addresses, the key is taken from a sibling of DIR
+            that has the same cluster id and is owned by you.
 
-            Never format a node that has lost its data with --peers again: the other nodes rely on what it had stored.
-            Do this instead:
+            Never use --peers to reformat a node that has lost its data, because the other nodes rely on what it had
+            stored. Replace it instead:
               1. 'holdfast cluster remove' removes the node from the cluster.
-              2. 'holdfast format --join --key-file FILE' prepares an empty directory.
+              2. 'holdfast format --join --key-file FILE' initializes an empty directory.
               3. 'holdfast serve' starts the node.
               4. 'holdfast cluster add' adds it again. It then copies all data from the other nodes.
-            """
+            """,
+        examples: [#"holdfast format --config /etc/holdfast/holdfast.conf --cluster-id "$CLUSTER_ID""#]
     ) { typed throws(CommandError) in
         let arguments = try addingConfiguration(to: typed)
         let path = try arguments.text("data")
@@ -94,7 +97,7 @@ extension Command {
         var details = stat()
         guard stat(path, &details) == 0, details.st_uid != 0, details.st_uid != geteuid() else { return }
         Console.error(
-            "warning: \(path) belongs to another user than the new files; if that user runs the node, run: "
+            "warning: \(path) belongs to a different user than the new files; if that user runs the node, run: "
                 + "chown -R \(details.st_uid):\(details.st_gid) \(path)")
     }
 

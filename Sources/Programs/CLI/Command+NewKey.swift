@@ -3,12 +3,13 @@ import HoldfastSystemIO
 
 extension Command {
     static let newKey = Command(
-        "new-key", "create a cluster key, unless there is one",
-        flags: [Flag("folder", "DIR", "folder for the file cluster.key; created if missing", need: .required)],
+        "new-key", "create a cluster key if none exists",
+        flags: [Flag("folder", "DIR", "directory for cluster.key; created if missing", need: .required)],
         details: """
-            Nodes with --auto-format true take the file as --cluster-key-file. The command never replaces a key, so it
-            can run before each start.
-            """
+            Pass the file as --cluster-key-file to nodes that use --auto-format true. An existing key is never replaced,
+            so the command is safe to run before every start.
+            """,
+        examples: ["holdfast new-key --folder /etc/holdfast"]
     ) { arguments throws(CommandError) in
         let folder = try arguments.text("folder")
         let isNew: Bool

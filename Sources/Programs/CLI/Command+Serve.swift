@@ -9,16 +9,20 @@ extension Command {
             Flag(setting.name, setting.placeholder, setting.help, default: setting.defaultValue)
         } + [Flag("config", "FILE", "configuration file")],
         details: """
-            Before the first start, prepare the data directory with 'holdfast format'. The node runs until it receives
-            SIGTERM or SIGINT (Ctrl-C). It reloads certificates and cluster key when their files change, or at SIGHUP.
-            A node with RocketMQ clients first serves until they have moved. A second signal stops it at once.
+            Initialize the data directory with 'holdfast format' first. The node runs until it receives SIGTERM or
+            SIGINT (Ctrl-C). If it has RocketMQ clients, it keeps serving until they have moved; a second signal stops
+            it immediately. Certificates and the cluster key are reloaded on SIGHUP, or when their files change.
 
-            With --auto-format true, an empty directory needs no 'holdfast format'. The nodes found a cluster if all
-            --peers are empty. Otherwise the empty node joins their cluster, and replaces its former self.
+            With --auto-format true, 'holdfast format' is not needed. If all --peers are empty, they bootstrap a new
+            cluster. Otherwise, an empty node joins their cluster and replaces the member with its id.
 
-            Every flag can also be an environment variable or a line of the configuration file: --node-id 1 is
-            HOLDFAST_NODE_ID=1 or 'node-id = 1'. Flags override the environment, and the environment overrides the file.
-            """
+            Every flag can also be set in the environment or the configuration file: --node-id 1 is equivalent to
+            HOLDFAST_NODE_ID=1 or 'node-id = 1'. Flags override the environment, which overrides the file.
+            """,
+        examples: [
+            "holdfast serve --config /etc/holdfast/holdfast.conf",
+            "holdfast serve --data /var/lib/holdfast --node-id 1 --peers 1=127.0.0.1:7001",
+        ]
     ) { arguments throws(CommandError) in
         let configuration: Configuration
         var advice = ""

@@ -11,37 +11,38 @@ extension Command {
     private static let spoolAdmin = "127.0.0.1:8181"
 
     static let spool = Command(
-        "spool", "store messages on this machine while the cluster is unreachable, and deliver them later",
+        "spool", "store messages locally while the cluster is unreachable, and forward them later",
         flags: [
             Flag("data", "DIR", "directory for the messages; created if missing", need: .required),
             Flag("listen", "HOST:PORT", "address for Kafka producers, on loopback", default: "127.0.0.1:9192"),
-            Flag(switch: "through", "acknowledge when the cluster has a record, unless the cluster is unreachable"),
+            Flag(switch: "through", "wait for the cluster's acknowledgement, unless it is unreachable"),
             Flag("away-ms", "MS", "time without progress that counts as an outage [3000; with RocketMQ 2000]"),
-            Flag("max-bytes", "BYTES", "disk space for the messages", default: "\(10 << 30)"),
-            Flag("default-partitions", "N", "partitions of a new topic that the cluster does not have", default: "1"),
-            Flag("auto-create-topics", "true|false", "create the topics that producers ask for", default: "true"),
-            Flag("to-amqp", "HOST:PORT,...", "AMQP addresses of the cluster; needed to accept RabbitMQ clients"),
+            Flag("max-bytes", "BYTES", "maximum disk space for messages", default: "\(10 << 30)"),
+            Flag("default-partitions", "N", "partition count for topics that are not in the cluster yet", default: "1"),
+            Flag("auto-create-topics", "true|false", "create topics on first use", default: "true"),
+            Flag("to-amqp", "HOST:PORT,...", "AMQP addresses of the cluster; required for RabbitMQ clients"),
             Flag("amqp-listen", "HOST:PORT", "address for RabbitMQ publishers, on loopback", default: "127.0.0.1:5772"),
             Flag("amqp-vhosts", "NAME;...", "virtual hosts that RabbitMQ clients may open", default: "/"),
-            Flag("rocketmq-listen", "HOST:PORT", "address for RocketMQ producers, on loopback; needed to accept them"),
-            Flag("accept-cluster", "UUID", "deliver to this cluster, although the spool has delivered to another"),
+            Flag("rocketmq-listen", "HOST:PORT", "address for RocketMQ producers, on loopback [off]"),
+            Flag("accept-cluster", "UUID", "deliver to this cluster even if the spool has used a different one"),
             NewDirectory.giveUpFlag, NewDirectory.giveUpAtomicityFlag,
             Flag("admin-listen", "HOST:PORT", "address for /metrics and 'holdfast spool status'", default: spoolAdmin),
-            Flag("log-level", "debug|info|warn|error", "least severe log line that is printed", default: "info"),
+            Flag("log-level", "debug|info|warn|error", "minimum severity to log", default: "info"),
         ] + Flag.spoolCluster,
         details: """
-            Run it beside the application, and give the producers its address instead of the cluster's. Consumers use
-            the cluster. The spool runs until it receives SIGTERM or SIGINT (Ctrl-C).
+            Run the spool on the application's host, and point producers at it instead of the cluster. Consumers connect
+            to the cluster directly. The spool runs until it receives SIGTERM or SIGINT (Ctrl-C).
 
-            An acknowledgement means: the record is fsynced on this machine's disk. If that disk is lost before the
-            record is delivered, the record is lost. With --through, it means: the cluster has stored or refused the
-            record. From an outage until the spool has caught up, the local disk acknowledges.
+            An acknowledgement means that the record is fsynced to the local disk. If that disk fails before delivery,
+            the record is lost. With --through, it means that the cluster has stored or rejected the record, except
+            during an outage: the spool then acknowledges locally until it has caught up.
 
-            Consumers with isolation.level=read_committed get each record once, in the order of its partition. Records
-            that the cluster refuses permanently stay in the spool's topic holdfast.spool.dead, with the reason.
+            Consumers with isolation.level=read_committed receive each record once, in partition order. Records that the
+            cluster rejects permanently are kept, with the reason, in the spool's topic holdfast.spool.dead.
 
-            example: holdfast spool --to node1:9092,node2:9092,node3:9092 --data /var/lib/holdfast-spool
-            """
+            Of the common flags, the spool accepts --context and those for TLS and SASL authentication.
+            """,
+        examples: ["holdfast spool --to node1:9092,node2:9092,node3:9092 --data /var/lib/holdfast-spool"]
     ) { arguments throws(CommandError) in
         let settings = try spoolSettings(arguments)
         var node = try spoolNode(arguments, settings)
@@ -51,7 +52,7 @@ extension Command {
         node.givesUpAtomicity = arguments.has("give-up-atomicity")
         do {
             // Skip the exit handlers, because a thread that forwards records to the cluster may still be running.
-            endProcess(code: try Spool(node, settings).run())
+            exitProcess(code: try Spool(node, settings).run())
         } catch {
             guard case ServerError.system = error else { throw .failed("\(error)") }
             throw .failed("\(error)\nThe flags --listen, --admin-listen and --amqp-listen choose the spool's ports.")
@@ -96,7 +97,7 @@ extension Command {
     }
 
     /// Builds the configuration of the spool's local node. The client ports must be on loopback, because clients use
-    /// the spool's rights in the cluster without logging in.
+    /// the spool's permissions in the cluster without logging in.
     private static func spoolNode(
         _ arguments: Arguments, _ spool: SpoolSettings
     ) throws(CommandError) -> Configuration {
@@ -104,7 +105,7 @@ extension Command {
             let text = try arguments.text(flag)
             guard let address = Address(text) else { throw .usage("--\(flag) '\(text)' is not HOST:PORT") }
             guard isLoopbackAddress(address.host) else {
-                throw .usage("--\(flag) \(address) is not on loopback; a spool serves only the programs of its machine")
+                throw .usage("--\(flag) \(address) is not on loopback; a spool serves only programs on its own machine")
             }
         }
         var words = [
@@ -126,16 +127,17 @@ extension Command {
     }
 
     static let spoolStatus = Command(
-        "spool status", "show what waits in a spool, and whether it reaches the cluster",
+        "spool status", "show a spool's backlog and whether it can reach the cluster",
         flags: [
             Flag("admin-listen", "HOST:PORT", "the spool's admin address", default: spoolAdmin, alias: "admin"), .json,
         ],
-        details: "The exit code is 0 if the spool delivers and is not full, otherwise 1."
+        details: "The exit code is 0 if the spool is delivering and is not full, and 1 otherwise.",
+        examples: ["holdfast spool status"]
     ) { arguments throws(CommandError) in
         let given = try arguments.addresses("admin-listen")[0]
         let address = AdminAddress(host: given.host, port: given.port, tls: nil)
         let report = ClusterStatus.query([address], token: nil, timeoutMilliseconds: 5_000)[0]
-        if case .unreachable(_, let reason) = report { throw .failed("no spool answers: \(reason)") }
+        if case .unreachable(_, let reason) = report { throw .failed("no spool is responding: \(reason)") }
         if case .refused(_, let response) = report { throw .failed(response.message) }
         guard let spool = report.document?.spool else {
             throw .failed("\(address) is a node of a cluster, not a spool; use 'holdfast status'")

@@ -5,18 +5,19 @@ extension Command {
     static let token = Command(
         "token", "print a token for the admin port",
         flags: [
-            Flag("key-file", "FILE", "the file cluster.key in the data directory of a node", need: .required),
-            Flag(switch: "read-only", "a token that reads only names and metrics, for monitoring"),
-            Flag(switch: "read-messages", "a token that also reads all messages, and changes nothing"),
+            Flag("key-file", "FILE", "cluster.key from the data directory of a node", need: .required),
+            Flag(switch: "read-only", "allow reading only names and metrics, for monitoring"),
+            Flag(switch: "read-messages", "also allow reading all messages, but no changes"),
             Flag(
                 "scope", "admin|messages|read|backup|shard",
-                "backup: only 'holdfast backup'; shard: for shards-token-file"),
-            Flag("to", "FILE", "write the token into this new file, which only you can read"),
+                "access to grant; backup is for 'holdfast backup', and shard for shards-token-file"),
+            Flag("to", "FILE", "write the token to this new file, readable only by you"),
         ],
         details: """
-            Save the token in a file that only you can read, and give it to commands with --token-file. Other programs
-            send the header 'Authorization: Bearer TOKEN'. A token is valid as long as the cluster has this key.
-            """
+            Keep the token in a file that only you can read, and pass it to commands with --token-file. HTTP clients
+            send it in the header 'Authorization: Bearer TOKEN'. A token is valid as long as the cluster uses this key.
+            """,
+        examples: ["holdfast token --key-file /var/lib/holdfast/cluster.key --read-only --to monitoring.token"]
     ) { arguments throws(CommandError) in
         let key = try KeyFile.read(try arguments.text("key-file"))
         var scope: AdminToken.Scope =

@@ -6,20 +6,20 @@ import HoldfastSystemIO
 
 extension Command {
     static let verify = Command(
-        "verify", "check the logs of stopped nodes, or backups, for damage", operands: "DIR [DIR...]",
+        "verify", "check a backup or the log of a stopped node for corruption", operands: "DIR [DIR...]",
         flags: BackupSource.flags,
         details: """
-            DIR is the data directory of a stopped node (--data of 'holdfast serve'). The command changes nothing. It
-            prints the size of each log and a checksum of its whole history, or the first problem, with exit code 1.
+            DIR is the data directory of a stopped node, and is not modified. The command prints the size of each log
+            and a checksum of its entire history. If it finds a problem, it prints the first one and exits with code 1.
 
-            Give the directories of several nodes to compare them: logs that end at the same entry must have the same
-            checksum.
+            To compare nodes, pass several directories: logs that end at the same entry must have the same checksum.
 
-            DIR may also be s3://BUCKET/PREFIX, or a directory with backups. The command then reads all objects, and
-            names each damaged or missing one. With --until or --until-entry, it reads only what that restore needs.
-            """
+            DIR can also be s3://BUCKET/PREFIX or a backup directory. The command then reads all objects and lists the
+            damaged or missing ones. With --until or --until-entry, it reads only the objects that this restore needs.
+            """,
+        examples: ["holdfast verify /var/lib/holdfast", "holdfast verify s3://backups/production"]
     ) { arguments throws(CommandError) in
-        guard !arguments.operands.isEmpty else { throw .usage("name at least one directory; see --help") }
+        guard !arguments.operands.isEmpty else { throw .usage("specify at least one directory; see --help") }
         var intact: [(path: String, summary: LogVerifier.Summary)] = []
         for path in arguments.operands where try !verifyBackup(path, arguments) {
             for log in try logs(in: path) {

@@ -8,19 +8,19 @@ enum SpoolText {
         func count(_ value: Int64) -> String { NumberText.grouped(Int(value)) }
         func size(_ value: Int64) -> String { NumberText.bytes(value) }
         let refused = spool.refused
-        guard let waiting = spool.waiting else { return "the spool is starting, and does not know yet what waits\n" }
+        guard let backlog = spool.backlog else { return "the spool is starting, and its backlog is not known yet\n" }
         var rows = [["cluster", state(spool) + (spool.cluster.map { " (id \($0))" } ?? "")]]
         rows += spool.problems.map { ["problem", $0] }
         rows.append(["acknowledged by", acknowledgement(spool)])
-        rows.append(["waiting", "\(count(waiting.records)) records, \(size(waiting.bytes))"])
-        if waiting.records != 0 {
-            let seconds = waiting.oldestMs.converted(from: .milliseconds, to: .seconds)
+        rows.append(["backlog", "\(count(backlog.records)) records, \(size(backlog.bytes))"])
+        if backlog.records != 0 {
+            let seconds = backlog.oldestMs.converted(from: .milliseconds, to: .seconds)
             rows.append(["oldest", duration(seconds)])
             let estimate = spool.secondsUntilEmpty.map(duration)
-            rows.append(["empty in", estimate ?? "unknown: the backlog does not shrink"])
+            rows.append(["empty in", estimate ?? "unknown: the backlog is not shrinking"])
         }
-        rows.append(["delivering", "\(count(spool.recordsPerSecond)) records a second"])
-        let fullness = spool.full ? "; FULL: producers are refused and try again" : ""
+        rows.append(["delivering", "\(count(spool.recordsPerSecond)) records per second"])
+        let fullness = spool.full ? "; FULL: producers are refused and will retry" : ""
         rows.append(["files", "\(size(spool.logBytes)) of \(size(spool.maxBytes))\(fullness)"])
         let location = refused.records == 0 ? "" : ", in the spool's topic \(refused.topic)"
         rows.append(["refused", "\(count(refused.records)) records\(location)"])
@@ -41,7 +41,7 @@ enum SpoolText {
     private static func acknowledgement(_ spool: Report<SpoolFields>) -> String {
         if spool.acknowledgedBy == "cluster" { return "the cluster: it has stored or refused the record" }
         if spool.acknowledgedBy == "mixed" {
-            return "this machine's disk alone (fsynced) for the partitions that wait; the cluster for the others"
+            return "this machine's disk alone (fsynced) for the blocked partitions; the cluster for the others"
         }
         let end = spool.through ? ", until the spool has caught up" : ""
         return "this machine's disk alone (fsynced)\(end)"

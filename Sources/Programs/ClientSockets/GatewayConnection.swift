@@ -5,7 +5,7 @@ import HoldfastNode
 import HoldfastSystemIO
 
 /// Connects the socket of a client with its session in the gateway. Serves clients of every protocol.
-package final class GatewayConnection: ConnectionHandler, ClientConnection, ReceiveShare {
+package final class GatewayConnection: ConnectionHandler, ClientConnection, ReceiveQuota {
     private let connection: Connection
     private let descriptor: GatewayDescriptor
     private let logger: LineLogger
@@ -28,13 +28,13 @@ package final class GatewayConnection: ConnectionHandler, ClientConnection, Rece
         self.logger = logger
         self.memory = memory
         descriptor = gateway.descriptor
-        if listener.needsLogin, case .lengthPrefixed(let maximum) = descriptor.framing {
+        if listener.needsAuthentication, case .lengthPrefixed(let maximum) = descriptor.framing {
             connection.maximumFrame = min(maximum, descriptor.maximumLoginFrame)
         }
-        // If the listener needs a login, the login identifies the client, not the subject of its certificate.
-        let user = listener.needsLogin && !descriptor.hasCertificateLogin ? nil : subject
+        // If the listener needs authentication, the login identifies the client, not the subject of its certificate.
+        let user = listener.needsAuthentication && !descriptor.authenticatesByCertificate ? nil : subject
         link = hub.open(self, by: listener, of: gateway, user: user)
-        connection.receiveShare = self
+        connection.receiveQuota = self
     }
 
     package func hasRoom(for bytes: Int) -> Bool { link?.mayReceive(large: bytes) ?? true }

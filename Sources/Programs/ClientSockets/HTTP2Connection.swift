@@ -56,7 +56,7 @@ package final class HTTP2Connection: ConnectionHandler, ClientConnection, HTTP2H
         self.session = session
         maximumMessageBytes = session.maximumMessageBytes
         stallCheckInterval = min(Self.stallTimeout, .milliseconds(hub.settings.idleMilliseconds)) / 2
-        if listener.needsLogin { session.maximumMessageBytes = gateway.descriptor.maximumLoginFrame }
+        if listener.needsAuthentication { session.maximumMessageBytes = gateway.descriptor.maximumLoginFrame }
         flush()
         link = hub.open(self, by: listener, of: gateway, user: user)
     }

@@ -56,16 +56,19 @@ package struct AccessConfiguration: Sendable {
         guard checksClients else { return }
         let hasOpenRules = !settings.isEnforced || settings.allowsWithoutACL
         let isSuperUser = settings.superUsers.contains(.anonymous)
-        for port in listeners where !port.listener.needsLogin {
+        for port in listeners where !port.listener.needsAuthentication {
             if port.listener.usesTLS, (port.tlsFiles ?? tlsFiles)?.clientAuthorities != nil { continue }
             guard hasOpenRules || isSuperUser && port.listener.isPlain else { continue }
-            logger.warning("a setting opens this port to clients without a login", ["port": port.address])
+            logger.warning("a setting opens this port to unauthenticated clients", ["port": port.address])
         }
         if anonymousReads == .everything {
-            logger.warning("admin-open-reads shows all names and metrics to callers without a login")
+            logger.warning("admin-open-reads shows all names and metrics to unauthenticated callers")
         }
-        let ways = "plain-listener=true opens kafka-listen, amqp-login=false and rocketmq-login=false open those ports"
-        logger.info("ports check their clients", ["exceptions": ways + ", and admin-open-reads=true opens /metrics"])
+        let ways =
+            "plain-listener=true opens kafka-listen, "
+            + "amqp-authentication=false and rocketmq-authentication=false open those ports"
+        logger.info(
+            "ports authenticate their clients", ["exceptions": ways + ", and admin-open-reads=true opens /metrics"])
     }
 
     /// Listeners of all protocols.

@@ -30,16 +30,16 @@ extension Configuration {
         settings.rewriteStepBytes = min(settings.rewriteStepBytes, segmentBytes / 16)
         settings.tasks = tasks
         settings.backup = backup
-        settings.tiering.minimumPackBytes = packBytes
-        settings.tiering.maximumPackBytes = 2 * packBytes
-        settings.tiering.packsInFlight = max(memory.scaled(settings.tiering.packsInFlight), 1)
+        settings.tiering.minimumSegmentBytes = remoteSegmentBytes
+        settings.tiering.maximumSegmentBytes = 2 * remoteSegmentBytes
+        settings.tiering.segmentsInFlight = max(memory.scaled(settings.tiering.segmentsInFlight), 1)
         settings.tiering.checkInterval = min(settings.tiering.checkInterval, backup.uploadInterval)
         for resource in Resource.allCases { settings.limits[resource] = memory.scaled(settings.limits[resource]) }
         settings.queueReadAheadBytes = memory.scaled(settings.queueReadAheadBytes)
-        settings.packReading.cacheBytes = memory.scaled(settings.packReading.cacheBytes)
+        settings.remoteReading.cacheBytes = memory.scaled(settings.remoteReading.cacheBytes)
         // A small cache needs room for the blocks ahead, too. Halves still begin where the chunks of a store do.
-        while settings.packReading.blockBytes > max(settings.packReading.cacheBytes / 8, 1 << 20) {
-            settings.packReading.blockBytes /= 2
+        while settings.remoteReading.blockBytes > max(settings.remoteReading.cacheBytes / 8, 1 << 20) {
+            settings.remoteReading.blockBytes /= 2
         }
         settings.dedupBytes = dedupBytes
         settings.limits[.largeRequests] = arrivingRequestBytes
@@ -66,31 +66,29 @@ extension Configuration {
 extension BackupSettings {
     init(_ values: SettingValues) throws(ConfigurationError) {
         self.init()
-        let hours = try values.integer("backup-keep-hours", in: 1...9_000)
-        let keep = try values.integer(
-            "backup-keep-ms", in: 100...(1 << 35), default: hours.converted(from: .hours, to: .milliseconds))
-        let interval = try values.integer("backup-base-interval-ms", in: 100...86_400_000)
-        // The state has a record of each kept base.
+        let hours = try values.integer("backup-keep-hours")
+        let keep = try values.integer("backup-keep-ms", default: hours.converted(from: .hours, to: .milliseconds))
+        let interval = try values.integer("base-backup-interval-ms")
+        // The state has a record of each kept base backup.
         guard keep / interval <= 10_000 else {
             throw ConfigurationError(
-                "backup-base-interval-ms \(interval) would keep more than 10000 bases; raise it, or lower "
+                "base-backup-interval-ms \(interval) would keep more than 10000 base backups; raise it, or lower "
                     + "backup-keep-hours")
         }
         keepTime = .milliseconds(keep)
-        baseInterval = .milliseconds(interval)
-        uploadInterval = .milliseconds(try values.integer("backup-upload-interval-ms", in: 10...3_600_000))
-        alarmAge = .milliseconds(try values.integer("backup-alarm-age-ms", in: 100...86_400_000))
+        baseBackupInterval = .milliseconds(interval)
+        uploadInterval = .milliseconds(try values.integer("backup-upload-interval-ms"))
+        alarmAge = .milliseconds(try values.integer("backup-alarm-age-ms"))
     }
 }
 
 extension LeaderTaskSettings {
     init(_ values: SettingValues) throws(ConfigurationError) {
         self.init()
-        retentionCheckInterval = .milliseconds(try values.integer("retention-check-ms", in: 100...86_400_000))
-        offsetRetention = .minutes(try values.integer("offset-retention-minutes", in: 1...52_560_000))
-        let range = 1000...Int(Int32.max)
-        transactionExpiration = .milliseconds(try values.integer("transactional-id-expiration-ms", in: range))
-        producerExpiration = .milliseconds(try values.integer("producer-id-expiration-ms", in: range))
+        retentionCheckInterval = .milliseconds(try values.integer("retention-check-ms"))
+        offsetRetention = .minutes(try values.integer("offset-retention-minutes"))
+        transactionExpiration = .milliseconds(try values.integer("transactional-id-expiration-ms"))
+        producerExpiration = .milliseconds(try values.integer("producer-id-expiration-ms"))
         // Check at least once per expiration period, so that nothing is kept for more than twice that period.
         expirationCheckInterval = min(expirationCheckInterval, transactionExpiration, producerExpiration)
         offsetCheckInterval = min(offsetCheckInterval, offsetRetention)

@@ -30,8 +30,8 @@ package struct Configuration: Sendable {
     package var backup: BackupSettings
     /// Nil without the setting `shards`.
     let shards: ShardConfiguration?
-    /// Setting `pack-bytes`: the least size of a pack, in bytes. The largest is twice that.
-    var packBytes: Int
+    /// Setting `remote-segment-bytes`: the least size of a remote segment, in bytes. The largest is twice that.
+    var remoteSegmentBytes: Int
     package var queuesInMetrics: Int
     package var topicsInMetrics: Int
     package var groupsInMetrics: Int
@@ -73,7 +73,7 @@ package struct Configuration: Sendable {
     package var givesUpDamage = false
     /// Whether a spool may deliver the rest of a transaction that has lost records (`--give-up-atomicity`).
     package var givesUpAtomicity = false
-    /// Whether SIGHUP stops the node, so that it ends with its terminal. Otherwise it reloads the certificates.
+    /// Whether SIGHUP stops the node, so that it exits with its terminal. Otherwise it reloads the certificates.
     package var stopsAtHangup = false
     /// Whether callers on other machines, like local ones, read messages without a token while no client is checked.
     package var showsMessagesToAll = false
@@ -92,53 +92,53 @@ package struct Configuration: Sendable {
         isBucketOff = try values.optionalText("object-store") == "off"
         backup = try BackupSettings(values)
         shards = try ShardConfiguration(values, adminListen: adminListen)
-        packBytes = try values.integer("pack-bytes", in: (16 << 10)...(32 << 20))
-        queuesInMetrics = try values.integer("metrics-max-queues", in: 0...10_000)
-        topicsInMetrics = try values.integer("metrics-max-topics", in: 0...10_000)
-        groupsInMetrics = try values.integer("metrics-max-groups", in: 0...10_000)
-        lossAlarmTime = .milliseconds(try values.integer("loss-alarm-ms", in: 0...3_600_000))
-        backupHours = try values.integer("backup-max-age-hours", in: 0...100_000)
+        remoteSegmentBytes = try values.integer("remote-segment-bytes")
+        queuesInMetrics = try values.integer("metrics-max-queues")
+        topicsInMetrics = try values.integer("metrics-max-topics")
+        groupsInMetrics = try values.integer("metrics-max-groups")
+        lossAlarmTime = .milliseconds(try values.integer("loss-alarm-ms"))
+        backupHours = try values.integer("backup-max-age-hours")
         rack = try values.optionalText("rack") ?? ""
         guard rack.utf8.count <= 255 else { throw ConfigurationError("rack is longer than 255 bytes") }
-        defaultPartitions = try values.integer("default-partitions", in: 1...10_000)
+        defaultPartitions = try values.integer("default-partitions")
         tasks = try LeaderTaskSettings(values)
-        transactionAlarm = .milliseconds(try values.integer("transaction-alarm-ms", in: 100...Int(Int32.max)))
-        rewriteCheckInterval = .milliseconds(try values.integer("rewrite-check-ms", in: 100...86_400_000))
+        transactionAlarm = .milliseconds(try values.integer("transaction-alarm-ms"))
+        rewriteCheckInterval = .milliseconds(try values.integer("rewrite-check-ms"))
         memory = try MemoryBudget(values)
-        dedupBytes = try memory.limit("dedup-bytes", of: values, in: (1 << 16)...(1 << 31))
-        commitTarget = .milliseconds(try values.integer("commit-target-ms", in: 1...1000))
-        maximumRequestBytes = try values.integer("max-request-bytes", in: 1024...(1 << 30))
-        arrivingRequestBytes = try memory.limit("arriving-request-bytes", of: values, in: (1 << 20)...(1 << 40))
-        maximumConnections = try values.integer("max-connections", in: 1...1_000_000)
+        dedupBytes = try memory.limit("dedup-bytes", of: values)
+        commitTarget = .milliseconds(try values.integer("commit-target-ms"))
+        maximumRequestBytes = try values.integer("max-request-bytes")
+        arrivingRequestBytes = try memory.limit("arriving-request-bytes", of: values)
+        maximumConnections = try values.integer("max-connections")
         if try values.optionalText("max-connections-per-host") != nil {
-            connectionsPerHost = try values.integer("max-connections-per-host", in: 1...1_000_000)
+            connectionsPerHost = try values.integer("max-connections-per-host")
         }
-        idleMilliseconds = try values.integer("connections-max-idle-ms", in: 1000...(1 << 40))
-        unreadResponseBytes = try memory.limit("unread-answer-bytes", of: values, in: (1 << 20)...(1 << 40))
-        segmentBytes = try values.integer("segment-bytes", in: (1 << 20)...(1 << 31))
-        minimumFreeBytes = try values.integer("min-free-bytes", in: 0...(1 << 60), default: 3 * segmentBytes)
-        maximumHeldBytes = try values.integer("max-held-bytes", in: 0...(1 << 60), default: 4 * segmentBytes)
+        idleMilliseconds = try values.integer("connections-max-idle-ms")
+        unreadResponseBytes = try memory.limit("unread-answer-bytes", of: values)
+        segmentBytes = try values.integer("segment-bytes")
+        minimumFreeBytes = try values.integer("min-free-bytes", default: 3 * segmentBytes)
+        maximumHeldBytes = try values.integer("max-held-bytes", default: 4 * segmentBytes)
         allowsVolatileData = try values.boolean("allow-volatile-data")
-        cacheBytes = try values.integer("cache-bytes", in: 0...(1 << 40))
-        snapshotBytes = try values.integer("snapshot-bytes", in: (1 << 20)...(1 << 40))
+        cacheBytes = try values.integer("cache-bytes")
+        snapshotBytes = try values.integer("snapshot-bytes")
         levels = try values.boolean("unsafe-test-level") ? ClusterLevel.supportedInTests : ClusterLevel.supported
         cutFile = try values.optionalText("unsafe-cut-file")
-        electionMilliseconds = try values.integer("election-ms", in: 50...60_000)
-        heartbeatMilliseconds = try values.integer("heartbeat-ms", in: 10...10_000)
+        electionMilliseconds = try values.integer("election-ms")
+        heartbeatMilliseconds = try values.integer("heartbeat-ms")
         let level = try values.text("log-level")
         guard let parsed = LogLevel(named: level) else {
             throw ConfigurationError("log-level '\(level)' is not debug, info, warn or error")
         }
         logLevel = parsed
         access = try AccessConfiguration(values)
-        let needsLogin = access.checksClients || access.anonymousReads != .everything
-        management = try ManagementConfiguration(values, needsLogin: needsLogin)
+        let needsAuthentication = access.checksClients || access.anonymousReads != .everything
+        management = try ManagementConfiguration(values, needsAuthentication: needsAuthentication)
         try checkConsistency()
     }
 
     private static func nodeID(_ values: SettingValues) throws(ConfigurationError) -> NodeID {
         guard try values.boolean("id-from-hostname") else {
-            return NodeID(UInt32(try values.integer("node-id", in: 1...Int(Int32.max))))
+            return NodeID(UInt32(try values.integer("node-id")))
         }
         if values.isGiven("node-id") { throw ConfigurationError("give node-id or id-from-hostname, not both") }
         var bytes = [UInt8](repeating: 0, count: 256)
@@ -167,11 +167,12 @@ package struct Configuration: Sendable {
             throw ConfigurationError(
                 "max-request-bytes \(maximumRequestBytes) must not exceed segment-bytes \(segmentBytes)")
         }
-        // Free space falls by a whole segment at a time, and the floor of the reserve is 9/16 of the watermark.
+        // Free space falls by a whole segment at a time, and the critical threshold of the reserve is 9/16 of the
+        // watermark.
         let leastFreeBytes = segmentBytes * 5 / 2
         guard minimumFreeBytes == 0 || minimumFreeBytes >= leastFreeBytes else {
             throw ConfigurationError(
-                "min-free-bytes \(minimumFreeBytes) leaves a low disk no room to free space; "
+                "min-free-bytes \(minimumFreeBytes) leaves a nearly full disk no room to reclaim space; "
                     + "set at least \(leastFreeBytes), or lower segment-bytes")
         }
     }

@@ -41,7 +41,7 @@ package struct FirstUser: Sendable {
         }
     }
 
-    package func rights(in hub: GatewayHub) -> [Command] {
+    package func permissions(in hub: GatewayHub) -> [Command] {
         let rule = AclRule(principal: Principal.user(name), host: "*", operation: .all, isDenial: false)
         // With allow-without-acl, the user needs no rule, and a rule for all names would lock everybody else out.
         let types: [AclResourceType] =
@@ -52,7 +52,8 @@ package struct FirstUser: Sendable {
         }
         return [
             .accounts(.set(user: name, tags: ["administrator"], salt: nil, hash: nil)),
-            .accounts(.setPermission(Permission(user: name, host: "/", configure: ".*", write: ".*", read: ".*"))),
+            .accounts(
+                .setPermission(VirtualHostPermission(user: name, host: "/", configure: ".*", write: ".*", read: ".*"))),
             .access(.add(bindings)),
         ]
     }

@@ -7,14 +7,14 @@ struct MemoryBudget: Sendable {
 
     init(_ values: SettingValues) throws(ConfigurationError) {
         // The log's cache and single large requests do not shrink, and need a good part of the minimum.
-        mebibytes = min(try values.integer("memory-bytes", in: 1_000_000_000...(1 << 50)), Self.fullBytes) >> 20
+        mebibytes = min(try values.integer("memory-bytes"), Self.fullBytes) >> 20
     }
 
     func scaled(_ limit: Int) -> Int { limit * mebibytes / (Self.fullBytes >> 20) }
 
     /// Value of a setting that limits memory. Only its default shrinks.
-    func limit(_ name: String, of values: SettingValues, in range: ClosedRange<Int>) throws(ConfigurationError) -> Int {
-        let value = try values.integer(name, in: range)
+    func limit(_ name: String, of values: SettingValues) throws(ConfigurationError) -> Int {
+        let value = try values.integer(name)
         return values.isGiven(name) ? value : scaled(value)
     }
 }

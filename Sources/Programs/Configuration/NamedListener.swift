@@ -5,15 +5,15 @@ import HoldfastSystemIO
 package struct NamedListener: Sendable {
     package static let setting = Setting(
         "listeners", "LISTENER,...",
-        "further ports, each like 'kafka:outside=0.0.0.0:19092 advertise=HOST:PORT tls=true login=true'")
+        "additional listeners, such as 'kafka:outside=0.0.0.0:19092 advertise=HOST:PORT tls=true authentication=true'")
 
     private static let maximumCount = 32
-    private static let optionNames = ["advertise", "tls", "login", "certificate", "key", "client-ca"]
+    private static let optionNames = ["advertise", "tls", "authentication", "certificate", "key", "client-ca"]
 
     package let protocolName: String
     package let usesTLS: Bool
     /// Whether clients must log in; nil if the protocol's default applies.
-    package let needsLogin: Bool?
+    package let needsAuthentication: Bool?
     private let name: String
     private let address: Address
     private let advertised: Address
@@ -66,15 +66,15 @@ package struct NamedListener: Sendable {
             throw ConfigurationError("the protocols are \(Protocols.all.map { $0.name }.joined(separator: ", "))")
         }
         guard name.count <= 32, name.allSatisfy({ $0.isASCII && ($0.isLowercase || $0.isNumber || $0 == "-") }) else {
-            throw ConfigurationError("a name has at most 32 characters of a-z, 0-9 and -")
+            throw ConfigurationError("a name may have at most 32 characters from a-z, 0-9 and -")
         }
         advertised = try options.optionalAddress("advertise") ?? address
         if !advertised.isReachable, type.advertisedListener != nil || options.isGiven("advertise") {
             throw ConfigurationError(
-                "clients cannot connect to \(advertised): set advertise= to the address by which they reach this node")
+                "clients cannot connect to \(advertised): set advertise= to the address at which they reach this node")
         }
         usesTLS = options.isGiven("tls") ? try options.boolean("tls") : false
-        needsLogin = try options.givenBoolean("login")
+        needsAuthentication = try options.givenBoolean("authentication")
         if !usesTLS, let option = ["certificate", "key", "client-ca"].first(where: options.isGiven) {
             throw ConfigurationError("\(option) needs tls=true")
         }
@@ -100,7 +100,8 @@ package struct NamedListener: Sendable {
     package func port(like kind: ClientListener) -> ListenerConfiguration {
         ListenerConfiguration(
             setting: Self.setting.name,
-            listener: ClientListener(name: "\(kind.name):\(name)", usesTLS: kind.usesTLS, needsLogin: kind.needsLogin),
+            listener: ClientListener(
+                name: "\(kind.name):\(name)", usesTLS: kind.usesTLS, needsAuthentication: kind.needsAuthentication),
             address: address, sharesConnectionLimit: kind.isPlain,
             advertised: advertised.isReachable ? advertised : nil, tlsFiles: tlsFiles)
     }

@@ -11,9 +11,11 @@ import HoldfastSystemIO
 package protocol ProtocolConfiguration: Sendable {
     /// Name of the protocol in the setting `listeners`.
     static var name: String { get }
+    /// Heading of the protocol's settings in the reference.
+    static var title: String { get }
     /// Settings that `--help` lists first, such as the addresses of the listeners.
     static var listenerSettings: [Setting] { get }
-    /// Settings that `--help` lists after those of the admin port.
+    /// Settings that `--help` lists after those of the listeners.
     static var featureSettings: [Setting] { get }
     /// Name of the main listener, if each node must advertise an address of its own. The name is also a JSON field in
     /// the request that adds a node, and the prefix of the setting `NAME-advertise`.
@@ -25,8 +27,8 @@ package protocol ProtocolConfiguration: Sendable {
     /// Finds the place that a message id encodes; nil if the id names no offset that a visible topic has had.
     static func place(ofMessageID id: ByteString, in broker: Broker) -> (key: PartitionKey, offset: Int64)?
 
-    /// Whether one of the protocol's own settings asks for logins.
-    static func asksForLogins(_ values: SettingValues) throws(ConfigurationError) -> Bool
+    /// Whether one of the protocol's own settings requires authentication.
+    static func asksForAuthentication(_ values: SettingValues) throws(ConfigurationError) -> Bool
 
     /// Reads the protocol's settings. `named` has this protocol's further listeners.
     init(_ values: SettingValues, named: [NamedListener], policy: PortPolicy) throws(ConfigurationError)

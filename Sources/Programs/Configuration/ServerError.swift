@@ -16,7 +16,7 @@ package enum ServerError: Error, CustomStringConvertible {
         case .system(let error): "\(error)"
         case .disk(let failure) where failure.isMissing:
             "data: \(failure.path) does not exist; check the path and that its disk is mounted "
-                + "('holdfast help format' tells how to prepare a new directory)"
+                + "('holdfast help format' explains how to prepare a new directory)"
         case .disk(let failure): "\(failure)"
         case .node(let fault, let data): "\(data): \(fault)"
         case .configuration(let error): "\(error)"

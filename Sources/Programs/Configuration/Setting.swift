@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastObjectStorage
 import HoldfastOperations
 
@@ -10,6 +11,8 @@ package struct Setting: Sendable {
     package let placeholder: String
     package let help: String
     package let defaultValue: String?
+    /// Valid values of an integer; nil for other types, or if the range depends on other settings.
+    let range: ClosedRange<Int>?
 
     package var flag: String { "--\(name)" }
     package var environmentName: String {
@@ -17,107 +20,234 @@ package struct Setting: Sendable {
     }
 
     /// All settings, in the order of `--help`.
-    package static let all: [Setting] = [
-        identity, Protocols.all.flatMap { $0.listenerSettings }, [NamedListener.setting], securityAndAdmin, bucket,
-        backup, shards, Protocols.all.flatMap { $0.featureSettings }, tuning,
-    ].flatMap { $0 }
+    package static let all: [Setting] = sections.flatMap { $0.settings }
 
-    package static let bucket =
-        [Setting("object-store", "s3://BUCKET/PREFIX", "bucket to which the leader uploads its log each second")]
-        + BucketSettings.options.map { Setting($0.name, $0.placeholder, $0.help) }
+    /// The settings by subject, as the reference lists them.
+    static var sections: [(title: String, settings: [Setting])] {
+        var list: [(title: String, settings: [Setting])] = [("Identity and peers", identity)]
+        for type in Protocols.all { list.append((type.title, type.listenerSettings + type.featureSettings)) }
+        list += [
+            ("Connections and memory", connections), ("Security", security), ("Admin port and monitoring", monitoring),
+            ("Storage", storage), ("Object storage", bucket), ("Backup and tiered storage", backup), ("Shards", shards),
+            ("Testing", testing),
+        ]
+        return list
+    }
 
-    private static let backup = [
-        Setting("backup-keep-hours", "N", "time for which the bucket can restore each moment", "48"),
-        Setting("backup-keep-ms", "MS", "the same in milliseconds; it replaces backup-keep-hours"),
-        Setting("backup-upload-interval-ms", "MS", "interval at which new entries go to the bucket", "1000"),
-        Setting("backup-base-interval-ms", "MS", "interval between two copies of the state in the bucket", "3600000"),
-        Setting("backup-alarm-age-ms", "MS", "time that a change may stay out of the bucket without an alarm", "60000"),
-        Setting("pack-bytes", "BYTES", "old records of a partition that move to the bucket together", "16777216"),
+    private static let mebibyte = 1 << 20
+    private static let tebibyte = 1 << 40
+
+    package static let bucket = [objectStore] + BucketSettings.options.map { Setting($0.name, $0.placeholder, $0.help) }
+
+    private static let objectStore = Setting(
+        "object-store", "s3://BUCKET/PREFIX",
+        "bucket for continuous backup and tiered storage; 'off' stops the backup without an alarm")
+
+    private static let identity: [Setting] = [
+        Setting("data", "DIR", "data directory, initialized by 'holdfast format' (required)"),
+        Setting(
+            "node-id", "N", "id of this node, as passed to 'holdfast format'; required without id-from-hostname",
+            in: 1...2_147_483_647),
+        Setting("id-from-hostname", "true|false", "derive node-id from the host name: NAME-N is node N + 1", "false"),
+        Setting(
+            "auto-format", "true|false", "let an empty node join the cluster of its peers, or bootstrap one with them",
+            "false"),
+        Setting(
+            "cluster-key-file", "FILE",
+            "cluster key, as 32 bytes or as text (default: cluster.key in the data directory)"),
+        Setting("peer-listen", "HOST:PORT", "address to listen on for other nodes", "127.0.0.1:7001"),
+        Setting(
+            "peers", "1=HOST:PORT,...",
+            "peer addresses of the initial nodes and this one; overrides the addresses in the log (required)"),
+        Setting(
+            "election-ms", "MS", "election timeout; the actual timeout is random, up to twice this value", "300",
+            in: 50...60_000),
+        Setting(
+            "heartbeat-ms", "MS", "interval between leader heartbeats; at most a third of election-ms", "50",
+            in: 10...10_000),
     ]
 
-    private static let shards = [
-        Setting("shard", "N", "number of this node's shard, from 0 to 15", "0"),
-        Setting("shards", "N=HOST:PORT,...;...", "admin addresses of the other shards; off loopback with https://"),
-        Setting("shards-ca-file", "FILE", "authorities of those addresses, PEM (default: the system's)"),
-        Setting("shards-token-file", "FILE", "lines N=TOKEN for the shards that have another cluster key"),
+    private static let connections: [Setting] = [
+        NamedListener.setting,
+        Setting(
+            "max-connections", "N",
+            """
+            connection limit for the plaintext ports combined, and for each other port; reduced if the open file limit \
+            is too low
+            """,
+            "10000", in: 1...1_000_000),
+        Setting(
+            "max-connections-per-host", "N",
+            "connection limit per client address; raise it behind a proxy (default: max-connections / 2)",
+            in: 1...1_000_000),
+        Setting(
+            "connections-max-idle-ms", "MS",
+            "time after which an idle client is disconnected; at most 10 s before its first request", "600000",
+            in: 1000...tebibyte),
+        Setting(
+            "max-request-bytes", "BYTES",
+            "maximum size of a Kafka request, AMQP message or AMQP transaction; at most segment-bytes", "104857600",
+            in: 1024...1_073_741_824),
+        Setting(
+            "memory-bytes", "BYTES",
+            "memory available to the node; below 8GiB, the default resource limits shrink in proportion",
+            "\(MemoryBudget.fullBytes)", in: 1_000_000_000...(1 << 50)),
+        Setting(
+            "arriving-request-bytes", "BYTES",
+            "total memory for incoming requests over 128 KB; gRPC clients have a separate pool of this size",
+            "268435456", in: mebibyte...tebibyte),
+        Setting(
+            "unread-answer-bytes", "BYTES",
+            "total memory for unread responses, not counting the first 64 KiB per connection", "268435456",
+            in: mebibyte...tebibyte),
+        Setting(
+            "dedup-bytes", "BYTES",
+            "memory for the message ids of all deduplication windows; the leader's value applies", "268435456",
+            in: 65_536...2_147_483_648),
+        Setting(
+            "cache-bytes", "BYTES", "size of the cache of recent log entries; AMQP messages use at most a quarter",
+            "67108864", in: 0...tebibyte),
+        Setting(
+            "commit-target-ms", "MS",
+            "commit latency above which bulk producers are throttled; higher values trade latency for throughput", "5",
+            in: 1...1000),
     ]
 
-    private static let identity = [
-        Setting("data", "DIR", "data directory, made by `holdfast format`"),
-        Setting("node-id", "N", "this node's number; must be the one the directory was formatted with"),
-        Setting("id-from-hostname", "true|false", "instead of node-id: the host NAME-N is node N + 1", "false"),
-        Setting("auto-format", "true|false", "an empty node joins the peers' cluster, or founds it with them", "false"),
-        Setting("cluster-key-file", "FILE", "cluster key, also as text (default: cluster.key in the data directory)"),
+    private static let security: [Setting] = [
+        Setting("tls-certificate", "FILE", "certificate chain of the node, PEM"),
+        Setting("tls-key", "FILE", "private key for tls-certificate, PEM"),
+        Setting("tls-client-ca", "FILE", "require client certificates signed by one of these CAs, PEM"),
+        Setting(
+            "ssl-principal-mapping-rules", "RULE,...",
+            "rules that map a certificate's subject to a user, such as RULE:CN=(.*)/$1/L", "DEFAULT"),
+        Setting("authorization", "true|false", "enforce ACLs and permissions", "false"),
+        Setting("allow-without-acl", "true|false", "allow access to resources that have no ACL", "false"),
+        Setting("super-users", "User:NAME;...", "users who are allowed every operation"),
+        Setting(
+            "first-user-file", "FILE",
+            "file with NAME:PASSWORD of an administrator that a new cluster creates once; set on all nodes"),
+        Setting("definitions-file", "FILE", "RabbitMQ definitions that a new cluster imports once; set on all nodes"),
+        Setting(
+            "peer-tls-certificate", "FILE", "certificate with the common name node-N, PEM; enables TLS between nodes"),
+        Setting("peer-tls-key", "FILE", "private key for peer-tls-certificate, PEM"),
+        Setting("peer-tls-ca", "FILE", "CAs that sign the peer certificates, PEM"),
     ]
 
-    private static let securityAndAdmin = [
-        Setting("tls-certificate", "FILE", "the node's certificate and the intermediate ones, PEM"),
-        Setting("tls-key", "FILE", "key of the node's certificate, PEM"),
-        Setting("tls-client-ca", "FILE", "clients need a certificate signed by one of these authorities, PEM"),
+    private static let monitoring: [Setting] = [
+        Setting("admin-listen", "HOST:PORT", "address of the web UI, the admin API and /metrics", "127.0.0.1:8081"),
+        Setting("admin-tls", "true|false", "require HTTPS on the admin port, using tls-certificate", "false"),
+        Setting("admin-hosts", "NAME,...", "additional host names that the admin port accepts"),
         Setting(
-            "ssl-principal-mapping-rules", "RULE,...", "user of a certificate's subject, such as RULE:CN=(.*)/$1/L",
-            "DEFAULT"),
-        Setting("authorization", "true|false", "clients may do only what ACLs or permissions allow", "false"),
-        Setting("allow-without-acl", "true|false", "clients may use everything that no ACL mentions", "false"),
-        Setting("super-users", "User:NAME;...", "users who may do everything"),
-        Setting("first-user-file", "FILE", "NAME:PASSWORD of an administrator, whom a new cluster creates once"),
-        Setting("definitions-file", "FILE", "definitions.json of RabbitMQ, which a new cluster imports once"),
-        Setting("peer-listen", "HOST:PORT", "address for the other nodes", "127.0.0.1:7001"),
-        Setting("peers", "1=HOST:PORT,...", "peer addresses of the first nodes and of this one"),
-        Setting("peer-tls-certificate", "FILE", "use TLS between nodes: certificate with the common name node-N, PEM"),
-        Setting("peer-tls-key", "FILE", "key of that certificate, PEM"),
-        Setting("peer-tls-ca", "FILE", "authorities that sign the certificates of the nodes, PEM"),
-        Setting("admin-listen", "HOST:PORT", "address for the page, the API and /metrics", "127.0.0.1:8081"),
-        Setting("admin-tls", "true|false", "the admin port takes only HTTPS, with tls-certificate", "false"),
-        Setting("admin-hosts", "NAME,...", "further host names by which the admin port is reached"),
+            "admin-open-reads", "true|false",
+            """
+            allow GET requests without a token; health checks never need one (default: true unless access control is \
+            on)
+            """),
         Setting(
-            "admin-open-reads", "true|false", "GET requests need no token (default: true unless clients are checked)"),
-        Setting("metrics-max-queues", "N", "maximum number of queues with their own series in /metrics", "1000"),
-        Setting("metrics-max-topics", "N", "maximum number of topics with their own series in /metrics", "1000"),
-        Setting("metrics-max-groups", "N", "maximum number of groups with their own series in /metrics", "1000"),
-        Setting("loss-alarm-ms", "MS", "time for which lost or refused messages raise an alarm, 0 for none", "300000"),
-        Setting("backup-max-age-hours", "N", "age of the last backup that raises an alarm, 0 for no alarm", "0"),
+            "metrics-max-queues", "N", "maximum number of queues with their own series in /metrics", "1000",
+            in: 0...10_000),
+        Setting(
+            "metrics-max-topics", "N", "maximum number of topics with their own series in /metrics", "1000",
+            in: 0...10_000),
+        Setting(
+            "metrics-max-groups", "N", "maximum number of groups with their own series in /metrics", "1000",
+            in: 0...10_000),
+        Setting(
+            "loss-alarm-ms", "MS", "how long an alarm lasts after messages are lost or rejected; 0 disables it",
+            "300000", in: 0...3_600_000),
+        Setting(
+            "transaction-alarm-ms", "MS", "age at which an open Kafka transaction raises an alarm", "120000",
+            in: 100...2_147_483_647),
+        Setting("log-level", "debug|info|warn|error", "minimum severity to log", "info"),
     ]
 
-    private static let tuning = [
-        Setting("rewrite-check-ms", "MS", "interval between checks for topics to compact and sparse files", "15000"),
-        Setting("retention-check-ms", "MS", "interval between checks for records that are too old", "300000"),
-        Setting("transaction-alarm-ms", "MS", "age at which an open Kafka transaction raises an alarm", "120000"),
-        Setting("commit-target-ms", "MS", "commit time above which bulk producers wait for their turn", "5"),
-        Setting(
-            "memory-bytes", "BYTES", "memory of the node; below 8GiB, the limits for clients shrink in proportion",
-            "\(MemoryBudget.fullBytes)"),
-        Setting("dedup-bytes", "BYTES", "memory for the message ids of all deduplication windows", "268435456"),
-        Setting("max-request-bytes", "BYTES", "largest Kafka request", "104857600"),
-        Setting(
-            "arriving-request-bytes", "BYTES", "memory for arriving requests over 128 KB, all clients together",
-            "268435456"),
-        Setting("max-connections", "N", "connections on the plain ports together, and on each other port", "10000"),
-        Setting("max-connections-per-host", "N", "client connections from one address (default: max-connections / 2)"),
-        Setting("connections-max-idle-ms", "MS", "time after which a silent client is disconnected", "600000"),
-        Setting("unread-answer-bytes", "BYTES", "memory for unread responses of all clients together", "268435456"),
-        Setting("segment-bytes", "BYTES", "size of one log file", "134217728"),
+    private static let storage: [Setting] = [
+        Setting("segment-bytes", "BYTES", "size of each log segment", "134217728", in: mebibyte...2_147_483_648),
         Setting(
             "min-free-bytes", "BYTES",
-            "free disk space below which records are refused, 0 for no limit (default: 3 times segment-bytes)"),
+            """
+            free disk space below which writes are rejected; at least 2.5 times segment-bytes, or 0 for no limit \
+            (default: 3 times segment-bytes)
+            """,
+            in: 0...(1 << 60)),
         Setting(
             "max-held-bytes", "BYTES",
-            "old log files kept only for a follower or a backup (default: 4 times segment-bytes)"),
-        Setting("allow-volatile-data", "true|false", "no alarm if the data is in memory or on an overlay", "false"),
-        Setting("cache-bytes", "BYTES", "newest log entries kept in memory", "67108864"),
-        Setting("snapshot-bytes", "BYTES", "log bytes between two snapshots of the state", "268435456"),
-        Setting("unsafe-test-level", "true|false", "only for tests: support a cluster level for tests", "false"),
-        Setting("unsafe-cut-file", "PATH", "only for tests: file in which cluster/cut lists the links to cut"),
-        Setting("election-ms", "MS", "election timeout; the actual one is random, up to twice this", "300"),
-        Setting("heartbeat-ms", "MS", "interval of the leader's heartbeats", "50"),
-        Setting("log-level", "debug|info|warn|error", "least severe log line that is printed", "info"),
+            "maximum size of old segments kept only for a follower or a backup (default: 4 times segment-bytes)",
+            in: 0...(1 << 60)),
+        Setting(
+            "snapshot-bytes", "BYTES",
+            "bytes written to the log between snapshots; raised to 8 times the size of the last snapshot", "268435456",
+            in: mebibyte...tebibyte),
+        Setting("retention-check-ms", "MS", "interval between retention checks", "300000", in: 100...86_400_000),
+        Setting(
+            "rewrite-check-ms", "MS", "maximum interval between checks for topics to compact and sparse segments",
+            "15000", in: 100...86_400_000),
+        Setting(
+            "allow-volatile-data", "true|false",
+            "suppress the alarm for a data directory in memory or on an overlay file system", "false"),
     ]
 
-    init(_ name: String, _ placeholder: String, _ help: String, _ defaultValue: String? = nil) {
+    private static let backup: [Setting] = [
+        Setting(
+            "backup-keep-hours", "N", "point-in-time recovery window; the bucket keeps all traffic of this period",
+            "48", in: 1...9_000),
+        Setting(
+            "backup-keep-ms", "MS", "recovery window in milliseconds; overrides backup-keep-hours",
+            in: 100...(1 << 35)),
+        Setting(
+            "backup-upload-interval-ms", "MS",
+            "interval between log uploads; losing the whole cluster loses about this much data", "1000",
+            in: 10...3_600_000),
+        Setting(
+            "base-backup-interval-ms", "MS", "interval between base backups and deletions of expired objects",
+            "3600000", in: 100...86_400_000),
+        Setting(
+            "backup-alarm-age-ms", "MS", "continuous backup lag that raises the backup-behind alarm", "60000",
+            in: 100...86_400_000),
+        Setting(
+            "backup-max-age-hours", "N", "age of the last backup that raises an alarm; 0 disables it", "0",
+            in: 0...100_000),
+        Setting(
+            "remote-segment-bytes", "BYTES", "target size of a remote segment; a segment can be about twice as large",
+            "16777216", in: 16_384...33_554_432),
+    ]
+
+    private static let shards: [Setting] = [
+        Setting(
+            "shard", "N", "shard that this node belongs to; cannot be changed after its first start", "0",
+            in: ShardSettings.numbers),
+        Setting(
+            "shards", "N=HOST:PORT,...;...",
+            "admin addresses of the other shards; non-loopback addresses require https://"),
+        Setting(
+            "shards-ca-file", "FILE",
+            "CAs that sign the certificates of the other shards, PEM (default: the system's trust store)"),
+        Setting(
+            "shards-token-file", "FILE",
+            """
+            file with a line N=TOKEN, from 'holdfast token --scope shard', for each shard that has a different cluster \
+            key
+            """),
+    ]
+
+    private static let testing: [Setting] = [
+        Setting(
+            "unsafe-test-level", "true|false",
+            "for tests only: support the test cluster level, which cannot be rolled back", "false"),
+        Setting(
+            "unsafe-cut-file", "PATH",
+            "for tests only: file in which cluster/cut lists the links to cut; requires a loopback peer-listen"),
+    ]
+
+    init(
+        _ name: String, _ placeholder: String, _ help: String, _ defaultValue: String? = nil,
+        in range: ClosedRange<Int>? = nil
+    ) {
         self.name = name
         self.placeholder = placeholder
         self.help = help
         self.defaultValue = defaultValue
+        self.range = range
     }
 
     package static var help: String {

@@ -85,7 +85,7 @@ package struct SettingValues: Sendable {
     private static func parse(file: String, text: String) throws(ConfigurationError) -> [String: String] {
         // `String` would take seconds to compare a long run of accents.
         guard text.utf8.split(whereSeparator: { $0 < 0x80 }).allSatisfy({ $0.count <= 1_024 }) else {
-            throw ConfigurationError("\(file): more than 1,024 bytes in a row are not ASCII")
+            throw ConfigurationError("\(file): more than 1,024 consecutive bytes are not ASCII")
         }
         var result: [String: String] = [:]
         for (number, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
@@ -146,10 +146,16 @@ package struct SettingValues: Sendable {
         return number
     }
 
-    package func integer(
-        _ name: String, in range: ClosedRange<Int>, default fallback: Int
-    ) throws(ConfigurationError) -> Int {
-        value(name) == nil ? fallback : try integer(name, in: range)
+    /// Value of a setting that declares its range.
+    package func integer(_ name: String) throws(ConfigurationError) -> Int {
+        guard let range = Setting.all.first(where: { $0.name == name })?.range else {
+            fatalError("the setting \(name) declares no range")
+        }
+        return try integer(name, in: range)
+    }
+
+    package func integer(_ name: String, default fallback: Int) throws(ConfigurationError) -> Int {
+        value(name) == nil ? fallback : try integer(name)
     }
 
     package func boolean(_ name: String) throws(ConfigurationError) -> Bool {

@@ -16,7 +16,7 @@ struct ShardConfiguration: Sendable {
 
     /// Returns nil without the setting `shards`.
     init?(_ values: SettingValues, adminListen: Address) throws(ConfigurationError) {
-        let own = try values.integer("shard", in: ShardSettings.numbers)
+        let own = try values.integer("shard")
         guard let list = try values.optionalText("shards") else {
             if own == 0 { return nil }
             throw ConfigurationError("shard is \(own), but shards is not set; list the other shards there")
@@ -86,7 +86,7 @@ struct ShardConfiguration: Sendable {
                 let token = AdminToken(rest.description), tokens.updateValue(token, forKey: shard) == nil
             else {
                 throw ConfigurationError(
-                    "shards-token-file: line \(number + 1) is not N=TOKEN for a further shard, with a token from "
+                    "shards-token-file: line \(number + 1) is not N=TOKEN for another shard, with a token from "
                         + "'holdfast token --scope shard'")
             }
         }
@@ -140,7 +140,7 @@ private final class SystemShardCalls: ShardCalls {
             let report = Report<ErrorFields>(json: try JSONValue(parsing: body.text, maximumValues: 16))
             if let message = report.error { reason = ByteString(message).clipped(to: 200).description.printable }
         } catch {
-            reason += ", and it is no admin port"
+            reason += ", and it is not an admin port"
         }
         return status >= 500 ? .unreachable(reason) : .refused(reason)
     }

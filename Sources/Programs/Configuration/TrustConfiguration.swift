@@ -23,7 +23,7 @@ package struct TrustConfiguration: Sendable {
         let hosts = try values.optionalText("admin-hosts") ?? ""
         adminHosts = hosts.split { $0 == "," || $0.isWhitespace }.map(String.init)
         for name in adminHosts where !name.allSatisfy({ $0.isLetter || $0.isNumber || "-._".contains($0) }) {
-            throw ConfigurationError("admin-hosts: '\(name)' is not a host name; give whole names without a port")
+            throw ConfigurationError("admin-hosts: '\(name)' is not a host name; give full names without a port")
         }
     }
 

@@ -34,13 +34,13 @@ package struct DefinitionFields {
 
     package func text(_ key: String, default fallback: ByteString? = nil) throws(AdminError) -> ByteString {
         if let text = self[key].map(\.name) ?? fallback { return text }
-        throw .badRequest("'\(key)' is missing, or is not a text")
+        throw .badRequest("'\(key)' is missing, or is not a string")
     }
 
     /// A name or a routing key.
     package func name(_ key: String, default fallback: ByteString? = nil) throws(AdminError) -> ByteString {
         let name = bytes(of: try text(key, default: fallback))
-        guard name.count <= NameKind.queue.maximumBytes else { throw .badRequest("'\(key)' has more than 255 bytes") }
+        guard name.count <= NameKind.queue.maximumBytes else { throw .badRequest("'\(key)' is longer than 255 bytes") }
         return name
     }
 
@@ -77,7 +77,7 @@ package struct DefinitionFields {
             var table = FieldTable()
             for (key, value) in members {
                 let name = bytes(of: key)
-                guard name.count <= 255 else { throw .badRequest("the name of an argument has more than 255 bytes") }
+                guard name.count <= 255 else { throw .badRequest("the name of an argument is longer than 255 bytes") }
                 table.fields.append(.init(name: name, value: try field(value, depth: depth + 1)))
             }
             return .table(table)
@@ -118,7 +118,7 @@ package struct DefinitionFields {
         case .string(let text): ByteString(text).replacing(",", with: " ").split(separator: " ")
         case .array(let list) where list.allSatisfy({ $0.text != nil }):
             list.compactMap(\.name?.fromPlain).filter { !$0.isEmpty }
-        default: throw .badRequest("'tags' is not a list of texts")
+        default: throw .badRequest("'tags' is not a list of strings")
         }
     }
 
@@ -130,14 +130,14 @@ package struct DefinitionFields {
         if hash.isEmpty { return self["password"] ?? self["password_hash"] == nil ? .keep : .none }
         let algorithm = try text("hashing_algorithm", default: ScramMechanism.sha256.hashingAlgorithm)
         guard let mechanism = ScramMechanism.allCases.first(where: { $0.hashingAlgorithm == algorithm }) else {
-            throw .badRequest("only password hashes by SHA-256 and SHA-512 are supported; set a new password")
+            throw .badRequest("only SHA-256 and SHA-512 password hashes are supported; set a new password")
         }
         guard let bytes = Base64.decode(hash.description) else { throw .badRequest("'password_hash' is not Base64") }
         return .hash(PasswordHash(mechanism, bytes: bytes))
     }
 
-    package func permission(of user: ByteString, in host: ByteString) throws(AdminError) -> Permission {
-        let permission = Permission(
+    package func permission(of user: ByteString, in host: ByteString) throws(AdminError) -> VirtualHostPermission {
+        let permission = VirtualHostPermission(
             user: user, host: host, configure: try text("configure"), write: try text("write"), read: try text("read"))
         do { try permission.validate() } catch { throw AdminError(error) }
         return permission
@@ -166,7 +166,7 @@ extension Broker {
     }
 }
 
-extension Permission {
+extension VirtualHostPermission {
     package var definition: Document { report(name: \.plain).document }
 
     package func report(name: (ByteString) -> String) -> Report<PermissionFields> {

@@ -30,10 +30,10 @@ package struct DefinitionFile: Sendable {
         case queue(QueueDeclaration, settings: [ConfigChange])
         case binding(BindingRequest)
         case user(UserDefinition)
-        case permission(Permission)
+        case permission(VirtualHostPermission)
     }
 
-    private static let missing = "Holdfast does not have this feature"
+    private static let missing = "Holdfast does not support this feature"
     /// Global parameters that only describe the old cluster.
     private static let ignoredParameters: [ByteString] = [
         "cluster_name", "cluster_tags", "internal_cluster_id", "imported_definition_hash_value",
@@ -50,13 +50,13 @@ package struct DefinitionFile: Sendable {
         self.options = options
         let others: [ByteString] = ["parameters", "global_parameters", "topic_permissions"]
         guard members.contains(where: { Section(named: $0.0) != nil || others.contains($0.0) }) else {
-            throw .badRequest("the definitions have none of \(Section.allCases.map(\.rawValue))")
+            throw .badRequest("the definitions contain none of \(Section.allCases.map(\.rawValue))")
         }
         for section in Section.allCases {
             let lists = members.filter { $0.0 == ByteString(section.rawValue) && $0.1 != .null }
             guard let list = lists.first?.1 else { continue }
             guard lists.count == 1, case .array(let entries) = list else {
-                throw .badRequest("'\(section.rawValue)' is not one list")
+                throw .badRequest("'\(section.rawValue)' is not a single list")
             }
             if options.host == nil || ![.vhosts, .users, .permissions].contains(section) {
                 read(entries, of: section)
@@ -72,7 +72,7 @@ package struct DefinitionFile: Sendable {
                 if Self.hasEffect(entry, in: name) {
                     report.addProblem(label, Self.missing)
                 } else {
-                    report.note("\(label.prefix(400)) is left out: it limits nobody, and moves no message")
+                    report.note("\(label.prefix(400)) is skipped: it neither restricts clients nor moves messages")
                 }
             }
         }
@@ -140,7 +140,7 @@ package struct DefinitionFile: Sendable {
         }
         switch section {
         case .vhosts:
-            if fields.hasTags { report.note("tags of virtual hosts are left out") }
+            if fields.hasTags { report.note("virtual host tags are skipped") }
             return .host(name.name, try fields.hostOptions())
         case .policies:
             let policy = try fields.policy(name)
@@ -149,7 +149,7 @@ package struct DefinitionFile: Sendable {
             return nil
         case .exchanges: return name.name.isReserved ? nil : .exchange(try fields.exchange(name))
         case .queues:
-            if name.name.isReserved { report.note("queues named by the server are left out, as in RabbitMQ") }
+            if name.name.isReserved { report.note("server-named queues are skipped, as in RabbitMQ") }
             queueCount += 1
             return name.name.isReserved ? nil : .queue(try fields.queue(name), settings: try fields.queueSettings())
         case .bindings:
@@ -222,13 +222,13 @@ extension DefinitionFields {
     fileprivate func queueSettings() throws(AdminError) -> [ConfigChange] {
         let table = try table(Self.settingsMember)
         guard table.fields.allSatisfy({ DedupSettings.names.contains($0.name) }) else {
-            throw .badRequest("'\(Self.settingsMember)' may have only the settings of deduplication")
+            throw .badRequest("'\(Self.settingsMember)' may have only deduplication settings")
         }
         var changes: [ConfigChange] = []
         for name in DedupSettings.names {
             guard let value = table[name] else { continue }
             let isValid = value.text.map { ConfigCatalog.all.refusal(of: name, value: $0) == nil } ?? (value == .void)
-            guard isValid else { throw .badRequest("the setting '\(name)' has a wrong value") }
+            guard isValid else { throw .badRequest("the setting '\(name)' has an invalid value") }
             changes.append(ConfigChange(name: name, value: value.text))
         }
         return changes

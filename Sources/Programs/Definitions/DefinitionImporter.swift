@@ -43,7 +43,7 @@ extension AdminHandler {
         manager.whenStored { [self] isLeader in
             guard isLeader else { return done(.failure(.noLeader(localID))) }
             guard context.definitionRequests < 4, !broker.lastImport.isRunning else {
-                return done(.failure(AdminError(503, "busy", "another import or export is running; ask again")))
+                return done(.failure(AdminError(503, "busy", "another import or export is running; try again")))
             }
             context.definitionRequests += 1
             work(manager) { [context] result in
@@ -127,9 +127,10 @@ private final class DefinitionImporter: AdminHandler {
         if user.password == .none, broker.accounts[user.name]?.hash == nil, !broker.hasScramPassword(user.name) {
             user.password = .keep
         }
-        if user.password == .none { file.report.note("user '\(user.name)' loses the password") }
+        if user.password == .none { file.report.note("user '\(user.name)' will lose their password") }
         if !context.configuration.access.checksClients {
-            file.report.note("passwords have no effect until the nodes have the setting amqp-login or authorization")
+            file.report.note(
+                "passwords have no effect until the nodes have the setting amqp-authentication or authorization")
         }
         if user.name == "guest" { file.report.note("with its default password, 'guest' can log in only on loopback") }
         if !broker.users.contains(user.name) {
@@ -143,7 +144,7 @@ private final class DefinitionImporter: AdminHandler {
         return plan.add(command)
     }
 
-    private func add(_ permission: Permission) throws -> Bool {
+    private func add(_ permission: VirtualHostPermission) throws -> Bool {
         if !hub.settings.access.isEnforced || hub.settings.access.allowsWithoutACL {
             file.report.note("permissions limit users only with authorization=true and allow-without-acl=false")
         }
@@ -166,8 +167,8 @@ private final class DefinitionImporter: AdminHandler {
         let options = file.options
         if let reason = report.refusal ?? plan.sizeError?.text { return reason }
         if let first = report.problems.first, !options.skipsProblems {
-            return "\(report.problemCount) of the definitions cannot be taken over, first \(first); "
-                + "'holdfast definitions import --skip-problems' leaves them out"
+            return "\(report.problemCount) of the definitions cannot be imported, starting with \(first); "
+                + "'holdfast definitions import --skip-problems' skips them"
         }
         guard report.removesMessages, !options.mayRemoveMessages else { return nil }
         return "the policies would remove messages or queues; 'holdfast definitions import --yes' allows that"

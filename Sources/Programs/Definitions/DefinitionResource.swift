@@ -54,7 +54,8 @@ package final class DefinitionResource: AdminHandler {
                 if let problem = report.refusal ?? report.failure { throw .badRequest(problem) }
             } catch {
                 if error.status == 503 { return retry() }
-                logger.error("definitions-file is not imported, so no client is served", ["reason": error.message])
+                logger.error(
+                    "definitions-file has not been imported, so no clients are being served", ["reason": error.message])
             }
         }
     }

@@ -140,16 +140,18 @@ package final class ClientListeners {
         if isClosed { return arrival.stream.refuse() }
         var listener = port.configuration.listener
         let user = arrival.stream.peerSubject.flatMap { self.user(of: $0, arrival, listener) }
-        // On a port with logins, a client whose certificate names no user can still send a password.
-        if user == nil, arrival.stream.peerSubject != nil, !listener.needsLogin { return arrival.stream.refuse() }
+        // On a port with authentication, a client whose certificate names no user can still send a password.
+        if user == nil, arrival.stream.peerSubject != nil, !listener.needsAuthentication {
+            return arrival.stream.refuse()
+        }
         let isSelfSigned = !listener.usesTLS && port.configuration.optionalTLSFiles == nil
         if isSelfSigned, !exchange(&hasWarnedOfCertificate, with: true) {
             logger.warning(
                 "clients use TLS with a self-signed certificate, and cannot verify this node; set tls-certificate and "
                     + "tls-key", ["port": port.configuration.address])
         }
-        // Without a login the listener stays plain, so that a guest does not lose rights by choosing TLS.
-        if listener.needsLogin { listener.usesTLS = true }
+        // Without authentication the listener stays plain, so that a guest does not lose permissions by choosing TLS.
+        if listener.needsAuthentication { listener.usesTLS = true }
         port.listener.adopt(arrival.stream.descriptor, tls: arrival.stream, peer: arrival.peer) {
             serve($0, listener, port.gateway, subject: user, optionalTLS: nil)
         }
@@ -164,8 +166,8 @@ package final class ClientListeners {
         } catch {
             reason = error.description
         }
-        if listener.needsLogin { return nil }
-        hub.authorizer.auditRefusedLogin(
+        if listener.needsAuthentication { return nil }
+        hub.authorizer.auditFailedAuthentication(
             of: nil, host: ByteString(withoutPort(arrival.peer)), listener: listener.name,
             reason: "certificate '\(subject)': \(reason); see ssl-principal-mapping-rules")
         return nil
@@ -176,7 +178,7 @@ package final class ClientListeners {
         _ connection: Connection, _ listener: ClientListener, _ gateway: any Gateway, subject: ByteString?,
         optionalTLS: TLSListener?
     ) -> GatewayConnection {
-        connection.receiveMemory = listener.needsLogin ? loginMemory : memory
+        connection.receiveMemory = listener.needsAuthentication ? loginMemory : memory
         let handler = GatewayConnection(
             connection, listener, gateway, hub, subject: subject, memory: memory, logger: logger)
         guard let gateway = gateway as? any HTTP2Gateway else { return handler }
@@ -187,7 +189,7 @@ package final class ClientListeners {
             guard let calls = gateway.callGateway else {
                 return { connection.close(.closedLocally("this node cannot serve gRPC clients without a leader")) }
             }
-            let user = listener.needsLogin ? nil : subject
+            let user = listener.needsAuthentication ? nil : subject
             return {
                 connection.switchToRaw(HTTP2Connection(connection, listener, calls, hub, user: user, shared: http2))
             }
@@ -213,7 +215,7 @@ package final class ClientListeners {
         let limit = min(wanted, openFiles / filesPerClient)
         if limit == wanted { return (limit, nil) }
         let clients = "limited to \(grouped(limit)) clients, not \(grouped(wanted))"
-        let files = "raise open files from \(grouped(openFiles)) to \(grouped(wanted * filesPerClient))"
+        let files = "raise the open file limit from \(grouped(openFiles)) to \(grouped(wanted * filesPerClient))"
         return (limit, "\(clients): \(files) (ulimit -n)")
     }
 
@@ -252,7 +254,8 @@ package final class ClientListeners {
             let listener = port.configuration.listener
             return [
                 "name": listener.name, "protocol": port.gateway.descriptor.name, "address": own.address.description,
-                "advertised": own.advertised?.description, "tls": listener.usesTLS, "login": listener.needsLogin,
+                "advertised": own.advertised?.description, "tls": listener.usesTLS,
+                "authentication": listener.needsAuthentication,
             ]
         }
     }

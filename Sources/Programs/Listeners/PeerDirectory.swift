@@ -35,9 +35,9 @@ package final class PeerDirectory {
         return replica.log.isKnownCopy ? nil : replica.membership.configuration.record(of: id.rawValue).peer
     }
 
-    /// The other members, and whether this node hears each.
-    package var contacts: [(node: NodeID, isHeard: Bool)] {
-        members.filter { $0 != configuration.node }.map { ($0, links.hears($0)) }
+    /// The other members, and whether each is reachable.
+    package var contacts: [(node: NodeID, isReachable: Bool)] {
+        members.filter { $0 != configuration.node }.map { ($0, links.canReach($0)) }
     }
 
     /// Reads `unsafe-cut-file`, if that is set. Blocking. After an error, the cuts stay as they are.
@@ -86,7 +86,7 @@ package final class PeerDirectory {
     /// Logs members without a known address. The node continues: such a member may have been removed already.
     private func logUnreachableMembers() {
         for member in members where endpoint(of: member) == nil {
-            logger.error("no address of a member is known; add it to --peers", ["member": member])
+            logger.error("a member's address is unknown; add it to --peers", ["member": member])
         }
     }
 
@@ -101,7 +101,7 @@ package final class PeerDirectory {
                 let setting = isNamed ? "advertise= in listeners" : "\(name)-advertise"
                 for record in others where record.advertisement.endpoint(of: port.listener.name) == own.endpoint {
                     logger.error(
-                        "another node tells clients the same address; set \(setting) on one of them",
+                        "another node advertises the same address; set \(setting) on one of them",
                         [
                             "node": record.id, "address": own,
                         ])

@@ -22,9 +22,9 @@ extension ManagementAPI {
     }
 
     func listVirtualHosts(_ call: ManagementCall) throws(AdminError) {
-        let silent = context.peers.contacts.filter { !$0.isHeard }.map(\.node)
+        let unreachable = context.peers.contacts.filter { !$0.isReachable }.map(\.node)
         let states = Document(
-            nodes.map { (ByteString(Self.name(of: $0)), .string(silent.contains($0) ? "nodedown" : "running")) })
+            nodes.map { (ByteString(Self.name(of: $0)), .string(unreachable.contains($0) ? "nodedown" : "running")) })
         let items = virtualHosts(call).listItems { [self] name in
             guard call.has(.monitoring) || call.mayOpen(name) else { return nil }
             let options = broker.virtualHosts[name]?.options ?? VirtualHost.Options()
@@ -40,7 +40,7 @@ extension ManagementAPI {
 
     func setVirtualHost(_ call: ManagementCall) throws(AdminError) {
         if let feature = call.fields.missingFeatures.first { throw .missing(feature) }
-        if call.fields.hasTags { throw .missing("tags of virtual hosts") }
+        if call.fields.hasTags { throw .missing("virtual host tags") }
         let description = call.fields["description"] == nil ? nil : try call.fields.name("description")
         let type = try call.fields.text("default_queue_type", default: "")
         guard ["", "undefined"].contains(type) || QueueType(name: type) != nil else {
@@ -55,7 +55,8 @@ extension ManagementAPI {
                 return call.finish(result.mapError(AdminError.init))
             }
             // As in RabbitMQ, the creator may use the new virtual host.
-            let all = Permission(user: call.user, host: call.names[0], configure: ".*", write: ".*", read: ".*")
+            let all = VirtualHostPermission(
+                user: call.user, host: call.names[0], configure: ".*", write: ".*", read: ".*")
             hub.users.set(all) { call.finish($0.mapError(AdminError.init)) }
         }
     }
@@ -174,7 +175,7 @@ extension ManagementAPI {
     func loadDefinitions(_ call: ManagementCall) {
         importDefinitions(call.body, ImportOptions(host: call.host, waiting: Self.importTime)) { result in
             if case .success(let report) = result, report.isRunning {
-                return call.fail(AdminError(503, "busy", "the import is not complete yet, and goes on; ask again"))
+                return call.fail(AdminError(503, "busy", "the import is still in progress; try again"))
             }
             let problem = result.map { $0.refusal ?? $0.failure }
             call.finish(problem.flatMap { $0.map { .failure(.badRequest($0)) } ?? .success(false) })

@@ -35,7 +35,7 @@ extension ManagementAPI {
     func checkCertificates(_ call: ManagementCall) throws(AdminError) {
         let units: [ByteString: Int64] = ["days": 1, "weeks": 7, "months": 30, "years": 365]
         guard let count = UInt16(call.names[0]), let days = units[call.names[1]] else {
-            throw .badRequest("the time must be a number, and then days, weeks, months or years")
+            throw .badRequest("the time must be a number followed by days, weeks, months or years")
         }
         let end = context.loop.wallMilliseconds + (Int64(count) * days).converted(from: .days, to: .milliseconds)
         let isExpiring = context.credentials?.reloader.certificates.contains { $0.end <= end } == true
@@ -50,6 +50,6 @@ extension ManagementAPI {
     /// All queues have the same leader.
     func checkLeader(_ call: ManagementCall) throws(AdminError) {
         guard call.names[0] == "quorum-queues-without-elected-leaders" else { throw .objectNotFound }
-        answer(call, failure: replica.leaderID == nil ? "this node knows no leader" : nil)
+        answer(call, failure: replica.leaderID == nil ? "this node has no leader" : nil)
     }
 }

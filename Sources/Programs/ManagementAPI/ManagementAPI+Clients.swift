@@ -40,7 +40,7 @@ extension ManagementAPI {
     /// Closes the connection with a name, or all those of a user, one after the other.
     func closeConnections(_ call: ManagementCall) throws(AdminError) {
         // A guest can claim any name, and so has no connections of its own.
-        guard call.isAdministrator || context.configuration.management.needsLogin else {
+        guard call.isAdministrator || context.configuration.management.needsAuthentication else {
             throw .notAuthorised("Not administrator user; see the setting management-guest-tags")
         }
         let reason = call.http?.request.header("x-reason") ?? "Closed via management plugin"

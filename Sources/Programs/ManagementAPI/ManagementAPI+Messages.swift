@@ -37,7 +37,7 @@ extension ManagementAPI {
                         call.fail(.badRequest("Unable to publish message. Check queue limits and min.insync.replicas."))
                     }
                 }
-                // RabbitMQ reports a missing right as a bad request here.
+                // RabbitMQ reports a missing permission as a bad request here.
                 queues.onFailure = { call.fail($0.status == 401 ? .badRequest($0.message) : $0) }
             }
         }
@@ -59,7 +59,7 @@ extension ManagementAPI {
         let encoding = try fields.text("payload_encoding")
         if encoding == "string" { return (properties.encode(), ByteSlice(payload)) }
         if encoding == "base64", let body = Base64.decode(payload.description) { return (properties.encode(), body) }
-        throw .badRequest("'payload_encoding' must be string or base64, and fit the payload")
+        throw .badRequest("'payload_encoding' must be string or base64, and match the payload")
     }
 
     /// Takes messages, and settles all of them at the end. After an earlier failure, they return to their queue.
@@ -72,8 +72,8 @@ extension ManagementAPI {
         let length = try call.fields.number("truncate") ?? .max
         guard let settlement = modes[try call.fields.text("ackmode")], let count = try call.fields.number("count"),
             encoding == "auto" || encoding == "base64"
-        else { throw .badRequest("'ackmode', 'count' or 'encoding' is missing or wrong") }
-        try requireQuota(.consumerByteRate, of: call.user)
+        else { throw .badRequest("'ackmode', 'count' or 'encoding' is missing or invalid") }
+        try requireRateQuota(.consumerByteRate, of: call.user)
         let deadline = context.loop.now + Self.leaderTimeout / 2
         var taken: [QueueCall.Taken] = []
         var bytes = 0
@@ -87,7 +87,7 @@ extension ManagementAPI {
         }
         func take(_ queues: QueueCall) {
             // A timeout would count as a failed delivery of the messages that are taken already.
-            let delay: Duration = taken.isEmpty ? .zero : queues.quotaDelay
+            let delay: Duration = taken.isEmpty ? .zero : queues.rateQuotaDelay
             guard taken.count < min(count, Self.getLimit.messages), bytes < Self.getLimit.bytes,
                 context.loop.now + delay < deadline
             else { return settle(queues) }

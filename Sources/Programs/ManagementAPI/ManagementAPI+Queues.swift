@@ -97,8 +97,8 @@ extension ManagementAPI {
             row = row + ["delivery_limit": limit?.jsonValue ?? .string("unlimited")]
         }
         if type != .classic {
-            let silent = context.peers.contacts.filter { !$0.isHeard }.map(\.node)
-            let online = nodes.filter { !silent.contains($0) }
+            let unreachable = context.peers.contacts.filter { !$0.isReachable }.map(\.node)
+            let online = nodes.filter { !unreachable.contains($0) }
             row = row + ["leader": node, "members": nodes.map(Self.name(of:)), "online": online.map(Self.name(of:))]
         }
         guard isDetailed else { return row + counts }

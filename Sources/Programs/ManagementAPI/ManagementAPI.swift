@@ -53,7 +53,7 @@ package final class ManagementAPI: AdminHandler {
         let advice =
             call.tags.contains(ByteString(tag.rawValue))
             ? "; an access rule forbids this user to alter the cluster"
-            : context.configuration.management.needsLogin ? "" : "; see the setting management-guest-tags"
+            : context.configuration.management.needsAuthentication ? "" : "; see the setting management-guest-tags"
         throw .notAuthorised("Not \(tag.rawValue) user" + advice)
     }
 
@@ -61,7 +61,7 @@ package final class ManagementAPI: AdminHandler {
         guard let host = call.host else { return }
         guard replica.hasVirtualHost(host) else { throw .objectNotFound }
         if call.route.tag == .policymaker, call.method != "GET", !call.isAdministrator,
-            call.rights?.allowPolicies(in: host) != true
+            call.permissions?.allowPolicies(in: host) != true
         {
             throw .notAuthorised(
                 "a policymaker needs '.*' to configure, write and read in the virtual host, and must have no deny rule")
@@ -110,8 +110,8 @@ package final class ManagementAPI: AdminHandler {
     /// not apply to administrators.
     private func audit(_ call: ManagementCall) {
         let path = "/api/\(call.segments.map { $0.percentEncoded(keeping: "-._~") }.joined(separator: "/"))"
-        let account = call.rights?.client.user ?? ""
-        let host = call.rights?.client.host ?? ""
+        let account = call.permissions?.client.user ?? ""
+        let host = call.permissions?.client.host ?? ""
         let hasFields = call.method != "DELETE" && call.segments[0] != "definitions"
         let body = hasFields ? HTTPResponse(contentType: "application/json", body: call.body).document : nil
         let event = AuditEvent(
@@ -135,7 +135,7 @@ package final class ManagementAPI: AdminHandler {
     private func dispatch(_ call: ManagementCall) {
         if call.method == "DELETE" || call.route.target == .leader { audit(call) }
         guard call.route.target == .leader else { return run(call) }
-        let words = [call.rights?.client.user ?? "", ByteString(call.method)] + call.segments
+        let words = [call.permissions?.client.user ?? "", ByteString(call.method)] + call.segments
         let isImport = call.method == "POST" && call.segments[0] == "definitions"
         send(words, call.body, to: replica.leaderID, Self.leaderTimeout + (isImport ? Self.importTime : .zero)) {
             [self] response in

@@ -21,10 +21,10 @@ final class ManagementCall {
     var fields = DefinitionFields(.null)
     var user: ByteString = ""
 
-    // A request from another node has none of the following. That node has checked the rights.
+    // A request from another node has none of the following. That node has checked the permissions.
     var http: (request: HTTPRequest, reply: HTTPReply)?
     var tags: [ByteString] = []
-    var rights: Rights?
+    var permissions: Permissions?
 
     init(_ method: String, _ segments: [ByteString], _ respond: @escaping Responder) throws(AdminError) {
         self.method = method
@@ -35,7 +35,7 @@ final class ManagementCall {
         for (part, text) in zip(found.pattern, segments) where part == "*" || part == "V" {
             let name = text.fromPlain
             // The fourth name is the key of a binding, with escapes and a hash.
-            guard name.count <= 255 || names.count == 3 else { throw .badRequest("a name has more than 255 bytes") }
+            guard name.count <= 255 || names.count == 3 else { throw .badRequest("a name is longer than 255 bytes") }
             if part == "V" { host = name } else { names.append(name) }
         }
     }
@@ -47,23 +47,23 @@ final class ManagementCall {
     func query(_ name: ByteString) -> ByteString? { http?.request.query(name).flatMap { $0.isEmpty ? nil : $0 } }
     var sortField: ByteString? { query("sort") ?? (query("sort_reverse") == "true" ? "name" : nil) }
 
-    // MARK: Rights
+    // MARK: Permissions
 
     /// Whether the user has `tag` or a higher one. An administrator can take over any user, so no access rule may
     /// deny the same: to alter the cluster.
     func has(_ tag: ManagementTag) -> Bool {
         let own = tags.compactMap { ManagementTag(named: $0) }
         guard own.contains(.administrator) || own.contains(tag) else { return tag == .management && !own.isEmpty }
-        return tag != .administrator || rights?.allow(.alter, .cluster, AclResource.clusterName) == true
+        return tag != .administrator || permissions?.allow(.alter, .cluster, AclResource.clusterName) == true
     }
 
     private(set) lazy var isAdministrator = has(.administrator)
 
-    func mayOpen(_ host: ByteString) -> Bool { isAdministrator || rights?.allowOpening(host) == true }
+    func mayOpen(_ host: ByteString) -> Bool { isAdministrator || permissions?.allowOpening(host) == true }
 
     /// Whether a queue or exchange is in the requested virtual host, and the user may know of it.
     func sees(_ name: QueueName) -> Bool {
-        name.host == host ?? name.host && (isAdministrator || rights?.allow(.inspect, on: name) == true)
+        name.host == host ?? name.host && (isAdministrator || permissions?.allow(.inspect, on: name) == true)
     }
 
     // MARK: Responses
@@ -86,7 +86,7 @@ extension AdminError {
     static let objectNotFound = AdminError(404, "not-found", "Not Found")
 
     static func missing(_ feature: String) -> AdminError {
-        .badRequest("Holdfast does not have \(feature); see 'Missing features' in its handbook's page on this API")
+        .badRequest("Holdfast does not support \(feature); see 'Missing features' in the handbook's page on this API")
     }
 
     static func notAuthorised(_ reason: String) -> AdminError { AdminError(401, "forbidden", reason) }

@@ -57,7 +57,7 @@ final class ManagementList {
         do {
             pattern = try SearchPattern((call.query("use_regex") == "true" ? "(?i)" : "(?i)\\Q") + name.description)
         } catch {
-            throw .badRequest("wrong pattern in 'name': \(error)")
+            throw .badRequest("invalid pattern in 'name': \(error)")
         }
         let searcher = SearchPattern.Searcher()
         matches = { name in
@@ -124,7 +124,7 @@ final class ManagementList {
             let keys = positions.map { rows[$0] }
             let fill = { [call] (found: [JSONValue]?) in
                 guard let found, found.count == keys.count else {
-                    return call.fail(AdminError(503, "no-answer", "node \(node) did not answer; ask again"))
+                    return call.fail(AdminError(503, "no-answer", "node \(node) did not respond; try again"))
                 }
                 for (position, row) in zip(positions, found) { rows[position] = row }
                 askNextNode()

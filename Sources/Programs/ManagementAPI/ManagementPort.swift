@@ -11,13 +11,13 @@ import HoldfastMonitoring
 import HoldfastOperations
 import HoldfastSystemIO
 
-/// Ports of RabbitMQ's management HTTP API. They check origin and login, and limit the requests that run at once.
+/// Ports of RabbitMQ's management HTTP API. They check origin and credentials, and limit the requests that run at once.
 package final class ManagementPort: AdminHandler {
     static let listenerName = "management"
     /// Some clients, such as Perl's LWP in the Nagios checks, send their password only to this realm.
     private static let realm = "RabbitMQ Management"
-    /// RabbitMQ spells this error differently from that for a missing right.
-    private static let wrongLogin = HTTPResponse.json(
+    /// RabbitMQ spells this error differently from that for a missing permission.
+    private static let authenticationFailed = HTTPResponse.json(
         #"{"error":"not_authorized","reason":"Not_Authorized"}"#, status: 401)
     private static let requestsPerUser = 8
     /// Total time for which a large request may wait for its client while other users wait for its slot.
@@ -26,8 +26,8 @@ package final class ManagementPort: AdminHandler {
     private let api: ManagementAPI
     private let adminGuard: AdminGuard
     private var servers: [HTTPServer] = []
-    private lazy var logins = HTTPLogins(context, listener: Self.listenerName)
-    /// Running and waiting requests of each user that has some. All guests count as one user.
+    private lazy var authenticator = HTTPAuthenticator(context, listener: Self.listenerName)
+    /// Running and pending requests of each user that has some. All guests count as one user.
     private var users: [ByteString: (small: FairQueue, large: FairQueue, count: Int)] = [:]
     /// Requests that can take many MiB of memory. One user has at most one of them, and so cannot block the others.
     private let largeRequests = FairQueue(concurrency: 2)
@@ -82,10 +82,10 @@ package final class ManagementPort: AdminHandler {
 
     package func report(to page: inout MetricsPage) {
         let pending = users.values.reduce(0) { $0 + $1.count }
-        page.gauge("holdfast_management_requests", "running and waiting requests of the management API", pending)
+        page.gauge("holdfast_management_requests", "active and queued management API requests", pending)
         for digit in [2, 4, 5] {
             page.counter(
-                "holdfast_management_responses_total", "responses of the management API", responses[digit] ?? 0,
+                "holdfast_management_responses_total", "management API responses", responses[digit] ?? 0,
                 labels: "status=\"\(digit)xx\"")
         }
     }
@@ -101,32 +101,34 @@ package final class ManagementPort: AdminHandler {
     }
 
     private func refuse(_ reply: HTTPReply, _ reason: String) {
-        hub.authorizer.auditRefusedLogin(of: nil, host: reply.clientHost, listener: Self.listenerName, reason: reason)
+        hub.authorizer.auditFailedAuthentication(
+            of: nil, host: reply.clientHost, listener: Self.listenerName, reason: reason)
         send(AdminError.notAuthorised(reason).managementResponse, reply)
     }
 
     func admit(_ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener) {
         if context.dropIfAbandoned(reply) { return }
-        // With logins, any host name is safe: a page that points its own name at this port has no password.
-        if let error = adminGuard.checkOrigin(request, allowsAnyHost: settings.needsLogin) {
+        // With authentication, any host name is safe: a page that points its own name at this port has no password.
+        if let error = adminGuard.checkOrigin(request, allowsAnyHost: settings.needsAuthentication) {
             return refuse(reply, error.message)
         }
         guard request.segments.first == "api" else {
-            let text = "This port serves /api/. The web page is on port \(context.configuration.adminListen.port).\n"
+            let text = "This port serves /api/. The web UI is on port \(context.configuration.adminListen.port).\n"
             return send(.text(text, status: request.path == "/" ? 200 : 404), reply)
         }
-        let refuseLogin = { [self] in send(Self.wrongLogin, reply) }
-        guard let login = BasicLogin(request) else { return refuseLogin() }
-        let accept = { [self] in enqueue(request, reply, listener, user: login.user, proof: $0) }
-        guard settings.needsLogin else {
+        let refuseLogin = { [self] in send(Self.authenticationFailed, reply) }
+        guard let credentials = BasicCredentials(request) else { return refuseLogin() }
+        let accept = { [self] in enqueue(request, reply, listener, user: credentials.user, proof: $0) }
+        guard settings.needsAuthentication else {
             if reply.isLocal || settings.allowsRemoteGuests, !request.isProxied { return accept(nil) }
-            return refuse(reply, "guests may use no proxy, and need amqp-remote-guests on other machines")
+            return refuse(reply, "guests may not use a proxy, and need amqp-remote-guests on other machines")
         }
-        if login.isDefault, request.isProxied || adminGuard.checkOrigin(request) != nil {
-            return refuse(reply, "everybody knows this password, so it counts only on loopback, and through no proxy")
+        if credentials.isDefault, request.isProxied || adminGuard.checkOrigin(request) != nil {
+            return refuse(
+                reply, "this password is publicly known, so it is accepted only on loopback, and not through a proxy")
         }
         if let error = context.startup?.loginError { return send(error.managementResponse, reply) }
-        logins.check(login, reply) { [self] proof in
+        authenticator.check(credentials, reply) { [self] proof in
             if let proof { return accept(proof) }
             // The import may still bring the user.
             if let error = api.missingDefinitions { send(error.managementResponse, reply) } else { refuseLogin() }
@@ -135,7 +137,7 @@ package final class ManagementPort: AdminHandler {
 
     /// Starts a request when it is its turn. `proof` is nil for a guest.
     private func enqueue(
-        _ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener, user: ByteString, proof: LoginProof?
+        _ request: HTTPRequest, _ reply: HTTPReply, _ listener: ClientListener, user: ByteString, proof: PasswordProof?
     ) {
         let host = reply.clientHost
         let account = proof == nil ? "ANONYMOUS" : user
@@ -152,7 +154,7 @@ package final class ManagementPort: AdminHandler {
             if response.status == 401 {
                 context.audit.record(
                     AuditEvent(
-                        .refusedRight, user: account, host: host, listener: listener.name, action: request.method,
+                        .permissionDenied, user: account, host: host, listener: listener.name, action: request.method,
                         resource: path.description, details: response.document?["reason"]?.text ?? ""))
             }
             send(response, reply)
@@ -163,7 +165,7 @@ package final class ManagementPort: AdminHandler {
             call.http = (request, reply)
             call.user = user
             call.tags = tags()
-            call.rights = hub.users.rights(of: account, at: host, listener: listener)
+            call.permissions = hub.users.permissions(of: account, at: host, listener: listener)
             try api.checkTag(call)
         } catch {
             return respond(error.managementResponse)
@@ -202,7 +204,7 @@ package final class ManagementPort: AdminHandler {
             guard let reply, reply.isConnected else { return }
             let left = reply.awaitsClient && largeRequests.count > 0 ? time - step : time
             if left > .zero { return closeIfSlow(reply, of: user, within: left) }
-            context.logger.warning("closed a slow management request, because others wait", ["user": user])
+            context.logger.warning("closed a slow management request, because others are waiting", ["user": user])
             reply.closeConnection(reason: "too slow")
         }
     }

@@ -13,7 +13,7 @@ struct ManagementRoute: Sendable {
         case local
         /// The node that received the request, after it has applied all that was committed before.
         case current
-        /// The leader, after the receiving node has checked the rights.
+        /// The leader, after the receiving node has checked the permissions.
         case leader
     }
 
@@ -47,7 +47,7 @@ struct ManagementRoute: Sendable {
         for route in all where (route.method == peerMethod) == (method == peerMethod) {
             for pattern in route.patterns where pattern.elementsEqual(segments, by: { [$1, "*", "V"].contains($0) }) {
                 if route.method == method { return (route, pattern) }
-                error = AdminError(405, "bad-request", "this path does not take \(method)")
+                error = AdminError(405, "bad-request", "this path does not support \(method)")
             }
         }
         throw error
@@ -104,15 +104,15 @@ struct ManagementRoute: Sendable {
         Self("DELETE vhosts/V/deletion/protection", .administrator) { $0.changeNothing },
         Self("POST vhosts/V/start/*", .administrator) { $0.changeNothing },
         Self("DELETE reset reset/*", .administrator) { $0.refuse("a reset of statistics") },
-        Self("POST login") { $0.refuse("a web page on this port") },
+        Self("POST login") { $0.refuse("a web UI on this port") },
 
         Self("POST queues/V/*/actions") { $0.refuse("actions on queues") },
-        Self("POST rebalance/queues", .administrator) { $0.refuse("leaders of single queues") },
+        Self("POST rebalance/queues", .administrator) { $0.refuse("per-queue leaders") },
         Self("POST queues/quorum/V/*/replicas/add queues/quorum/replicas/on/*/grow", .administrator) {
-            $0.refuse("replicas of single queues")
+            $0.refuse("per-queue replicas")
         },
         Self("DELETE queues/quorum/V/*/replicas/delete queues/quorum/replicas/on/*/shrink", .administrator) {
-            $0.refuse("replicas of single queues")
+            $0.refuse("per-queue replicas")
         },
     ]
 

@@ -14,7 +14,7 @@ import HoldfastRecords
 import HoldfastSystemIO
 
 /// One request of the management API on queues or exchanges. It has a `QueueSession` of its own, so the leader checks
-/// rights and quotas as for any other client, and the request outlasts a change of leader.
+/// permissions and rate quotas as for any other client, and the request outlasts a failover.
 final class QueueCall: QueueSessionDelegate, QueueChannelDelegate {
     typealias Step = (QueueCall) throws(AMQPError) -> Void
 
@@ -38,24 +38,24 @@ final class QueueCall: QueueSessionDelegate, QueueChannelDelegate {
     private var channel: QueueChannel?
     private var timer: TimerID?
     /// Step that waits until the session is open, or until it has memory for a message.
-    private var waiting: Step?
+    private var pending: Step?
     private var isOpen = false
     private var isRouted = true
     private var onResult: ((_ isRouted: Bool?) -> Void)?
 
     /// Opens the session, and then runs `first`. The last step must call `end`, `finish` or `publish`.
     @discardableResult init(_ call: ManagementCall, _ api: ManagementAPI, _ first: @escaping Step) throws(AdminError) {
-        guard let gateway = api.amqp, let rights = call.rights, let host = call.host else { throw .notReady }
+        guard let gateway = api.amqp, let permissions = call.permissions, let host = call.host else { throw .notReady }
         self.gateway = gateway
-        user = rights.client.user
-        rules = RequestRules(gateway: gateway, rights: rights, host: host, user: call.user)
+        user = permissions.client.user
+        rules = RequestRules(gateway: gateway, permissions: permissions, host: host, user: call.user)
         loop = api.context.loop
         onFailure = call.fail
-        waiting = first
-        session = api.hub.proxy.queues.open(for: rights.client, named: "", host: host, outbox: nil, delegate: self)
+        pending = first
+        session = api.hub.proxy.queues.open(for: permissions.client, named: "", host: host, outbox: nil, delegate: self)
         timer = loop.schedule(after: ManagementAPI.leaderTimeout) { [self] in
             timer = nil
-            fail(AdminError(503, "outcome-unknown", "the request was not finished in time; it may take effect"))
+            fail(AdminError(503, "outcome-unknown", "the request did not finish in time; it may take effect"))
         }
     }
 
@@ -70,7 +70,7 @@ final class QueueCall: QueueSessionDelegate, QueueChannelDelegate {
     /// Publishes a message, and ends. `completion` gets whether it has reached a queue; nil if it is not confirmed.
     func publish(_ message: QueueMessage, then completion: @escaping (_ isRouted: Bool?) -> Void) throws(AMQPError) {
         guard session?.hasCapacity == true else {
-            waiting = { queues throws(AMQPError) in try queues.publish(message, then: completion) }
+            pending = { queues throws(AMQPError) in try queues.publish(message, then: completion) }
             return
         }
         let (routable, options) = try rules.prepare(message)
@@ -78,16 +78,16 @@ final class QueueCall: QueueSessionDelegate, QueueChannelDelegate {
         channel?.publish(routable, options.union([.mandatory, .confirmed]))
     }
 
-    /// Time for which the user's quota delays the next `get`.
-    var quotaDelay: Duration { charge(.consumerByteRate) }
+    /// Time for which the user's rate quota delays the next `get`.
+    var rateQuotaDelay: Duration { charge(.consumerByteRate) }
 
-    /// Takes a message when the user's quota allows it. `use` gets nil if the queue is empty.
+    /// Takes a message when the user's rate quota allows it. `use` gets nil if the queue is empty.
     func get(from queue: QueueName, then use: @escaping (Taken?) -> Void) {
         let limit = gateway.settings.maximumPropertyBytes
         var options = ConsumerOptions()
         options.acknowledges = true
         options.maximumPropertyBytes = limit
-        run(after: quotaDelay) { [self, options] _ in
+        run(after: rateQuotaDelay) { [self, options] _ in
             request(.get(queue, options)) { [self] response in
                 guard let delivery = response.delivery?.content else { return use(nil) }
                 var message = delivery.message
@@ -115,14 +115,14 @@ final class QueueCall: QueueSessionDelegate, QueueChannelDelegate {
         if let timer = timer.take() { loop.cancel(timer) }
         channel.take()?.close()
         session.take()?.close()
-        waiting = nil
+        pending = nil
         onResult = nil
         onFailure = { _ in }
     }
 
-    /// Charges the user's quota, and returns the time that the user must wait.
-    @discardableResult private func charge(_ kind: QuotaKind, bytes: Int = 0) -> Duration {
-        .milliseconds(gateway.hub.quotas.charge(kind, bytes: bytes, to: user))
+    /// Charges the user's rate quota, and returns the time that the user must wait.
+    @discardableResult private func charge(_ kind: RateQuotaKind, bytes: Int = 0) -> Duration {
+        .milliseconds(gateway.hub.rateQuotas.charge(kind, bytes: bytes, to: user))
     }
 
     /// Runs a step outside the session's own calls, unless the request has ended by then.
@@ -154,17 +154,17 @@ final class QueueCall: QueueSessionDelegate, QueueChannelDelegate {
     var deliveryCapacity: Int { 0 }
 
     func onOpened() {
-        // A user who has used up the quota on request time waits, at most for a second, as in the other protocols.
+        // A user who has used up the rate quota on request time waits, at most for a second, as in the other protocols.
         run(after: min(charge(.requestPercentage), .seconds(1))) { [self] _ throws(AMQPError) in
             try rules.checkVirtualHost()
             channel = session?.addChannel()
             channel?.delegate = self
             isOpen = true
-            try waiting.take()?(self)
+            try pending.take()?(self)
         }
     }
 
-    func onProgress() { if isOpen, let step = waiting.take() { run(step) } }
+    func onProgress() { if isOpen, let step = pending.take() { run(step) } }
 
     func onEnded(failure: String?, abandoned: Int) {
         guard let failure else { return }

@@ -34,13 +34,13 @@ extension AdminHandler {
         let unfinished = broker.backups.restores.compactMap { broker.name(ofTopic: $0.topic) }.prefix(5).map {
             Alarm(
                 code: .restoreUnfinished, subject: .init(kind: .topic, name: $0),
-                text: "The restore of '\($0)' is not finished.",
-                advice: "If 'holdfast restore-topic' has ended, run it again. "
-                    + "To give it up, post the name to /api/v1/restore/end.")
+                text: "The restore of '\($0)' has not finished.",
+                advice: "If 'holdfast restore-topic' has exited, run it again. "
+                    + "To abandon the restore, post the name to /api/v1/restore/end.")
         }
         guard broker.backups.expiryHold != nil else { return unfinished }
         let held = Alarm(
-            code: .expiryHeld, text: "The queues and messages of the restored backup do not expire.",
+            code: .expiryHeld, text: "The queues and messages of the restored backup are not expiring.",
             advice: "When the consumers have read what they need, run 'holdfast queue resume-expiry'.")
         return [held] + unfinished
     }
@@ -49,15 +49,15 @@ extension AdminHandler {
         let isContinuous = replica.continuousBackup != nil
         page.gauge(
             "holdfast_backup_age_seconds",
-            "with a bucket, age of the oldest change that cannot be restored; else of the last backup; -1 if none",
+            "continuous backup lag, or age of the last backup if there is no bucket; -1 if none",
             (isContinuous ? continuousBackupAge : backupAge) ?? -1)
         page.gauge(
             "holdfast_backup_verified_age_seconds",
-            "time since this node, as the leader, has listed the backup and read samples of it; -1 if never",
+            "time since this node, as leader, last listed and spot-checked the backup; -1 if never",
             replica.continuousBackup?.verificationAge?.wholeSeconds ?? -1)
         let alarmAge = Int(replica.settings.backup.alarmAge.wholeSeconds)
         page.gauge(
-            "holdfast_backup_max_age_seconds", "age of the backup that raises an alarm, 0 for no alarm",
+            "holdfast_backup_max_age_seconds", "backup age that raises an alarm; 0 if disabled",
             isContinuous ? alarmAge : maximumBackupAge)
     }
 }

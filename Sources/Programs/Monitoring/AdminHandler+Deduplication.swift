@@ -12,7 +12,7 @@ extension AdminHandler {
         guard let window = broker.dedup[number] else { return nil }
         return [
             \.windowMilliseconds: window.settings.milliseconds, \.ids: window.count, \.bytes: window.bytes,
-            \.repeats: window.repeatCount, \.shortened: window.isShortened,
+            \.duplicates: window.duplicateCount, \.shortened: window.isShortened,
         ]
     }
 
@@ -21,7 +21,7 @@ extension AdminHandler {
         let others = broker.dedup.shortenedCount - 1
         let text =
             "The memory limit has shortened the deduplication window of '\(name)'"
-            + (others > 0 ? " and \(others) more" : "") + ", so a late repeat is stored again."
+            + (others > 0 ? " and \(others) more" : "") + ", so a late duplicate will be stored again."
         let advice = "Raise dedup-bytes on all nodes, or lower \(DedupSettings.windowName)."
         return [
             Alarm(code: .dedupWindowShortened, subject: .init(kind: .topic, name: name), text: text, advice: advice)
@@ -33,10 +33,10 @@ extension AdminHandler {
         guard replica.isLeader else { return }
         let windows = broker.dedup
         page.gauge("holdfast_dedup_ids", "message ids in all deduplication windows", windows.idCount)
-        page.gauge("holdfast_dedup_bytes", "memory charged for these ids", windows.bytes)
-        page.gauge("holdfast_dedup_limit_bytes", "the setting dedup-bytes", replica.settings.dedupBytes)
-        page.gauge("holdfast_dedup_shortened_windows", "windows that the limit has shortened", windows.shortenedCount)
-        page.counter("holdfast_dedup_repeats_total", "repeats that were not stored again", windows.repeatCount)
-        page.counter("holdfast_dedup_evicted_ids_total", "ids that the limit has removed early", windows.evictedCount)
+        page.gauge("holdfast_dedup_bytes", "memory used by deduplication windows", windows.bytes)
+        page.gauge("holdfast_dedup_limit_bytes", "value of dedup-bytes", replica.settings.dedupBytes)
+        page.gauge("holdfast_dedup_shortened_windows", "windows shortened by the memory limit", windows.shortenedCount)
+        page.counter("holdfast_dedup_duplicates_total", "duplicates detected and not stored", windows.duplicateCount)
+        page.counter("holdfast_dedup_evicted_ids_total", "ids evicted early by the memory limit", windows.evictedCount)
     }
 }

@@ -15,57 +15,57 @@ extension AdminHandler {
                 page.gauge(name, help, value(resource, usage), labels: "resource=\"\(resource.definition.name)\"")
             }
         }
-        add("holdfast_resource_limit", "limit of a table that clients fill") { resource, _ in
+        add("holdfast_resource_limit", "limit of a resource") { resource, _ in
             replica.ledger.limits[resource]
         }
-        add("holdfast_resource_used", "amount that all users have of it") { _, usage in usage.total }
-        add("holdfast_resource_largest_use", "largest amount of one user") { _, usage in
+        add("holdfast_resource_used", "usage of a resource by all users") { _, usage in usage.total }
+        add("holdfast_resource_largest_use", "highest usage of a resource by one user") { _, usage in
             usage.owners.map { usage[$0] }.max() ?? 0
         }
-        add("holdfast_resource_share_used_up", "1 if the limit raises the alarm share-used-up") { resource, _ in
+        add("holdfast_resource_quota_used_up", "1 if a nearly exhausted quota is raising an alarm") { resource, _ in
             hasAlarm(resource) ? 1 : 0
         }
         let counts = replica.broker.boundedCounts.map { ($0.name, replica.isLeader && $0.isNearlyFull) }
         for (name, isRaised) in counts + [(Self.diskLimit, hasDiskAlarm)] {
             page.gauge(
-                "holdfast_resource_share_used_up", "1 if the limit raises the alarm share-used-up", isRaised ? 1 : 0,
-                labels: "resource=\"\(name)\"")
+                "holdfast_resource_quota_used_up", "1 if a nearly exhausted quota is raising an alarm",
+                isRaised ? 1 : 0, labels: "resource=\"\(name)\"")
         }
         page.counter(
-            "holdfast_disk_share_refusals_total", "AMQP publishes and transactions refused for a share of the disk",
-            replica.diskShares.refusals)
+            "holdfast_disk_quota_refusals_total", "AMQP publishes and transactions rejected by a disk quota",
+            replica.diskQuotas.refusals)
     }
 
     /// Name of the disk in the list of limits. It is no `Resource`, because its size is not fixed.
     private static var diskLimit: String { "disk" }
 
-    private var hasDiskAlarm: Bool { replica.isLeader && replica.diskShares.isShareUsedUp }
+    private var hasDiskAlarm: Bool { replica.isLeader && replica.diskQuotas.isQuotaUsedUp }
 
-    /// Whether a user has reached its share of a table. Message ids and half messages have alarms of their own.
+    /// Whether a user has reached its quota of a table. Message ids and half messages have alarms of their own.
     private func hasAlarm(_ resource: Resource) -> Bool {
         resource != .deduplication && resource != .halfMessages
-            && (resource.definition.scope == .node || replica.isLeader) && replica.ledger.isShareUsedUp(of: resource)
+            && (resource.definition.scope == .node || replica.isLeader) && replica.ledger.isQuotaUsedUp(of: resource)
     }
 
-    /// An alarm for each table in which a user has reached its share. It names no user, because it needs fewer rights
-    /// than the list of limits.
+    /// An alarm for each table in which a user has reached its quota. It names no user, because it needs fewer
+    /// permissions than the list of limits.
     var limitAlarms: [Alarm] {
         let disk = Alarm(
-            code: .shareUsedUp, node: localID,
-            text: "A user has used up most of its share of the disk. At the share, its large topics refuse messages.",
-            advice: "'holdfast limits' names the user. Consume or delete its messages, or enlarge the disks.")
+            code: .quotaUsedUp, node: localID,
+            text: "A user has used up most of its disk quota. At the quota, its large topics will refuse messages.",
+            advice: "'holdfast limits' shows the user. Consume or delete its messages, or enlarge the disks.")
         let tables = Resource.allCases.filter(hasAlarm).map { resource in
             let definition = resource.definition
             let place = definition.scope == .node ? " on node \(localID)" : ""
             return Alarm(
-                code: .shareUsedUp, node: localID,
-                text: "A user has used up most of its share of the limit '\(definition.name)'\(place).",
-                advice: "'holdfast limits' names the user. Remove what is not needed, or repair that user's clients.")
+                code: .quotaUsedUp, node: localID,
+                text: "A user has used up most of its quota for '\(definition.name)'\(place).",
+                advice: "'holdfast limits' shows the user. Remove what is not needed, or fix that user's clients.")
         }
         let counts = replica.broker.boundedCounts.filter { replica.isLeader && $0.isNearlyFull }.map {
             Alarm(
-                code: .shareUsedUp, node: localID,
-                text: "The cluster has used nine tenths of the limit '\($0.name)', which is \($0.limit).",
+                code: .quotaUsedUp, node: localID,
+                text: "The cluster has used 90% of the limit '\($0.name)', which is \($0.limit).",
                 advice: "Remove what is not needed, or fix the clients that keep creating more.")
         }
         return tables + counts + (hasDiskAlarm ? [disk] : [])
@@ -93,9 +93,9 @@ extension AdminHandler {
             let usage = replica.ledger.usage(of: resource)
             let largest = usage.owners.sorted { usage[$0] > usage[$1] }.prefix(10).map { owner -> Report<UsageFields> in
                 let use = ResourceUse(total: usage.total, own: usage[owner])
-                // Message ids have no share: the largest owner loses ids when the limit is reached.
-                let share = resource == .deduplication ? nil : limits.share(of: resource, for: owner, use)
-                return [\.owner: owner.text, \.used: use.own, \.share: share]
+                // Message ids have no quota: the largest owner loses ids when the limit is reached.
+                let quota = resource == .deduplication ? nil : limits.quota(of: resource, for: owner, use)
+                return [\.owner: owner.text, \.used: use.own, \.quota: quota]
             }
             return [
                 \.name: definition.name, \.contents: definition.contents, \.scope: definition.scope.rawValue,
@@ -107,14 +107,14 @@ extension AdminHandler {
     }
 
     private var diskRow: Report<LimitFields> {
-        let shares = replica.diskShares
-        let usage = replica.diskShares.usage
+        let quotas = replica.diskQuotas
+        let usage = replica.diskQuotas.usage
         let largest = usage.owners.sorted { usage[$0] > usage[$1] }.prefix(10).map { owner -> Report<UsageFields> in
-            [\.owner: owner.text, \.used: usage[owner], \.share: shares.share(of: owner)]
+            [\.owner: owner.text, \.used: usage[owner], \.quota: quotas.quota(of: owner)]
         }
         return [
             \.name: Self.diskLimit, \.contents: "stored messages", \.scope: Resource.Scope.cluster.rawValue,
-            \.unit: Resource.Unit.bytes.rawValue, \.limit: usage.total + shares.freeBytes, \.used: usage.total,
+            \.unit: Resource.Unit.bytes.rawValue, \.limit: usage.total + quotas.freeBytes, \.used: usage.total,
             \.node: localID, \.largestOwners: largest, \.alarm: hasDiskAlarm,
         ]
     }

@@ -9,7 +9,7 @@ import HoldfastReports
 
 /// One shard, as this node sees it.
 private struct ShardRow {
-    enum State: String { case up, silent, waiting }
+    enum State: String { case up, unreachable, waiting }
 
     let shard: Int
     let state: State
@@ -41,11 +41,11 @@ extension AdminHandler {
         var status = shards.reporter.status
         status.leader = replica.leaderID
         let own = ShardRow(
-            shard: status.shard, state: status.leader != nil ? .up : shards.isOwnSilent ? .silent : .waiting,
+            shard: status.shard, state: status.leader != nil ? .up : shards.isOwnUnreachable ? .unreachable : .waiting,
             status: status, topicCount: shards.reporter.topics.all.count)
         let others = shards.others.map {
             ShardRow(
-                shard: $0.shard, state: $0.works(now: now) ? .up : $0.isSilent(now: now) ? .silent : .waiting,
+                shard: $0.shard, state: $0.works(now: now) ? .up : $0.isUnreachable(now: now) ? .unreachable : .waiting,
                 status: $0.status, topicCount: $0.topics.all.count, watch: $0)
         }
         return (others + [own]).sorted { $0.shard < $1.shard }
@@ -69,26 +69,26 @@ extension AdminHandler {
         }
         let ofNames = shards.nameChecks.unanswering.map { shard, failure in
             Alarm(
-                code: .shardSilent, node: localID,
-                text: "The leader of shard \(shard) does not tell node \(localID) which topic names it uses.",
-                advice: Alarm.adviceForSilentShard(failure))
+                code: .shardUnreachable, node: localID,
+                text: "The leader of shard \(shard) is not telling node \(localID) which topic names it uses.",
+                advice: Alarm.adviceForUnreachableShard(failure))
         }
         return ofStatuses + ofNames
     }
 
     var spreadTopicAlarms: [Alarm] {
         guard let shards = hub.shards else { return [] }
-        let silence = shards.unheard.map {
-            " While shard \($0) is silent, sends go on only if you also set holdfast.spread=true."
+        let caveat = shards.firstUnreachable.map {
+            " While shard \($0) is unreachable, sends continue only if you also set holdfast.spread=true."
         }
         return shards.spreadTopics.conflicts.map { name in
             let other = shards.holders(of: name).first.map { "shard \($0.watch.shard)" } ?? "another shard"
             return Alarm(
                 code: .spreadTopicConflict, level: .red, subject: .init(kind: .topic, name: name),
-                text: "RocketMQ's sends to topic '\(name)' are refused. It was found in \(other), too, "
-                    + "but FIFO and deduplication need a topic in one shard.",
-                advice: "Delete the topic in all shards but one when its messages there are read. "
-                    + "Or turn off FIFO and deduplication in each shard.\(silence ?? "")")
+                text: "RocketMQ sends to topic '\(name)' are being refused. It was found in \(other), too, "
+                    + "but FIFO and deduplication require the topic to be in a single shard.",
+                advice: "Delete the topic in all shards but one once its messages there have been consumed. "
+                    + "Or turn off FIFO and deduplication in each shard.\(caveat ?? "")")
         }
     }
 
@@ -98,12 +98,12 @@ extension AdminHandler {
         func add(_ name: String, _ help: String, _ value: (ShardRow) -> Int) {
             for row in rows { page.gauge(name, help, value(row), labels: "shard=\"\(row.shard)\"") }
         }
-        add("holdfast_shard_up", "whether the shard has a leader, as far as this node knows") {
+        add("holdfast_shard_up", "1 if the shard is known to have a leader") {
             $0.state == .up ? 1 : 0
         }
-        add("holdfast_shard_working_nodes", "voters that work, by the shard's last status") { $0.workingCount ?? 0 }
+        add("holdfast_shard_working_nodes", "working voters in the shard's last status") { $0.workingCount ?? 0 }
         add("holdfast_shard_topics", "topics in the shard's last status") { $0.topicCount }
-        page.gauge("holdfast_spread_topics", "topics of this shard that another has, too", shards.spreadTopics.count)
+        page.gauge("holdfast_spread_topics", "topics that also exist on another shard", shards.spreadTopics.count)
     }
 }
 
@@ -125,22 +125,22 @@ extension Alarm {
             alarms.append(
                 Alarm(
                     code: .shardMisconfigured, node: node,
-                    text: "The settings of node \(node) and of shard \(watch.shard) do not agree: \(mistake).",
+                    text: "The settings of node \(node) and of shard \(watch.shard) do not match: \(mistake).",
                     advice: "Correct the settings, and restart the nodes that have changed. "
                         + "If the shard was restored, recovered or replaced, restart this node."))
         }
-        if watch.isSilent(now: now) {
+        if watch.isUnreachable(now: now) {
             alarms.append(
                 Alarm(
-                    code: .shardSilent, node: node,
+                    code: .shardUnreachable, node: node,
                     text: "Shard \(watch.shard) is down, has no leader, or cannot be reached from node \(node).",
-                    advice: adviceForSilentShard(watch.failure)))
+                    advice: adviceForUnreachableShard(watch.failure)))
         }
         return alarms
     }
 
-    fileprivate static func adviceForSilentShard(_ failure: String?) -> String {
-        "Run 'holdfast status' at that shard, and check the network to its admin ports."
+    fileprivate static func adviceForUnreachableShard(_ failure: String?) -> String {
+        "Run 'holdfast status' on that shard, and check the network to its admin ports."
             + (failure.map { " The last failure: \($0)." } ?? "")
     }
 }

@@ -22,11 +22,11 @@ extension AdminHandler {
             return [Alarm(code: code, subject: .init(kind: .group, name: first.group), text: text, advice: advice)]
         }
         return alarm(
-            alarms.atLimit, .groupAtLimit, "has too many unacknowledged messages, and gets only retries",
-            "Repair its consumers, or lower its delivery limit.")
+            alarms.atLimit, .groupAtLimit, "has too many unacknowledged messages, and is getting only retries",
+            "Fix its consumers, or lower its delivery limit.")
             + alarm(
                 alarms.blocked, .groupDeadLettersBlocked, "cannot store its dead letters",
-                "'holdfast group status' shows the reason. The messages wait meanwhile.")
+                "'holdfast group status' shows the reason. The messages are kept in the meantime.")
     }
 
     /// Adds the metrics of all subscriptions together. Only the leader has the gauges.
@@ -34,9 +34,9 @@ extension AdminHandler {
         let events = replica.queueEnvironment.subscriptionEvents
         for (name, help, count) in [
             ("delivered", "deliveries to share, gRPC and POP consumers", events.delivered),
-            ("redelivered", "deliveries after the first of a message", events.redelivered),
-            ("accepted", "messages that consumers have acknowledged", events.accepted),
-            ("filtered", "messages that a filter has skipped", events.filtered),
+            ("redelivered", "redeliveries to share, gRPC and POP consumers", events.redelivered),
+            ("accepted", "messages acknowledged by consumers", events.accepted),
+            ("filtered", "messages skipped by a filter", events.filtered),
             ("dead_letters", "messages moved to a dead-letter topic", events.deadLettered),
         ] {
             page.counter("holdfast_subscriptions_\(name)_total", help, UInt64(clamping: count))
@@ -44,9 +44,9 @@ extension AdminHandler {
         guard let alarms = subscriptionManager?.alarms else { return }
         let table = broker.subscriptions
         page.gauge("holdfast_subscriptions", "pairs of a share group and a topic", table.all.count)
-        page.gauge("holdfast_subscriptions_unsettled", "messages delivered and not settled", table.unsettledCount)
-        page.gauge("holdfast_subscriptions_at_limit", "subscriptions that get only retries", alarms.atLimit.count)
-        page.gauge("holdfast_subscriptions_blocked", "subscriptions whose dead letters wait", alarms.blocked.count)
+        page.gauge("holdfast_subscriptions_unsettled", "messages delivered but not settled", table.unsettledCount)
+        page.gauge("holdfast_subscriptions_at_limit", "subscriptions limited to redeliveries", alarms.atLimit.count)
+        page.gauge("holdfast_subscriptions_blocked", "subscriptions with blocked dead letters", alarms.blocked.count)
     }
 
     /// The settings that apply to a group's subscriptions, in the form of a topic's settings; empty if it uses none.
@@ -76,7 +76,7 @@ extension AdminHandler {
 extension SubscriptionCounts: JSONConvertible {
     package var jsonValue: JSONValue {
         let document: Report<SubscriptionFields> = [
-            \.waiting: waiting, \.inFlight: inFlight, \.retrying: retrying, \.deadPending: deadPending,
+            \.backlog: backlog, \.inFlight: inFlight, \.retrying: retrying, \.deadPending: deadPending,
             \.filtered: filtered,
             \.deleted: deleted, \.atLimit: isAtLimit, \.deadLetterProblem: deadLetterProblem,
         ]
@@ -85,7 +85,7 @@ extension SubscriptionCounts: JSONConvertible {
 
     func adding(_ other: SubscriptionCounts?) -> SubscriptionCounts {
         guard var sum = other else { return self }
-        sum.waiting += waiting
+        sum.backlog += backlog
         sum.inFlight += inFlight
         sum.retrying += retrying
         sum.deadPending += deadPending

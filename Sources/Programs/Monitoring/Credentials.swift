@@ -45,7 +45,7 @@ package final class Credentials {
         context.forwarder.gather(Self.proofPath, request, from: [peer], timeout: Self.proofTimeout, as: PeerFields.self)
         { [self] in
             asked.remove(peer)
-            links.renew(peer, proof: $0[0]?.proof ?? "")
+            links.confirmRotation(peer, proof: $0[0]?.proof ?? "")
         }
     }
 
@@ -66,7 +66,7 @@ package final class Credentials {
         let expiries = reloader.certificates.compactMap { certificate -> Alarm? in
             guard let warning = certificate.warning(at: now) else { return nil }
             let isRed = stopsClients(certificate)
-            let subject = isRed ? "Clients with TLS cannot connect to node \(node)" : "Node \(node) needs a certificate"
+            let subject = isRed ? "TLS clients cannot connect to node \(node)" : "Node \(node) needs a certificate"
             return Alarm(
                 code: certificate.isValid(at: now) ? .certificateExpires : .certificateInvalid,
                 level: isRed ? .red : .yellow, node: node, text: "\(subject): \(warning).",
@@ -104,10 +104,10 @@ package final class Credentials {
         page.gauge(
             "holdfast_certificates_invalid", "certificates in use that have expired or are not valid yet",
             certificates.count { !$0.isValid(at: now) })
-        page.gauge("holdfast_reload_problems", "unusable changes of certificates or keys", reloader.problems.count)
+        page.gauge("holdfast_reload_problems", "certificates or keys that failed to reload", reloader.problems.count)
         page.gauge("holdfast_cluster_keys", "cluster keys that the node accepts", links.keys?.accepted.count ?? 0)
         page.gauge(
-            "holdfast_unproven_links", "links to peers that were opened with a removed key, and await a new proof",
+            "holdfast_unproven_links", "peer connections opened with a removed key and not yet reauthenticated",
             links.peersWithRemovedKey.count)
     }
 }

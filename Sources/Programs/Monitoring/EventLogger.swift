@@ -10,11 +10,11 @@ import HoldfastSystemIO
 
 /// Writes the node's events to the operator's log.
 package struct EventLogger {
-    private static let oldCopyAdvice = "this node neither votes nor acknowledges until the other nodes answer"
+    private static let oldCopyAdvice = "this node will neither vote nor acknowledge until the other nodes respond"
     private static let chainText = "log differs from a peer's; stop both nodes and compare them with 'holdfast verify'"
     private static let missingText = "deleted data files cannot be rewritten; do not stop this node"
     private static let idInUseText =
-        "the cluster knows this node's id with another data directory; remove that member first"
+        "the cluster knows this node's id with a different data directory; remove that member first"
 
     let logger: LineLogger
     let replica: Replica
@@ -35,12 +35,12 @@ package struct EventLogger {
                 "applied": replica.appliedIndex, "topics": replica.broker.topicCount,
             ])
         if replica.isOldCopy, !replica.log.isKnownCopy {
-            logger.info("this node is the only voter in its log; it leads once its peers have answered")
+            logger.info("this node is the only voter in its log; it will become leader once its peers respond")
         } else if replica.isOldCopy {
             logger.warning("the data directory is a copy and may be out of date; \(Self.oldCopyAdvice)")
         } else if replica.raft.isRejoining {
             logger.warning(
-                "acknowledged entries may be lost, for example because the machine has crashed: rejoining",
+                "acknowledged entries may be lost, for example because the machine crashed: rejoining",
                 ["losses": replica.raft.lossCount])
         }
     }
@@ -59,23 +59,23 @@ package struct EventLogger {
             ])
     }
 
-    package func log(_ notice: QueueNotice) {
-        let name = notice.name?.name.escaped ?? "(others)"
-        let host = notice.name?.host.escaped ?? ""
-        switch notice.kind {
+    package func log(_ event: QueueLogEvent) {
+        let name = event.name?.name.escaped ?? "(others)"
+        let host = event.name?.host.escaped ?? ""
+        switch event.kind {
         case .dropped(.unroutable):
             logger.warning(
-                "messages have reached no queue, and are dropped",
-                ["exchange": name, "vhost": host, "count": notice.count])
+                "messages reached no queue and were dropped",
+                ["exchange": name, "vhost": host, "count": event.count])
         case .dropped(let reason):
             // Purges and deletions are routine in many applications, so they are not logged as warnings.
             logger.log(
                 reason == .purged || reason == .deleted ? .info : .warning, "messages dropped",
-                ["queue": name, "vhost": host, "reason": reason.rawValue, "count": notice.count])
+                ["queue": name, "vhost": host, "reason": reason.rawValue, "count": event.count])
         case .diverted(let target, let problem):
             logger.warning(
                 "dead letters moved to the fallback queue",
-                ["queue": name, "vhost": host, "to": target.escaped, "reason": problem.rawValue, "count": notice.count])
+                ["queue": name, "vhost": host, "to": target.escaped, "reason": problem.rawValue, "count": event.count])
         case .alarm(let alarm):
             logger.warning("a queue needs attention", ["queue": name, "vhost": host, "reason": "it " + alarm.text])
         }
@@ -91,16 +91,16 @@ package struct EventLogger {
         case .prefixDeleted(let from, let before):
             logger.info("log prefix deleted", ["from": from, "before": before])
         case .indexDamaged(let first):
-            logger.error("segment index was unreadable; it is rewritten", ["segment": first])
+            logger.error("segment index was unreadable; rewriting it", ["segment": first])
         case .damageFound(let first, let last):
-            logger.error("entries are damaged; copies are fetched from other nodes", ["first": first, "last": last])
+            logger.error("entries are damaged; fetching copies from other nodes", ["first": first, "last": last])
         case .repaired(let first, let last, let peer):
             logger.info("damaged entries repaired", ["first": first, "last": last, "from": peer])
         case .readableAgain(let index): logger.info("damaged entry can be read again", ["index": index])
         case .repairRefused(let first, let last, let peer):
             logger.error(
                 "copies of damaged entries do not match the log", ["first": first, "last": last, "from": peer])
-        case .fileDamaged(let name): logger.error("file was damaged; it is rewritten", ["file": name])
+        case .fileDamaged(let name): logger.error("file was damaged; rewriting it", ["file": name])
         case .chainDiffers(let peer, let index): logger.error(Self.chainText, ["peer": peer, "index": index])
         case .statesDiffer(let difference, let index): log(difference, at: index)
         case .statesAgree: logger.info("the states of the nodes no longer differ")
@@ -111,12 +111,12 @@ package struct EventLogger {
         case .rejoined, .oldCopy, .awaitingWitnesses, .lossAccepted, .termLearned, .followerLostEntries:
             logRejoinEvent(event)
         case .unknownPeerRefused(let peer):
-            let text = "peer uses another data directory than before; its messages are ignored"
+            let text = "peer is using a different data directory than before; its messages are ignored"
             logger.log(configuration.formatsItself ? .warning : .error, text, ["peer": peer])
         case .otherClusterRefused(let peer):
             logger.error("peer belongs to another cluster with this id, such as an earlier restore", ["peer": peer])
         case .awaitingMembership where configuration.formatsItself, .nodeIDInUse where configuration.formatsItself:
-            logger.info("not a member yet: this node asks the leader to add it")
+            logger.info("not a member yet: this node is asking the leader to add it")
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
         case .nodeIDInUse:
             logger.error("\(Self.idInUseText): 'holdfast cluster remove --node \(configuration.node)'")
@@ -144,9 +144,9 @@ package struct EventLogger {
                     + "be lost", ["known-by": peer])
         case .oldCopy(let peer, _):
             logger.warning("the data directory is an older copy; \(Self.oldCopyAdvice)", ["known-by": peer])
-        case .awaitingWitnesses(let loss): logger.warning("this node waits: \(loss)", ["advice": loss.advice])
+        case .awaitingWitnesses(let loss): logger.warning("this node is waiting: \(loss)", ["advice": loss.advice])
         case .lossAccepted(let loss): logger.warning("an operator has accepted a possible loss: \(loss)")
-        case .termLearned(let term): logger.info("the other nodes have answered: rejoining", ["term": term])
+        case .termLearned(let term): logger.info("the other nodes have responded: rejoining", ["term": term])
         case .followerLostEntries(let peer, let acknowledged, let last):
             logger.warning(
                 "a follower has lost entries that it had acknowledged; it must rejoin",
@@ -168,12 +168,13 @@ package struct EventLogger {
             let nodes = low.map { "\($0)" }.joined(separator: ",")
             logger.error("records are refused until disks have enough free space", ["low": nodes])
         case .writesUnblocked: logger.info("records are accepted again")
-        case .transferringForSpace(let peer): logger.warning("leadership moves to a node with free space", ["to": peer])
+        case .transferringForSpace(let peer):
+            logger.warning("moving leadership to a node with free space", ["to": peer])
         case .transferringForSlowDisk(let peer, let bytes):
-            logger.warning("this disk is slow: leadership moves to another node", ["to": peer, "unflushed": bytes])
-        case .resignedForStalledDisk: logger.error("this disk hangs: leadership moves to another node")
+            logger.warning("this disk is slow: moving leadership to another node", ["to": peer, "unflushed": bytes])
+        case .resignedForStalledDisk: logger.error("this disk is hung: moving leadership to another node")
         case .filesRewritten(let first, let count):
-            logger.error("data files were deleted or replaced; they are rewritten", ["first": first, "count": count])
+            logger.error("data files were deleted or replaced; rewriting them", ["first": first, "count": count])
         case .filesMissing(let failure): logger.error(Self.missingText, ["failure": failure.description])
         default: break
         }
@@ -181,19 +182,20 @@ package struct EventLogger {
 
     private func log(_ event: BackupEvent) {
         switch event {
-        case .historyBegun(let history, nil): logger.info("the continuous backup begins history \(history.text)")
-        case .historyBegun(let history, let reason?):
-            logger.error("the continuous backup begins the new history \(history.text): \(reason.text)")
-        case .baseStored(let base): logger.info("the continuous backup has stored a base at entry \(base.last)")
+        case .timelineBegun(let timeline, nil): logger.info("the continuous backup started timeline \(timeline.text)")
+        case .timelineBegun(let timeline, let reason?):
+            logger.error("the continuous backup started the new timeline \(timeline.text): \(reason.text)")
+        case .baseBackupStored(let base):
+            logger.info("the continuous backup stored a base backup at entry \(base.last)")
         case .gap(let entries):
             logger.error(
                 "the continuous backup has a gap: entries \(entries.lowerBound) to \(entries.upperBound) were deleted "
                     + "before they were uploaded")
-        case .missing(let object): logger.error("the bucket lacks \(object); check its lifecycle rules")
+        case .missing(let object): logger.error("the bucket is missing \(object); check its lifecycle rules")
         case .swept(let deleted, let merged):
-            logger.info("the continuous backup has deleted \(deleted) old objects, and stored \(merged) merged parts")
-        case .failing(let error): logger.warning("the continuous backup fails, and tries again: \(error)")
-        case .working: logger.info("the continuous backup reaches its bucket again")
+            logger.info("the continuous backup deleted \(deleted) old objects and stored \(merged) merged parts")
+        case .failing(let error): logger.warning("the continuous backup failed and will retry: \(error)")
+        case .working: logger.info("the continuous backup can reach its bucket again")
         }
     }
 

@@ -16,8 +16,8 @@ package struct GroupLag {
     package var milliseconds: Int64? = 0
     /// Messages of the partitions that have a subscription; nil if none has.
     package var shared: SubscriptionCounts?
-    /// Account of the partitions. Dead letters belong to the whole group, so here they count as done.
-    package var account = MessageAccount()
+    /// Message counts of the partitions. Dead letters belong to the whole group, so here they count as done.
+    package var counts = MessageCounts()
     /// False if members read partitions in which the group has no position. Its lag there is unknown.
     package var isComplete = true
 
@@ -25,11 +25,11 @@ package struct GroupLag {
 
     package static func + (left: GroupLag, right: GroupLag) -> GroupLag {
         let oldest = left.milliseconds.flatMap { age in right.milliseconds.map { max($0, age) } }
-        var account = left.account
-        account.add(partition: right.account)
+        var counts = left.counts
+        counts.add(partition: right.counts)
         return GroupLag(
             end: left.end + right.end, records: left.records + right.records, milliseconds: oldest,
-            shared: left.shared?.adding(right.shared) ?? right.shared, account: account,
+            shared: left.shared?.adding(right.shared) ?? right.shared, counts: counts,
             isComplete: left.isComplete && right.isComplete)
     }
 
@@ -52,7 +52,8 @@ package final class GroupLagReader: AdminHandler {
 
     /// Maximum number of concurrent disk reads.
     private static let maximumPendingReads = 16
-    /// Maximum number of concurrent downloads of a pack's index. They are counted apart, because a bucket may hang.
+    /// Maximum number of concurrent downloads of a remote segment's index. They are counted apart, because a bucket may
+    /// hang.
     private static let maximumPendingDownloads = 4
     private static let maximumMarkers = 100_000
 
@@ -76,9 +77,9 @@ package final class GroupLagReader: AdminHandler {
     /// A transaction marker at the position does not count. Consumers commit the offset after their last record, so a
     /// caught-up group would otherwise show lag whenever transactional producers pause.
     private func records(behind position: GroupPosition, in partition: PartitionState) -> Int64 {
-        let count = position.waitingCount(in: partition)
+        let count = position.backlog(in: partition)
         let first = BatchPosition(key: position.key, offset: partition.endOffset - count)
-        return count > 0 && (partition.isPackedGap(at: first.offset) || isMarker(first)) ? count - 1 : count
+        return count > 0 && (partition.isRemoteGap(at: first.offset) || isMarker(first)) ? count - 1 : count
     }
 
     /// Whether the batch at `position` is a transaction marker. If the batch is not in memory, returns false and starts
@@ -108,7 +109,7 @@ package final class GroupLagReader: AdminHandler {
         guard position.isKnown else {
             let start = partition.logStartOffset
             var lag = GroupLag(end: start, isComplete: partition.endOffset == start)
-            lag.account.done = start
+            lag.counts.done = start
             return lag
         }
         let end = partition.endOffset
@@ -117,51 +118,53 @@ package final class GroupLagReader: AdminHandler {
         var lag = GroupLag(end: end, records: count, milliseconds: age)
         if let id = position.subscription {
             guard let stored = broker.subscriptions[id] else { return nil }
-            let counts = counts(of: stored, at: position, waiting: count)
-            lag.records = Int64(counts.waiting + counts.inFlight + counts.retrying + counts.deadPending)
-            lag.shared = counts
+            let shared = subscriptionCounts(of: stored, at: position, backlog: count)
+            lag.records = Int64(shared.backlog + shared.inFlight + shared.retrying + shared.deadPending)
+            lag.shared = shared
         }
-        lag.account = account(of: position, lag)
+        lag.counts = messageCounts(of: position, lag)
         if count > 0, end - count == partition.lastStableOffset {
-            lag.account.blocker = broker.blocker(of: partition, now: hub.agreedMilliseconds) ?? lag.account.blocker
+            lag.counts.blocker = broker.blocker(of: partition, now: hub.agreedMilliseconds) ?? lag.counts.blocker
         }
         return lag
     }
 
-    private func counts(of stored: Subscription, at position: GroupPosition, waiting: Int64) -> SubscriptionCounts {
+    private func subscriptionCounts(of stored: Subscription, at position: GroupPosition, backlog: Int64)
+        -> SubscriptionCounts
+    {
         // Only the leader knows which of the delivered messages wait for a retry.
         var counts = SubscriptionCounts()
-        counts.waiting = Int(waiting)
+        counts.backlog = Int(backlog)
         counts.inFlight = position.unsettledCount
         counts = subscriptionManager?.counts(of: stored, partition: position.key.partition) ?? counts
         counts.deleted = Int(position.missed)
         return counts
     }
 
-    private func account(of position: GroupPosition, _ lag: GroupLag) -> MessageAccount {
-        var account = MessageAccount()
-        account.missed = position.missed
-        account.skipped = position.note?.skipped ?? 0
-        account.unverified = position.note?.unverified ?? 0
+    private func messageCounts(of position: GroupPosition, _ lag: GroupLag) -> MessageCounts {
+        var counts = MessageCounts()
+        counts.missed = position.missed
+        counts.skipped = position.note?.skipped ?? 0
+        counts.unverified = position.note?.unverified ?? 0
         // This is negative if the position counts the losses of other partitions, too.
-        account.done = lag.end - lag.records - position.missed - account.skipped - account.unverified
-        if let counts = lag.shared {
-            account.waiting = Int64(counts.waiting)
-            account.inFlight = Int64(counts.inFlight)
-            account.retrying = Int64(counts.retrying)
-            account.deadPending = Int64(counts.deadPending)
-            account.blocker = counts.deadLetterProblem.map { .deadLetters($0) }
-            if account.blocker == nil, counts.isAtLimit { account.blocker = .unacknowledged }
+        counts.done = lag.end - lag.records - position.missed - counts.skipped - counts.unverified
+        if let shared = lag.shared {
+            counts.backlog = Int64(shared.backlog)
+            counts.inFlight = Int64(shared.inFlight)
+            counts.retrying = Int64(shared.retrying)
+            counts.deadPending = Int64(shared.deadPending)
+            counts.blocker = shared.deadLetterProblem.map { .deadLetters($0) }
+            if counts.blocker == nil, shared.isAtLimit { counts.blocker = .unacknowledged }
         } else if broker.name(ofTopic: position.key.topic)?.hasPrefix(".RETRY.") == true {
-            account.retrying = lag.records
+            counts.retrying = lag.records
         } else {
-            account.waiting = lag.records
+            counts.backlog = lag.records
         }
-        return account
+        return counts
     }
 
-    /// Turns the sum of a group's positions into the group's lag and account. `assigned` has the partitions that its
-    /// members read. `hasAllTopics` is false if the sum covers only one of its topics.
+    /// Turns the sum of a group's positions into the group's lag and message counts. `assigned` has the partitions that
+    /// its members read. `hasAllTopics` is false if the sum covers only one of its topics.
     package func complete(_ sum: GroupLag, of group: GroupView, assigned: [PartitionKey], hasAllTopics: Bool)
         -> GroupLag
     {
@@ -172,7 +175,7 @@ package final class GroupLagReader: AdminHandler {
                 continue
             }
             lag.isComplete = false
-            lag.account.blocker = lag.account.blocker ?? broker.blocker(of: partition, now: hub.agreedMilliseconds)
+            lag.counts.blocker = lag.counts.blocker ?? broker.blocker(of: partition, now: hub.agreedMilliseconds)
         }
         if group.memberCount > 0, broker.offsets(ofGroup: group.name).isEmpty {
             lag.isComplete = lag.isComplete && broker.subscriptions.has(group: group.name)
@@ -183,16 +186,16 @@ package final class GroupLagReader: AdminHandler {
             // A group has no position in its retry topic until a consumer comes. All retries there still wait for it.
             let hasPosition = record.kind(inTopic: topic) != nil
             if !hasPosition, let partition { copies += partition.endOffset - partition.logStartOffset }
-            lag.account.retrying += copies
+            lag.counts.retrying += copies
             // Each retry is a copy of a message that the group has committed, although its work has failed.
-            lag.account.done -= copies + (hasPosition ? partition?.endOffset ?? 0 : 0)
+            lag.counts.done -= copies + (hasPosition ? partition?.endOffset ?? 0 : 0)
         }
         if hasAllTopics, let topic = group.report?.deadLetterTopic.flatMap(broker.topic(named:)) {
-            lag.account.dead = topic.partitions.reduce(0) { $0 &+ $1.endOffset }
+            lag.counts.dead = topic.partitions.reduce(0) { $0 &+ $1.endOffset }
         }
-        lag.account.done = max(lag.account.done - lag.account.dead, 0)
-        if lag.account.blocker == nil, group.memberCount == 0, lag.account.inFlight == 0, lag.records > 0 {
-            lag.account.blocker = .noConsumer
+        lag.counts.done = max(lag.counts.done - lag.counts.dead, 0)
+        if lag.counts.blocker == nil, group.memberCount == 0, lag.counts.inFlight == 0, lag.records > 0 {
+            lag.counts.blocker = .noConsumer
         }
         return lag
     }
@@ -201,7 +204,7 @@ package final class GroupLagReader: AdminHandler {
     /// loading the index for a later call.
     private func age(ofBatchAt offset: Int64, _ key: PartitionKey) -> Int64? {
         let range = replica.reader.locateInMemory(key, at: offset)
-        if range == nil, broker.partition(key)?.pack(holding: offset) != nil {
+        if range == nil, broker.partition(key)?.remoteSegment(holding: offset) != nil {
             guard pendingDownloads < Self.maximumPendingDownloads else { return nil }
             pendingDownloads += 1
             replica.reader.prefetchIndex(key, at: offset) { [self] in pendingDownloads -= 1 }

@@ -22,11 +22,11 @@ struct GroupMetrics: Sendable {
         }
         let reports = zip(groups, labels).compactMap { group, labels in group.report.map { ($0, labels) } }
         for (report, labels) in reports {
-            page.gauge("holdfast_group_retries", "due retries that are not committed", report.retries, labels: labels)
+            page.gauge("holdfast_group_retries", "due retries not yet committed", report.retries, labels: labels)
         }
         for (report, labels) in reports {
             page.gauge(
-                "holdfast_group_dead_letters", "dead letters that were not redriven", report.deadLetters,
+                "holdfast_group_dead_letters", "dead letters not yet redriven", report.deadLetters,
                 labels: labels)
         }
         let total = groups.reduce(0) { $0 + $1.lags.count }
@@ -43,22 +43,22 @@ struct GroupMetrics: Sendable {
                 last = topic
                 guard group.lags.count <= share else { continue }
                 page.gauge(
-                    "holdfast_group_lag", "records of a partition that a group has not yet committed", lag.records,
+                    "holdfast_group_lag", "consumer lag: records in a partition not yet committed", lag.records,
                     labels: "\(sums[sums.count - 1].labels),partition=\"\(partition)\"")
             }
         }
         for (labels, lag) in sums {
-            page.gauge("holdfast_group_topic_lag", "sum of a group's lag in a topic", lag.records, labels: labels)
+            page.gauge("holdfast_group_topic_lag", "total lag of a group in a topic", lag.records, labels: labels)
         }
         for (labels, lag) in sums {
             page.counter(
-                "holdfast_group_missed_total", "offsets deleted before the group had finished them",
-                UInt64(clamping: lag.account.missed), labels: labels)
+                "holdfast_group_missed_total", "offsets deleted before the group consumed them",
+                UInt64(clamping: lag.counts.missed), labels: labels)
         }
         for (labels, lag) in sums {
             guard let counts = lag.shared else { continue }
             for (state, count) in [
-                ("waiting", counts.waiting), ("in_flight", counts.inFlight), ("retrying", counts.retrying),
+                ("backlog", counts.backlog), ("in_flight", counts.inFlight), ("retrying", counts.retrying),
                 ("dead_pending", counts.deadPending),
             ] {
                 let labels = "\(labels),state=\"\(state)\""

@@ -57,9 +57,9 @@ extension AdminHandler {
         return broker.groupCount + broker.subscriptions.groupCount - names.count { broker.group(named: $0) != nil }
     }
 
-    /// Positions for a group's account, sorted by partition.
+    /// Positions for a group's message counts, sorted by partition.
     package func positions(ofGroup name: ByteString) -> [GroupPosition] {
-        broker.record(ofGroup: name).accountedPositions
+        broker.record(ofGroup: name).countedPositions
     }
 
     /// Visits the positions of the groups over several turns. `visit` also gets the group's index in `names`.

@@ -15,10 +15,11 @@ extension MetricsReporter {
         page.gauge("holdfast_vhosts", "virtual hosts", broker.virtualHosts.all.count)
         page.gauge("holdfast_policies", "policies in all virtual hosts", broker.virtualHosts.policyCount)
         page.gauge("holdfast_permissions", "permissions of users in virtual hosts", broker.accounts.permissions.count)
-        page.gauge("holdfast_import_remaining", "definitions that wait for import", Int(broker.lastImport.remaining))
-        page.gauge("holdfast_import_failed", "definitions that the last import missed", Int(broker.lastImport.failed))
+        page.gauge("holdfast_import_remaining", "definitions not yet imported", Int(broker.lastImport.remaining))
+        page.gauge(
+            "holdfast_import_failed", "definitions that failed in the last import", Int(broker.lastImport.failed))
         let isHeld = broker.backups.expiryHold != nil
-        page.gauge("holdfast_expiry_held", "1 while the queues of a restored backup do not expire", isHeld ? 1 : 0)
+        page.gauge("holdfast_expiry_held", "1 while queue expiry is paused after a restore", isHeld ? 1 : 0)
         page.add(queues: [("", totals)], prefix: "holdfast_queues")
         // Leave out exclusive queues: with their random names and short lives, they would fill Prometheus with series.
         let reports = manager.reports(
@@ -32,10 +33,11 @@ extension MetricsReporter {
         page.add(queues: series.map { ($0.labels, $0.report) }, prefix: "holdfast_queue")
         page.add(losses: series.map { ($0.labels, $0.report.losses) }, prefix: "holdfast_queue")
         for (labels, report) in series {
-            page.gauge("holdfast_queue_stored", "messages that were ever stored", report.account.stored, labels: labels)
+            page.gauge(
+                "holdfast_queue_stored", "messages stored since queue creation", report.counts.stored, labels: labels)
         }
         for (labels, report) in series {
-            page.gauge("holdfast_queue_done", "messages that have ended well", report.account.done, labels: labels)
+            page.gauge("holdfast_queue_done", "messages processed successfully", report.counts.done, labels: labels)
         }
     }
 }
@@ -50,18 +52,18 @@ extension MetricsPage {
                 counter("\(prefix)_\(name)_total", help, value(queue.statistics.counters), labels: queue.labels)
             }
         }
-        gauges("ready", "messages that wait for a consumer") { $0.ready }
-        gauges("unacked", "messages that consumers hold, or that wait to become dead letters") { $0.unacked }
-        gauges("dead_letters_waiting", "messages that wait to become dead letters") { $0.deadLettersWaiting }
-        gauges("waiting_for_room", "confirmed messages for which a full queue has no room yet") { $0.waitingForRoom }
+        gauges("ready", "messages ready for delivery") { $0.ready }
+        gauges("unacked", "messages held by consumers, or pending dead-lettering") { $0.unacked }
+        gauges("dead_letters_pending", "messages pending dead-lettering") { $0.deadLettersPending }
+        gauges("pending", "confirmed messages that do not fit into a full queue yet") { $0.pending }
         gauges("consumers", "subscribed consumers") { $0.consumers }
-        gauges("oldest_unacked_seconds", "age of the oldest message that is not acked") {
+        gauges("oldest_unacked_seconds", "age of the oldest unacked message") {
             Int(clamping: ($0.oldestMilliseconds ?? 0).converted(from: .milliseconds, to: .seconds))
         }
         counters("published", "messages stored under this leader") { $0.published }
         counters("delivered", "deliveries by this leader") { $0.delivered }
         counters("acked", "messages acked under this leader") { $0.acked }
-        counters("redelivered", "deliveries with the flag redelivered") { $0.redelivered }
+        counters("redelivered", "deliveries with the redelivered flag") { $0.redelivered }
     }
 
     /// Adds the losses of single queues, or the sums if the labels are empty.
@@ -71,9 +73,9 @@ extension MetricsPage {
                 counter("\(prefix)_\(name)_total", help, UInt64(clamping: value(queue.losses)), labels: queue.labels)
             }
         }
-        counters("dead_lettered", "messages moved as dead letters") { $0.dead }
+        counters("dead_lettered", "messages dead-lettered") { $0.dead }
         counters("auto_acked", "messages delivered to consumers with auto-ack") { $0.autoAcked }
-        counters("refused", "publishes, transactions and batches refused for lack of room") { $0.refused }
+        counters("refused", "publishes, transactions and batches rejected by a full queue") { $0.refused }
         counters("dropped", "messages removed without an ack, for any reason") { $0.droppedCount }
         for queue in queues {
             // For the sums, report every reason even at zero, so that an alert sees the increase at the first drop.

@@ -22,14 +22,14 @@ extension MetricsReporter {
             page.gauge("holdfast_topic_partitions", "partitions of a topic", count, labels: labels)
         }
         for (labels, _, size) in topics {
-            page.gauge("holdfast_topic_records", "records of a topic, counted in offsets", size.records, labels: labels)
+            page.gauge("holdfast_topic_records", "records in a topic, counted in offsets", size.records, labels: labels)
         }
         for (labels, _, size) in topics {
             page.gauge("holdfast_topic_bytes", "size of a topic on each node's disk", size.bytes, labels: labels)
         }
         for (labels, number, _) in topics {
             guard let bytes = remoteBytes(ofTopic: number) else { continue }
-            page.gauge("holdfast_topic_remote_bytes", "size of a topic's records in the bucket", bytes, labels: labels)
+            page.gauge("holdfast_topic_remote_bytes", "size of a topic in tiered storage", bytes, labels: labels)
         }
     }
 }
@@ -39,9 +39,9 @@ extension MetricsPage {
         func counters(_ name: String, _ help: String, _ value: (Traffic) -> UInt64) {
             for (labels, counts) in traffic { counter("\(prefix)_\(name)_total", help, value(counts), labels: labels) }
         }
-        counters("in_records", "records that clients have written") { $0.recordsIn }
-        counters("in_bytes", "bytes that clients have written") { $0.bytesIn }
-        counters("out_records", "records that clients have read") { $0.recordsOut }
-        counters("out_bytes", "bytes that clients have read") { $0.bytesOut }
+        counters("in_records", "records produced by clients") { $0.recordsIn }
+        counters("in_bytes", "bytes produced by clients") { $0.bytesIn }
+        counters("out_records", "records consumed by clients") { $0.recordsOut }
+        counters("out_bytes", "bytes consumed by clients") { $0.bytesOut }
     }
 }

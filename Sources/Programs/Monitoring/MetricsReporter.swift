@@ -61,17 +61,17 @@ package final class MetricsReporter: AdminHandler {
         let status = node.status
         for role in [Role.follower, .preCandidate, .candidate, .leader] {
             page.gauge(
-                "holdfast_role", "1 for the role this node has", status.role == role ? 1 : 0,
+                "holdfast_role", "1 for the node's current Raft role", status.role == role ? 1 : 0,
                 labels: "role=\"\(role)\"")
         }
         page.gauge("holdfast_term", "current Raft term", status.term)
         page.gauge("holdfast_leader", "node id of the leader, 0 if unknown", status.leader?.rawValue ?? 0)
         page.gauge(
-            "holdfast_cluster_level", "cluster level: version of the formats that the cluster writes",
+            "holdfast_cluster_level", "version of the storage formats that the cluster writes",
             replica.level.rawValue)
-        page.gauge("holdfast_ready", "1 when the node can serve", context.isReady ? 1 : 0)
+        page.gauge("holdfast_ready", "1 if the node is ready to serve clients", context.isReady ? 1 : 0)
         page.gauge(
-            "holdfast_rejoining", "1 while the node may lack entries that it has acknowledged",
+            "holdfast_rejoining", "1 while the node may be missing entries that it acknowledged",
             status.isRejoining ? 1 : 0)
         page.counter(
             "holdfast_relaxed_entries_total", "entries written whose acknowledgement did not wait for fsync",
@@ -90,31 +90,31 @@ package final class MetricsReporter: AdminHandler {
         addTopicMetrics(to: &page)
         addLossMetrics(to: &page)
         addQueueMetrics(queues, to: &page)
-        addWaitingMetrics(to: &page)
+        addPendingMetrics(to: &page)
         addRetentionMetrics(to: &page)
         addTransactionMetrics(to: &page)
         addDedupMetrics(to: &page)
         addLedgerMetrics(to: &page)
         addBackupMetrics(to: &page)
-        addPackMetrics(to: &page)
+        addTieredStorageMetrics(to: &page)
         addShardMetrics(to: &page)
         addSubscriptionMetrics(to: &page)
         context.credentials?.addMetrics(to: &page)
         context.spool?.addMetrics(to: &page)
         page.histogram(
-            "holdfast_loop_turn_seconds", "duration of one turn of the event loop", context.loop.turnTimes.snapshot(),
+            "holdfast_loop_turn_seconds", "duration of an event loop iteration", context.loop.turnTimes.snapshot(),
             .seconds)
         page.gauge(
-            "holdfast_loop_longest_turn_microseconds", "longest turn of the event loop since the start",
+            "holdfast_loop_longest_turn_microseconds", "longest event loop iteration since startup",
             context.loop.turnTimes.snapshot().quantile(perMille: 1000).converted(from: .nanoseconds, to: .microseconds))
         page.gauge(
-            "holdfast_start_time_seconds", "start time of the process, since 1970",
+            "holdfast_start_time_seconds", "start time of the process, as Unix time",
             context.started.wall.converted(from: .milliseconds, to: .seconds))
         page.gauge(
-            "holdfast_clock_error_milliseconds", "lead of this node's clock over the majority's; negative if behind",
+            "holdfast_clock_error_milliseconds", "offset of this node's clock from the majority; negative if behind",
             replica.clusterClock.ownErrorMilliseconds)
         page.gauge(
-            "holdfast_clock_uncertainty_milliseconds", "width of the range in which this node knows the cluster time",
+            "holdfast_clock_uncertainty_milliseconds", "uncertainty of this node's estimate of the cluster time",
             replica.clusterClock.uncertaintyMilliseconds)
         page.gauge("holdfast_resident_bytes", "resident memory", ProcessMetrics.residentBytes ?? 0)
         page.gauge("holdfast_open_descriptors", "open file descriptors", ProcessMetrics.openDescriptors ?? 0)
@@ -123,13 +123,13 @@ package final class MetricsReporter: AdminHandler {
 
     private func addDiskMetrics(to page: inout MetricsPage) {
         let disk = diskQueue.metrics
-        page.gauge("holdfast_unflushed_bytes", "memory for entries that wait for the disk", replica.unflushedBytes)
+        page.gauge("holdfast_unflushed_bytes", "memory used by entries not yet flushed", replica.unflushedBytes)
         let leader = replica.leader
-        page.gauge("holdfast_uncommitted_bytes", "changes that wait for their commit", leader?.uncommittedBytes ?? 0)
+        page.gauge("holdfast_uncommitted_bytes", "size of uncommitted entries", leader?.uncommittedBytes ?? 0)
         page.gauge(
-            "holdfast_commit_window_bytes", "uncommitted bytes above which bulk producers wait",
+            "holdfast_commit_window_bytes", "uncommitted bytes above which bulk producers are throttled",
             leader?.windowBytes ?? 0)
-        page.gauge("holdfast_waiting_producers", "clients that wait for a turn to write", leader?.waitingFlowCount ?? 0)
+        page.gauge("holdfast_waiting_producers", "producers blocked by backpressure", leader?.waitingFlowCount ?? 0)
         page.histogram("holdfast_fsync_seconds", "duration of fdatasync", disk.syncTimes.snapshot(), .seconds)
         page.histogram("holdfast_write_bytes", "size of one write to the log", disk.writeBytes.snapshot(), .bytes)
         page.counter(
@@ -145,21 +145,23 @@ package final class MetricsReporter: AdminHandler {
 
     private func addSpaceMetrics(_ status: NodeStatus, to page: inout MetricsPage) {
         page.gauge(
-            "holdfast_intake_stopped", "1 on a leader that refuses records because disks are low on space",
+            "holdfast_intake_stopped", "1 if the leader is rejecting writes because of low disk space",
             status.areWritesBlocked ? 1 : 0)
         guard let disk = status.diskSpace else { return }
         page.gauge("holdfast_disk_low", "1 when free disk space is below min-free-bytes", disk.isLow ? 1 : 0)
         page.gauge("holdfast_disk_free_bytes", "free space on the data disk", disk.space.free)
         page.gauge("holdfast_disk_total_bytes", "size of the data disk", disk.space.total)
         let space = replica.diskSpace
-        page.gauge("holdfast_disk_minimum_bytes", "min-free-bytes, or more with a large snapshot", space.watermark)
+        page.gauge(
+            "holdfast_disk_minimum_bytes", "required free space: min-free-bytes, or more with a large snapshot",
+            space.watermark)
     }
 
     private func addLaneMetrics(to page: inout MetricsPage) {
         for peer in context.peers.links.connectedPeers {
             for lane in PeerLane.allCases where lane != .control {
                 page.gauge(
-                    "holdfast_peer_queued_bytes", "bytes that wait for the link to another node",
+                    "holdfast_peer_queued_bytes", "bytes queued for sending to a peer",
                     context.peers.links.queuedBytes(to: peer, in: lane), labels: "node=\"\(peer)\",lane=\"\(lane)\"")
             }
         }
@@ -177,16 +179,16 @@ package final class MetricsReporter: AdminHandler {
         page.counter("holdfast_scrubbed_entries_total", "entries checked in the background", counts.scrubbedEntries)
         page.gauge(
             "holdfast_state_agreement_age_seconds",
-            "time since this node's state last equalled a majority's; -1: never",
+            "time since this node's state last matched a majority; -1 if never",
             replica.comparison.agreementAge?.wholeSeconds ?? -1)
         page.counter(
             "holdfast_verified_bytes_total", "bytes of batches read from log files and checked", work.verifiedBytes)
-        page.counter("holdfast_reread_entries_total", "entries read whole after a failed check", work.rereadEntries)
-        page.counter("holdfast_rewritten_files_total", "damaged or deleted files written again", counts.rewrittenFiles)
-        page.counter("holdfast_failed_jobs_total", "background jobs that have failed", counts.failedJobs)
+        page.counter("holdfast_reread_entries_total", "entries reread in full after a failed check", work.rereadEntries)
+        page.counter("holdfast_rewritten_files_total", "damaged or deleted files rebuilt", counts.rewrittenFiles)
+        page.counter("holdfast_failed_jobs_total", "failed background jobs", counts.failedJobs)
         page.counter("holdfast_moved_bytes_total", "bytes moved or compacted as leader", work.rewrittenBytes)
-        page.gauge("holdfast_held_bytes", "old log files kept only for followers and backups", counts.heldBytes)
-        page.counter("holdfast_shared_bytes_total", "bytes saved as leader by shared messages", work.sharedBytes)
+        page.gauge("holdfast_held_bytes", "size of segments kept only for followers and backups", counts.heldBytes)
+        page.counter("holdfast_shared_bytes_total", "bytes that the leader saved by sharing messages", work.sharedBytes)
         page.counter("holdfast_indexes_written_total", "indexes of sealed segments written", work.indexesWritten)
         page.counter("holdfast_index_lookups_total", "reads of an index file", work.indexLookUps)
         page.counter("holdfast_snapshots_written_total", "state snapshots written", counts.snapshotsWritten)
@@ -196,7 +198,7 @@ package final class MetricsReporter: AdminHandler {
             "holdfast_refused_peers_total", "connections refused at the peer port",
             context.peers.links.refusedConnections)
         page.counter(
-            "holdfast_refused_admin_requests_total", "admin requests with a wrong login, token, host or origin",
+            "holdfast_refused_admin_requests_total", "admin requests rejected for their credentials, host or origin",
             port.refusals)
         context.audit.report(to: &page)
         addLaneMetrics(to: &page)
@@ -207,14 +209,14 @@ package final class MetricsReporter: AdminHandler {
         page.counter(
             "holdfast_left_out_log_lines_total", "log lines suppressed by rate limiting", context.logger.suppressedLines
         )
-        page.gauge("holdfast_connected_peers", "links to other nodes that are up", node.connectedPeers.count)
+        page.gauge("holdfast_connected_peers", "peers with an open connection", node.connectedPeers.count)
         page.gauge(
-            "holdfast_unheard_peers", "members from which nothing has arrived for two seconds",
-            context.peers.contacts.count { !$0.isHeard })
+            "holdfast_unreachable_peers", "peers from which nothing has arrived for two seconds",
+            context.peers.contacts.count { !$0.isReachable })
     }
 
     private func addClientMetrics(to page: inout MetricsPage) {
-        page.gauge("holdfast_unread_answer_bytes", "responses that clients have not read yet", hub.unreadBytes)
+        page.gauge("holdfast_unread_answer_bytes", "size of responses not yet read by clients", hub.unreadBytes)
         for (reason, count) in [
             ("silent", hub.metrics.closedSilent), ("unread", hub.metrics.closedUnread),
             ("host", context.listeners.hosts.refusedConnections), ("http2", context.listeners.http2.failedConnections),
@@ -224,9 +226,10 @@ package final class MetricsReporter: AdminHandler {
                 "holdfast_dropped_connections_total", "client connections closed because of a limit", count,
                 labels: "reason=\"\(reason)\"")
         }
-        page.counter("holdfast_stalls_total", "times that the node has not run for 0.6 s or more", hub.metrics.stalls)
+        page.counter("holdfast_stalls_total", "process pauses of 0.6 s or more", hub.metrics.stalls)
         page.counter(
-            "holdfast_late_requests_total", "requests that were too old to be carried out", hub.metrics.lateRequests)
+            "holdfast_late_requests_total", "requests that expired before they were processed",
+            hub.metrics.lateRequests)
         for (kind, count) in [
             ("unconfirmed", hub.metrics.discardedUnconfirmed), ("acks-0", hub.metrics.discardedAcksZero),
             ("oneway", hub.metrics.discardedOneway),
@@ -235,18 +238,18 @@ package final class MetricsReporter: AdminHandler {
                 "holdfast_discarded_messages_total", "discarded messages whose producers expect no acknowledgement",
                 count, labels: "kind=\"\(kind)\"")
         }
-        page.gauge("holdfast_quotas", "entities with quotas", broker.quotas.entries.count)
-        page.gauge("holdfast_acls", "access control rules", broker.acls.count)
+        page.gauge("holdfast_rate_quotas", "entities with rate quotas", broker.rateQuotas.entries.count)
+        page.gauge("holdfast_acls", "ACL entries", broker.acls.count)
         port.reportManagement(to: &page)
         for gateway in hub.gateways { gateway.report(to: &page, listeners: context.listeners.metrics(of: gateway)) }
     }
 
     private func addReplicationMetrics(to page: inout MetricsPage) {
         guard replica.isLeader else { return }
-        let inTouch = replica.membership.activeVoterCount
-        page.gauge("holdfast_voters_in_touch", "voters that respond to the leader, including itself", inTouch)
+        let reachableVoters = replica.membership.activeVoterCount
+        page.gauge("holdfast_reachable_voters", "voters that the leader can reach, including itself", reachableVoters)
         page.gauge(
-            "holdfast_topics_under_min_isr", "topics that refuse acks=all because too few nodes respond",
-            broker.topicCount { replica.membership.copiesBeyondMajority($0) > inTouch })
+            "holdfast_topics_under_min_isr", "topics rejecting acks=all because too few nodes are reachable",
+            broker.topicCount { replica.membership.copiesBeyondMajority($0) > reachableVoters })
     }
 }

@@ -45,7 +45,7 @@ package final class StatusReporter: AdminHandler {
 
     package func respond(_ respond: @escaping Responder) { requests.request(respond) }
 
-    /// The part of `/status` that needs no right.
+    /// The part of `/status` that needs no permission.
     package var role: Report<StatusFields> {
         [\.node: localID, \.role: "\(node.status.role)", \.term: node.status.term]
     }
@@ -59,10 +59,10 @@ package final class StatusReporter: AdminHandler {
         if let reason = context.credentials?.outage { return .text("not ready: \(reason)\n", status: 503) }
         if let loss = replica.witnesses.possibleLoss { return .text("not ready; \(loss)\n", status: 503) }
         if let reason = context.startup?.obstacle { return .text("not ready; \(reason)\n", status: 503) }
-        if context.isLeaving { return .text("not ready; it stops\n", status: 503) }
+        if context.isLeaving { return .text("not ready; it is shutting down\n", status: 503) }
         let status = node.status
         var text = status.isReady ? "ready" : "not ready"
-        if !status.isReady { text += status.leader == nil ? "; it knows no leader" : "; it has not caught up" }
+        if !status.isReady { text += status.leader == nil ? "; it has no leader" : "; it has not caught up" }
         if let disk = status.diskSpace, disk.isLow {
             text += "; disk low: \(disk.space.free) of \(disk.space.total) bytes are free"
         }
@@ -90,8 +90,8 @@ package final class StatusReporter: AdminHandler {
         let addresses = hub.gateways.map {
             (ByteString($0.descriptor.name), (context.listeners.address(of: $0)?.description).jsonValue)
         }
-        let links = context.peers.contacts.map { peer, isHeard -> Report<LinkFields> in
-            [\.node: peer, \.heard: isHeard, \.cut: context.peers.links.cuts.contains(peer)]
+        let links = context.peers.contacts.map { peer, isReachable -> Report<LinkFields> in
+            [\.node: peer, \.reachable: isReachable, \.cut: context.peers.links.cuts.contains(peer)]
         }
         let process: Report<StatusFields> = [
             \.connections: hub.connectionCount, \.resident: ProcessMetrics.residentBytes ?? 0,
@@ -133,9 +133,9 @@ package final class StatusReporter: AdminHandler {
         let rest: Report<StatusFields> = [
             \.snapshot: status.snapshotIndex, \.lastTerm: replica.log.lastTerm, \.voters: status.voters,
             \.learners: status.learners, \.configuration: status.configurationIndex, \.member: status.isMember,
-            \.inTouch: replica.membership.activeVoterCount, \.followers: followersDocument, \.topics: topics,
+            \.reachableVoters: replica.membership.activeVoterCount, \.followers: followersDocument, \.topics: topics,
             \.topicCount: broker.topicCount - broker.queueCount, \.groups: groups, \.groupCount: groupCount,
-            \.queues: queuesDocument(queues), \.waiting: waitingDocument, \.spool: context.spool?.report,
+            \.queues: queuesDocument(queues), \.pending: pendingDocument, \.spool: context.spool?.report,
             \.continuousBackup: continuousBackupDocument, \.shards: shardDocuments,
         ]
         let testMark: Report<StatusFields> = broker.testMark.map { [\.testMark: $0] } ?? [:]
@@ -147,7 +147,7 @@ package final class StatusReporter: AdminHandler {
     private func queuesDocument(_ totals: QueueTotals?) -> Report<QueueTotalFields>? {
         guard let totals, let manager = replica.leader?.queues else { return nil }
         let first = manager.reports(host: nil, from: "", limit: Self.maximumQueues).map {
-            $0.row + accountDocument(of: $0, for: AdminCaller())
+            $0.row + countsDocument(of: $0, for: AdminCaller())
         }
         let count: Report<QueueTotalFields> = [\.count: totals.queues]
         let rest: Report<QueueTotalFields> = [\.first: first, \.expiryHeld: broker.backups.expiryHold != nil]

@@ -29,7 +29,7 @@ extension GroupStateFields {
     package static var end: Field<Int64> { Field() }
     package static var lagMilliseconds: Field<Int64?> { Field() }
     package static var shared: Field<Report<SubscriptionFields>?> { Field() }
-    package static var account: Field<Report<MessageCountFields>?> { Field() }
+    package static var counts: Field<Report<MessageCountFields>?> { Field() }
 }
 
 /// A row of `/groups`.
@@ -82,7 +82,7 @@ package enum GroupPartitionFields {
 
 /// Messages of a group whose members share partitions.
 package enum SubscriptionFields {
-    package static var waiting: Field<Int64> { Field() }
+    package static var backlog: Field<Int64> { Field() }
     package static var inFlight: Field<Int64> { Field() }
     package static var retrying: Field<Int64> { Field() }
     package static var deadPending: Field<Int64> { Field() }
@@ -109,11 +109,11 @@ package enum MessageCountFields {
     package static var blocker: Field<Report<BlockerFields>?> { Field() }
     package static var stored: Field<Int64> { Field() }
     package static var done: Field<Int64> { Field() }
-    package static var waiting: Field<Int64> { Field() }
+    package static var backlog: Field<Int64> { Field() }
     package static var inFlight: Field<Int64> { Field() }
     package static var retrying: Field<Int64> { Field() }
     package static var deadPending: Field<Int64> { Field() }
-    package static var waitingForRoom: Field<Int64> { Field() }
+    package static var pending: Field<Int64> { Field() }
     package static var dead: Field<Int64> { Field() }
     package static var dropped: Field<Int64> { Field() }
     package static var missed: Field<Int64> { Field() }

@@ -5,7 +5,7 @@ package enum OverviewFields: SourcedFields {
     package static var health: Field<String> { Field() }
     package static var summary: Field<String> { Field() }
     package static var alarms: Field<[Report<AlarmFields>]> { Field() }
-    package static var incidents: Field<[Report<AlarmFields>]> { Field() }
+    package static var notices: Field<[Report<AlarmFields>]> { Field() }
     package static var cluster: Field<String> { Field() }
     package static var servedBy: Field<Int64> { Field() }
     package static var leader: Field<Int64?> { Field() }
@@ -15,7 +15,7 @@ package enum OverviewFields: SourcedFields {
     package static var traffic: Field<Report<TrafficFields>> { Field() }
     package static var backup: Field<JSONValue> { Field() }
     package static var commits: Field<JSONValue> { Field() }
-    package static var waiting: Field<Report<WaitingFields>?> { Field() }
+    package static var pending: Field<Report<PendingFields>?> { Field() }
     package static var shards: Field<[Report<ShardFields>]> { Field() }
 }
 
@@ -29,7 +29,7 @@ package enum NodeOverviewFields {
     package static var traffic: Field<Report<TrafficFields>> { Field() }
     package static var commits: Field<JSONValue> { Field() }
     package static var backup: Field<JSONValue> { Field() }
-    package static var waiting: Field<Report<WaitingFields>> { Field() }
+    package static var pending: Field<Report<PendingFields>> { Field() }
     package static var admin: Field<String> { Field() }
     package static var adminTLS: Field<Bool> { Field() }
     package static var nodeAlarms: Field<[Report<AlarmFields>]> { Field() }
@@ -97,7 +97,7 @@ package enum LimitFields {
 package enum UsageFields {
     package static var owner: Field<String> { Field() }
     package static var used: Field<Int64> { Field() }
-    package static var share: Field<Int64?> { Field() }
+    package static var quota: Field<Int64?> { Field() }
 }
 
 /// Messages and bytes since the nodes have started.

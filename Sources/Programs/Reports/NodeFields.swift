@@ -46,14 +46,14 @@ package enum StatusFields {
     package static var learners: Field<[Int64]> { Field() }
     package static var configuration: Field<Int64> { Field() }
     package static var member: Field<Bool?> { Field() }
-    package static var inTouch: Field<Int64?> { Field() }
+    package static var reachableVoters: Field<Int64?> { Field() }
     package static var followers: Field<[Report<FollowerFields>]> { Field() }
     package static var topics: Field<[Report<TopicStatusFields>]> { Field() }
     package static var topicCount: Field<Int64> { Field() }
     package static var groups: Field<[Report<GroupStatusFields>]> { Field() }
     package static var groupCount: Field<Int64> { Field() }
     package static var queues: Field<Report<QueueTotalFields>?> { Field() }
-    package static var waiting: Field<Report<WaitingFields>?> { Field() }
+    package static var pending: Field<Report<PendingFields>?> { Field() }
     package static var spool: Field<Report<SpoolFields>?> { Field() }
     package static var continuousBackup: Field<Report<ContinuousBackupFields>?> { Field() }
     package static var shards: Field<[Report<ShardFields>]> { Field() }
@@ -83,7 +83,7 @@ package enum DiskFields {
 /// A node's link to a peer.
 package enum LinkFields {
     package static var node: Field<Int64> { Field() }
-    package static var heard: Field<Bool> { Field() }
+    package static var reachable: Field<Bool> { Field() }
     package static var cut: Field<Bool> { Field() }
 }
 
@@ -118,7 +118,7 @@ package enum TopicStatusFields {
 }
 
 /// Numbers of the delayed and half messages.
-package enum WaitingFields {
+package enum PendingFields {
     package static var delayed: Field<Int64> { Field() }
     package static var open: Field<Int64> { Field() }
     package static var parked: Field<Int64> { Field() }
@@ -128,10 +128,10 @@ package enum WaitingFields {
 /// State of the backup in the bucket.
 package enum ContinuousBackupFields {
     package static var bucket: Field<String?> { Field() }
-    package static var history: Field<String?> { Field() }
+    package static var timeline: Field<String?> { Field() }
     package static var mark: Field<Int64?> { Field() }
     package static var ageSeconds: Field<Int64?> { Field() }
-    package static var bases: Field<Int64> { Field() }
+    package static var baseBackups: Field<Int64> { Field() }
     package static var restorableFromMs: Field<Int64?> { Field() }
     package static var error: Field<String?> { Field() }
     package static var verifiedSecondsAgo: Field<Int64?> { Field() }
@@ -164,5 +164,5 @@ package enum PortFields {
     package static var port: Field<Int64> { Field() }
     package static var advertised: Field<String?> { Field() }
     package static var tls: Field<Bool> { Field() }
-    package static var login: Field<Bool> { Field() }
+    package static var authentication: Field<Bool> { Field() }
 }

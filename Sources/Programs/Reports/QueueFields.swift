@@ -20,8 +20,8 @@ package protocol QueueStatisticFields {}
 extension QueueStatisticFields {
     package static var ready: Field<Int64> { Field() }
     package static var unacked: Field<Int64> { Field() }
-    package static var deadLettersWaiting: Field<Int64> { Field() }
-    package static var waitingForRoom: Field<Int64> { Field() }
+    package static var deadLettersPending: Field<Int64> { Field() }
+    package static var pending: Field<Int64> { Field() }
     package static var consumers: Field<Int64> { Field() }
     package static var publishedPerSecond: Field<Int64> { Field() }
     package static var deliveredPerSecond: Field<Int64> { Field() }
@@ -36,13 +36,13 @@ extension QueueStatisticFields {
     package static var oldestMilliseconds: Field<Int64?> { Field() }
 }
 
-/// A queue. Rows of lists end with `account`.
+/// A queue. Rows of lists end with `counts`.
 package enum QueueFields: DeclarationFields, QueueStatisticFields, SourcedFields {
     package static var topic: Field<String?> { Field() }
     package static var exclusive: Field<Bool> { Field() }
     package static var muted: Field<Bool> { Field() }
     package static var alarm: Field<String?> { Field() }
-    package static var account: Field<Report<MessageCountFields>?> { Field() }
+    package static var counts: Field<Report<MessageCountFields>?> { Field() }
     package static var bytes: Field<Int64> { Field() }
     package static var dedup: Field<Report<DedupFields>?> { Field() }
     package static var subscribers: Field<[Report<SubscriberFields>]> { Field() }

@@ -7,7 +7,7 @@ package enum SpoolFields {
     package static var acknowledgedBy: Field<String> { Field() }
     package static var through: Field<Bool> { Field() }
     /// Null while the spool is starting.
-    package static var waiting: Field<Report<SpoolBacklogFields>?> { Field() }
+    package static var backlog: Field<Report<SpoolBacklogFields>?> { Field() }
     package static var refused: Field<Report<SpoolRefusalFields>> { Field() }
     package static var names: Field<[String]> { Field() }
     package static var listen: Field<String> { Field() }

@@ -36,7 +36,7 @@ package enum DedupFields {
     package static var windowMilliseconds: Field<Int64> { Field() }
     package static var ids: Field<Int64> { Field() }
     package static var bytes: Field<Int64> { Field() }
-    package static var repeats: Field<Int64> { Field() }
+    package static var duplicates: Field<Int64> { Field() }
     package static var shortened: Field<Bool> { Field() }
 }
 

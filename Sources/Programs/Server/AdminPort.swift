@@ -9,7 +9,7 @@ import HoldfastManagementAPI
 import HoldfastMonitoring
 import HoldfastSystemIO
 
-/// HTTP server for operators. It checks each request with `AdminGuard`, and then serves the API, the browser page,
+/// HTTP server for operators. It checks each request with `AdminGuard`, and then serves the API, the web UI,
 /// `/metrics`, `/status` or a health probe.
 final class AdminPort: HTTPPortMetrics {
     /// Maximum number of pending requests from one host. A request counts even after its connection has ended.
@@ -22,7 +22,7 @@ final class AdminPort: HTTPPortMetrics {
     private let status: StatusReporter
     private var metrics: MetricsReporter?
     private var server: HTTPServer?
-    private let logins: AdminLogins
+    private let authenticator: AdminAuthenticator
     private(set) var refusals: UInt64 = 0
     /// Number of pending requests, by host.
     private var pendingRequests: [ByteString: Int] = [:]
@@ -31,7 +31,7 @@ final class AdminPort: HTTPPortMetrics {
     init(_ context: AdminContext, _ adminGuard: AdminGuard, disk: SystemDiskQueue) throws(SystemError) {
         self.context = context
         self.adminGuard = adminGuard
-        logins = AdminLogins(context, keys: adminGuard.keys)
+        authenticator = AdminAuthenticator(context, keys: adminGuard.keys)
         let lags = GroupLagReader(context)
         let queues = QueueTotalsReader(context)
         status = StatusReporter(context, lags, queues)
@@ -84,21 +84,21 @@ final class AdminPort: HTTPPortMetrics {
         let isLocal = reply.isLocal
         let scope = adminGuard.scope(of: request)
         let caller = AdminCaller(scope: scope, host: host, access: adminGuard.access(of: request, isLocal: isLocal))
-        let hasLogin = logins.applies(to: request)
+        let hasLogin = authenticator.applies(to: request)
         if let error = hasLogin ? adminGuard.checkOrigin(request) : adminGuard.check(request, isLocal: isLocal) {
-            let kind: AuditEvent.Kind = scope == nil ? .refusedLogin : .refusedRight
+            let kind: AuditEvent.Kind = scope == nil ? .authenticationFailed : .permissionDenied
             context.audit.record(caller.event(kind, request.method, request.path.description, error.code))
             return refuse(reply, error)
         }
-        // Other requests from a shard's host must not make this shard silent. Its own calls wait for 2 s at most.
+        // Other requests from a shard's host must not make this shard unreachable. Its own calls wait for 2 s at most.
         let isShardCall = scope == .shard && ShardRequest.paths.contains(request.path)
         if AdminGuard.probes.contains(request.path) || scope == .admin || isShardCall {
             return route(request, reply, caller.unlimited)
         }
-        let isAnonymous = adminGuard.isAnonymous(request) && !PageFiles.has(request.path)
+        let isAnonymous = adminGuard.isAnonymous(request) && !WebUIFiles.has(request.path)
         if isAnonymous, request.path == "/status" { return reply.send(status.role.response) }
         guard pendingRequests[host, default: 0] < Self.maximumRequestsPerHost else {
-            let message = "\(Self.maximumRequestsPerHost) requests of \(host) wait for their answers; ask again"
+            let message = "\(Self.maximumRequestsPerHost) requests of \(host) are pending; try again"
             return reply.send(AdminError(503, "busy", message).response)
         }
         pendingRequests[host, default: 0] += 1
@@ -109,9 +109,13 @@ final class AdminPort: HTTPPortMetrics {
         guard hasLogin || isAnonymous else { return route(request, reply, caller.unlimited) }
         if let error = context.startup?.loginError { return reply.send(error.response) }
         if isAnonymous { return route(request, reply, caller.anonymous(context.hub)) }
-        logins.check(request, reply) { [self] user in
+        authenticator.check(request, reply) { [self] user in
             // The import may still bring the user.
-            if let user { route(request, reply, user) } else { refuse(reply, api.missingDefinitions ?? .wrongLogin) }
+            if let user {
+                route(request, reply, user)
+            } else {
+                refuse(reply, api.missingDefinitions ?? .authenticationFailed)
+            }
         }
     }
 
@@ -126,7 +130,8 @@ final class AdminPort: HTTPPortMetrics {
     /// Whether the head of a request proves an administrator, who may send a large body.
     private func mayUpload(_ head: HTTPRequest, from host: ByteString) -> Bool {
         adminGuard.scope(of: head) == .admin
-            || logins.knownCaller(of: head, from: host).flatMap { RightsCheck($0, context) }?.isAdministrator == true
+            || authenticator.knownCaller(of: head, from: host).flatMap { PermissionCheck($0, context) }?.isAdministrator
+                == true
     }
 
     /// A query about names can delay this shard's creations of topics. So it needs a token even if reads are open.
@@ -144,7 +149,7 @@ final class AdminPort: HTTPPortMetrics {
     /// Answers another shard. The body is binary, and no part of the public API.
     private func answerShard(_ request: ShardRequest, _ respond: @escaping Responder) {
         guard let shards = context.hub.shards else {
-            return respond(AdminError(404, "not-found", "that node runs without the setting shards").response)
+            return respond(AdminError(404, "not-found", "that node is running without the setting shards").response)
         }
         shards.answer(request) {
             switch $0 {
@@ -156,7 +161,7 @@ final class AdminPort: HTTPPortMetrics {
 
     private func route(_ request: HTTPRequest, _ reply: HTTPReply, _ caller: AdminCaller) {
         let path = request.path
-        if path.hasPrefix("\(AdminAPI.prefix)/"), !PageFiles.has(path) {
+        if path.hasPrefix("\(AdminAPI.prefix)/"), !WebUIFiles.has(path) {
             return api.handle(request, from: caller, reply.send)
         }
         let serve: (@escaping Responder) -> Void
@@ -169,18 +174,18 @@ final class AdminPort: HTTPPortMetrics {
         case "/health/live": serve = { $0(.text("alive\n")) }
         // HAProxy can keep the connections of a node that answers 404, while it cuts those of a node that fails.
         case "/health/ready" where context.isLeaving && request.query("draining") == "404":
-            serve = { $0(.text("not ready; it stops\n", status: 404)) }
+            serve = { $0(.text("not ready; it is shutting down\n", status: 404)) }
         case "/health/ready": serve = { [status] in $0(status.readiness) }
         default:
-            guard let file = PageFiles.response(to: request) else {
-                let message = "there is no \(path); the API is below \(AdminAPI.prefix)/"
+            guard let file = WebUIFiles.response(to: request) else {
+                let message = "there is no \(path); the API is under \(AdminAPI.prefix)/"
                 return reply.send(AdminError(404, "not-found", message).response)
             }
             serve = { $0(file) }
         }
         if request.method == "POST" { return reply.send(AdminError.wrongMethod(path, expected: "GET").response) }
         respondToErrors(reply.send) { () throws(AdminError) in
-            try RightsCheck(caller, context)?.requireMonitor()
+            try PermissionCheck(caller, context)?.requireMonitor()
             serve(reply.send)
         }
     }

@@ -42,7 +42,7 @@ package final class HoldfastServer {
     /// Recovers the node from its data directory and opens its ports. Blocking.
     package init(_ given: Configuration) throws(ServerError) {
         let logger = LineLogger(node: given.node.rawValue, level: given.logLevel)
-        endProcess(on: Self.stopSignals)
+        exitProcess(on: Self.stopSignals)
         postpone(signal: Self.reloadSignal)
         let configuration = try Self.resolvingHosts(of: given)
         self.configuration = configuration
@@ -55,9 +55,9 @@ package final class HoldfastServer {
         }
         do { try Node.requireKnownVersion(on: disk) } catch { throw .node(error, data: configuration.data) }
         let queue = try Self.system { () throws(SystemError) in try SystemDiskQueue(loop: loop, disk: disk) }
-        queue.onDeletionFailed = { logger.warning("a file cannot be deleted; this is retried", ["error": "\($0)"]) }
+        queue.onDeletionFailed = { logger.warning("a file cannot be deleted; will retry", ["error": "\($0)"]) }
         try LogRebuild(disk: disk, configuration: configuration, logger: logger).resume()
-        if configuration.formatsItself { try FirstStart.formatIfEmpty(disk, configuration, loop, logger) }
+        if configuration.formatsItself { try NodeBootstrap.formatIfEmpty(disk, configuration, loop, logger) }
         let identity = try Self.identity(disk, configuration, logger)
         // The identity proves that this is a data directory.
         Self.restrictToOwner(disk, logger: logger)
@@ -183,7 +183,7 @@ package final class HoldfastServer {
             admin.api.onRoleChange()
         }
         runtime.node.router.onPeerEvent = { events.log($0) }
-        replica.queueEnvironment.onNotice = { events.log($0) }
+        replica.queueEnvironment.onLogEvent = { events.log($0) }
         replica.queueEnvironment.onSubscriptionWarning = { [logger] in
             logger.warning("a group needs attention", ["reason": $0])
         }
@@ -194,25 +194,26 @@ package final class HoldfastServer {
         replica.callbacks.onConfiguration = { [peers] in peers.onMembershipChanged() }
         replica.callbacks.onRemoved = { [logger, shutdown] index in
             logger.warning(
-                "this node was removed from the cluster and stops; its data directory can be deleted", ["index": index])
+                "this node was removed from the cluster and is stopping; its data directory can be deleted",
+                ["index": index])
             shutdown.begin()
         }
     }
 
-    /// Ends the process at once after a fault of the node, because the node's responses can no longer be trusted. If a
-    /// restart repairs the fault, the process starts again.
+    /// Terminates the process at once after a fault of the node, because the node's responses can no longer be trusted.
+    /// If a restart repairs the fault, the process starts again.
     private func stop(_ fault: NodeError) {
         let rebuild = LogRebuild(disk: disk, configuration: configuration, logger: logger)
         if fault.requiresRestart || rebuild.schedule(after: fault, of: hub.replica) {
             if shutdown.hasBegun {
-                logger.info("stopped; the next start repairs the fault", ["fault": fault.description])
-                endProcess(code: 0)
+                logger.info("stopped; the next start will repair the fault", ["fault": fault.description])
+                exitProcess(code: 0)
             }
-            logger.warning("node restarts", ["data": configuration.data, "reason": fault.description])
+            logger.warning("node restarting", ["data": configuration.data, "reason": fault.description])
             restartProcess()
         }
-        logger.error("node stops", ["data": configuration.data, "fault": fault.description])
-        endProcess(code: 1)
+        logger.error("node stopping", ["data": configuration.data, "fault": fault.description])
+        exitProcess(code: 1)
     }
 }
 
@@ -240,7 +241,7 @@ extension HoldfastServer {
         do throws(SystemError) {
             try ProcessMetrics.raiseDescriptorLimit()
         } catch {
-            logger.warning("the limit of open files cannot be raised", ["reason": error.description])
+            logger.warning("the open file limit cannot be raised", ["reason": error.description])
         }
         return loop
     }

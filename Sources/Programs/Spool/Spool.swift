@@ -66,7 +66,7 @@ package final class OpenTransactions: Sendable {
 
     func during<Result>(_ body: () throws -> Result) throws -> Result {
         try state.withLock { state in
-            if state.isStopping { throw SpoolError("the spool stops") }
+            if state.isStopping { throw SpoolError("the spool is stopping") }
             state.count += 1
         }
         defer { state.withLock { $0.count -= 1 } }

@@ -10,7 +10,7 @@ package struct SpoolSettings: Sendable {
 
     /// Virtual hosts that AMQP clients may open.
     package var virtualHosts: [ByteString] = []
-    /// Addresses, TLS and login of the cluster. Without AMQP addresses, the spool takes no AMQP clients.
+    /// Addresses, TLS and credentials of the cluster. Without AMQP addresses, the spool takes no AMQP clients.
     package var client = ClientSettings(bootstrap: [])
     /// Maximum size of the log, in bytes.
     package var maximumBytes = 0

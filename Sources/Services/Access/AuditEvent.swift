@@ -4,8 +4,8 @@ import HoldfastBytes
 /// One entry of the audit trail. It never contains a password, a key or the content of a message.
 package struct AuditEvent {
     package enum Kind: String, CaseIterable {
-        case refusedLogin = "login refused"
-        case refusedRight = "right refused"
+        case authenticationFailed = "authentication failed"
+        case permissionDenied = "permission denied"
         /// A change that the user may make. It is logged before it is made, so it can still fail.
         case change = "change requested"
     }
@@ -15,7 +15,7 @@ package struct AuditEvent {
     package let host: ByteString
     /// Name of the listener that the client uses.
     package let listener: String
-    /// The change or the missing right. It comes from a fixed set of texts, because each has its own rate limit.
+    /// The change or the missing permission. It comes from a fixed set of texts, because each has its own rate limit.
     package let action: String
     package let resource: String
     package let details: String
@@ -34,8 +34,8 @@ package struct AuditEvent {
     }
 }
 
-extension Rights {
-    /// Logs a change that the client has the right to make.
+extension Permissions {
+    /// Logs a change that the client has permission to make.
     package func auditChange(_ action: String, _ resource: String, _ details: String = "") {
         audit(.change, action, resource, details)
     }
@@ -44,11 +44,11 @@ extension Rights {
     package func beginRequest() { hasLoggedRefusal = false }
 
     /// Counts a refusal, and logs it unless the request has logged one already.
-    package func auditRefusal(_ right: @autoclosure () -> String, _ resource: @autoclosure () -> String) {
+    package func auditRefusal(_ permission: @autoclosure () -> String, _ resource: @autoclosure () -> String) {
         authorizer.refusalCount += 1
         if hasLoggedRefusal == true { return }
         if hasLoggedRefusal == false { hasLoggedRefusal = true }
-        audit(.refusedRight, right(), resource(), "")
+        audit(.permissionDenied, permission(), resource(), "")
     }
 
     private func audit(_ kind: AuditEvent.Kind, _ action: String, _ resource: String, _ details: String) {
@@ -58,10 +58,10 @@ extension Rights {
                 resource: resource, details: details))
     }
 
-    /// Text of a refusal for the client. It spells the right as `holdfast acl add` does, such as "alter-configs".
-    package func lack(of right: String, on resource: String) -> String {
-        let spelled = right.map { $0.isUppercase ? "-" + $0.lowercased() : String($0) }.joined()
-        return "\(client.principal.text.clipped) lacks the right '\(spelled)' on \(resource)"
+    /// Text of a refusal for the client. It spells the permission as `holdfast acl add` does, such as "alter-configs".
+    package func lack(of permission: String, on resource: String) -> String {
+        let spelled = permission.map { $0.isUppercase ? "-" + $0.lowercased() : String($0) }.joined()
+        return "\(client.principal.text.clipped) lacks the permission '\(spelled)' on \(resource)"
     }
 }
 

@@ -1,8 +1,8 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// The rule for new sources of a group's retries and dead letters. Their readers need the right on all sources, so a
-/// new source can lock users out.
+/// The rule for new sources of a group's retries and dead letters. Their readers need the permission on all sources, so
+/// a new source can lock users out.
 ///
 /// An earlier user of the group goes first. If all users could object, a later one could refuse the next source of the
 /// group's real consumers. If readers skipped the copies that they may not read, the group would lose those.
@@ -16,7 +16,7 @@ extension Authorizer {
         let own = known.count { $0.user.principal == user }
         // This is the rule of `ResourceLimits`: a user may have at most as much as stays free.
         if user != .cluster, own + 2 * names.count > broker.maximumSources - known.count + 1 {
-            return "the user has used up its share of the \(broker.maximumSources) source topics of group '\(group)'"
+            return "the user has used up its quota of the \(broker.maximumSources) source topics of group '\(group)'"
         }
         let present = broker.sources(ofGroup: group)
         for earlier in broker.users(ofGroup: group, before: user) where may(earlier, .read, .group, group) {
@@ -24,8 +24,8 @@ extension Authorizer {
             guard let name = names.first(where: { !may(earlier, readTopic: $0) }),
                 present.allSatisfy({ may(earlier, readTopic: $0.name) })
             else { continue }
-            return "\(earlier) has used group '\(group)' first, and may not read topic '\(name)'; "
-                + "use another group, or give both users the same rights"
+            return "\(earlier) used group '\(group)' first, and may not read topic '\(name)'; "
+                + "use another group, or give both users the same permissions"
         }
         return nil
     }
@@ -40,7 +40,7 @@ extension Authorizer {
         }
         if hasReader || users.isEmpty { return nil }
         return "no user of group '\(group)' may read all topics from which its retries and dead letters come; "
-            + "give its consumers these rights first"
+            + "give its consumers these permissions first"
     }
 
     private func may(_ user: Principal, readTopic name: ByteString) -> Bool {
@@ -50,7 +50,7 @@ extension Authorizer {
         return may(user, owner.type == .cluster ? .alter : .read, owner.type, owner.name)
     }
 
-    /// Whether a user, who need not be connected, has a right at some host.
+    /// Whether a user, who need not be connected, has a permission at some host.
     func may(_ user: Principal, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Bool {
         user == .cluster || settings.superUsers.contains(user)
             || allows(broker.rules(for: type, name).authorize(operation, by: user, at: nil))

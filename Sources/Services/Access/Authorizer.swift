@@ -2,11 +2,12 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// Makes the `Rights` of a node's clients, and has what they share: the rules, the quotas and the audit trail.
+/// Makes the `Permissions` of a node's clients, and has what they share: the rules, the rate quotas and the audit
+/// trail.
 package final class Authorizer {
     let node: Node
     package let settings: AccessSettings
-    package let quotas: ClientQuotas
+    package let rateQuotas: RateQuotas
     let matcher = PermissionMatcher()
     /// Group or cluster whose rules hold for a topic that a protocol reserves; nil if the topic has its own rules.
     package var ownerOfTopic: (ByteString) -> AclResource? = { _ in nil }
@@ -18,18 +19,19 @@ package final class Authorizer {
     package init(_ node: Node, settings: AccessSettings) {
         self.node = node
         self.settings = settings
-        quotas = ClientQuotas(node)
+        rateQuotas = RateQuotas(node)
     }
 
     var broker: Broker { node.replica.broker }
 
-    /// Rights of a client. `link` is throttled when the client exceeds a quota.
-    package func rights(of client: ClientIdentity, link: (any Throttled)? = nil) -> Rights {
-        Rights(self, of: client, link: link)
+    /// Permissions of a client. `link` is throttled when the client exceeds a rate quota.
+    package func permissions(of client: ClientIdentity, link: (any Throttled)? = nil) -> Permissions {
+        Permissions(self, of: client, link: link)
     }
 
-    /// Rights for work that no client has requested, such as the end of a timeout. No rule and no quota limits them.
-    package private(set) lazy var nodeRights = Rights(
+    /// Permissions for work that no client has requested, such as the end of a timeout. No rule and no rate quota
+    /// limits them.
+    package private(set) lazy var nodePermissions = Permissions(
         self, of: ClientIdentity(principal: .cluster, host: "", listener: ClientListener(name: "node")), link: nil
     )
 
@@ -56,17 +58,18 @@ package final class Authorizer {
     package func signingSecret(of user: ByteString) -> ByteSlice? { broker.accessKey(of: user) }
 
     /// Logs a refused login. An unknown name is not logged: it may be a password in the wrong field.
-    package func auditRefusedLogin(of name: ByteString?, host: ByteString, listener: String, reason: String) {
+    package func auditFailedAuthentication(of name: ByteString?, host: ByteString, listener: String, reason: String) {
         let user = name.flatMap { broker.users.contains($0) ? $0 : nil } ?? "(unknown)"
         onAudit?(
             AuditEvent(
-                .refusedLogin, user: user, host: host, listener: listener, action: "log in", resource: "the cluster",
+                .authenticationFailed, user: user, host: host, listener: listener, action: "log in",
+                resource: "the cluster",
                 details: reason))
     }
 }
 
-/// A client link that stops reading while its client exceeds a quota.
+/// A client link that stops reading while its client exceeds a rate quota.
 package protocol Throttled: AnyObject {
     /// Charges the `bytes` of messages to `user`.
-    func charge(_ kind: QuotaKind, bytes: Int, to user: ByteString)
+    func charge(_ kind: RateQuotaKind, bytes: Int, to user: ByteString)
 }

@@ -10,7 +10,7 @@ extension BrokerView {
     }
 
     private func allows(onCluster operation: AclOperation) -> Bool {
-        rights.allow(operation, .cluster, AclResource.clusterName)
+        permissions.allow(operation, .cluster, AclResource.clusterName)
     }
 
     // MARK: Facts that name no resource
@@ -26,22 +26,23 @@ extension BrokerView {
 
     // MARK: Topics
 
-    /// Nil unless the client may perform `operation` on the topic. This costs one check of rights, and logs no refusal.
+    /// Nil unless the client may perform `operation` on the topic. This costs one permission check, and logs no
+    /// refusal.
     package func summary(ofTopic number: UInt32, for operation: AclOperation) -> TopicSummary? {
         let broker = broker
-        guard let name = broker.name(ofTopic: number), rights.allow(operation, .topic, name),
+        guard let name = broker.name(ofTopic: number), permissions.allow(operation, .topic, name),
             let id = broker.topicID(ofTopic: number), let count = broker.partitionCount(ofTopic: number)
         else { return nil }
         return TopicSummary(name: name, id: id, partitionCount: count)
     }
 
-    /// A topic for a request about the whole cluster. The right on the cluster shows all topics, as in Kafka.
-    package func topic(number: UInt32, byClusterRight operation: AclOperation) -> Topic? {
+    /// A topic for a request about the whole cluster. The permission on the cluster shows all topics, as in Kafka.
+    package func topic(number: UInt32, byClusterPermission operation: AclOperation) -> Topic? {
         allows(onCluster: operation) ? broker.topic(number: number) : nil
     }
 
-    package func topic(named name: ByteString, byClusterRight operation: AclOperation) -> Topic? {
-        topicNumber(named: name).flatMap { topic(number: $0, byClusterRight: operation) }
+    package func topic(named name: ByteString, byClusterPermission operation: AclOperation) -> Topic? {
+        topicNumber(named: name).flatMap { topic(number: $0, byClusterPermission: operation) }
     }
 
     // MARK: Groups
@@ -65,7 +66,9 @@ extension BrokerView {
 
     /// One element for each transactional id; nil if the client may not describe it. So a walk can go in steps.
     package var describableTransactions: LazyMapSequence<[Transaction], Transaction?> {
-        broker.allTransactions.lazy.map { [rights] in rights.allow(.describe, .transactionalID, $0.name) ? $0 : nil }
+        broker.allTransactions.lazy.map { [permissions] in
+            permissions.allow(.describe, .transactionalID, $0.name) ? $0 : nil
+        }
     }
 
     // MARK: Tables of the cluster
@@ -78,11 +81,11 @@ extension BrokerView {
         allows(onCluster: .describe) || allows(onCluster: .alter) ? broker.users : nil
     }
 
-    package var quotaTable: QuotaTable? {
-        allows(onCluster: .describeConfigs) || allows(onCluster: .alterConfigs) ? broker.quotas : nil
+    package var rateQuotaTable: RateQuotaTable? {
+        allows(onCluster: .describeConfigs) || allows(onCluster: .alterConfigs) ? broker.rateQuotas : nil
     }
 
-    /// Whether there is such a user; false unless the client may change access rules or quotas.
+    /// Whether there is such a user; false unless the client may change access rules or rate quotas.
     package func has(user name: ByteString) -> Bool {
         (allows(onCluster: .alter) || allows(onCluster: .alterConfigs)) && broker.users.contains(name)
     }
@@ -95,33 +98,35 @@ extension BrokerView {
 
     // Each is empty for a client.
 
-    package var storedGroups: [ConsumerGroup] { rights.isNode ? broker.storedGroups : [] }
-    package var committedOffsets: [GroupOffsets] { rights.isNode ? broker.committedOffsets : [] }
-    package var ongoingTransactions: [ByteString] { rights.isNode ? broker.ongoingTransactions : [] }
+    package var storedGroups: [ConsumerGroup] { permissions.isNode ? broker.storedGroups : [] }
+    package var committedOffsets: [GroupOffsets] { permissions.isNode ? broker.committedOffsets : [] }
+    package var ongoingTransactions: [ByteString] { permissions.isNode ? broker.ongoingTransactions : [] }
 
     /// Names of all groups with members, offsets or subscriptions, not sorted. A name may appear more than once.
     package var namesOfAllGroups: [ByteString] {
-        rights.isNode ? broker.groupNames + broker.subscriptions.all.map(\.group) : []
+        permissions.isNode ? broker.groupNames + broker.subscriptions.all.map(\.group) : []
     }
 }
 
 /// State that a grant shows. Like `partition`, these members need no further check of the rules.
 extension Grant {
     /// Number of partitions of `topic`; 0 if there is no such topic.
-    package var partitionCount: Int { topic.flatMap { rights.broker.partitionCount(ofTopic: $0) } ?? 0 }
-    package var topicID: TopicID? { topic.flatMap { rights.broker.topicID(ofTopic: $0) } }
-    package var isOnQueue: Bool { topic.flatMap { rights.broker.isQueue(topic: $0) } == true }
+    package var partitionCount: Int { topic.flatMap { permissions.broker.partitionCount(ofTopic: $0) } ?? 0 }
+    package var topicID: TopicID? { topic.flatMap { permissions.broker.topicID(ofTopic: $0) } }
+    package var isOnQueue: Bool { topic.flatMap { permissions.broker.isQueue(topic: $0) } == true }
 
     /// State of the transactional id that this grant is for; nil if it has none.
-    package var transaction: Transaction? { type == .transactionalID ? rights.broker.transaction(named: name) : nil }
+    package var transaction: Transaction? {
+        type == .transactionalID ? permissions.broker.transaction(named: name) : nil
+    }
 
     /// Whether this grant's group has a subscription to the topic with this number.
     package func isSubscribed(to topic: UInt32) -> Bool {
-        type == .group && rights.broker.subscriptions.id(group: name, topic: topic) != nil
+        type == .group && permissions.broker.subscriptions.id(group: name, topic: topic) != nil
     }
 }
 
-extension Rights {
+extension Permissions {
     package enum ProducerAccess {
         case allowed
         /// Another user has the producer id.

@@ -29,9 +29,9 @@ extension BrokerView {
     /// Like `hasTopic`, but false for an internal or exclusive queue. It tells a refused grant from a missing topic.
     package func hasNamedTopic(_ number: UInt32) -> Bool { broker.name(ofTopic: number) != nil }
 
-    /// A client that may create the topic sees its shape, too. Its request to create the topic must be safe to repeat.
+    /// A client that may create the topic sees its shape, too. Its request to create the topic must be safe to retry.
     package func shape(ofTopic name: ByteString) -> TopicShape? {
-        guard let number = topicNumber(named: name), sees(.topic, name) || rights.allowCreating(topic: name) else {
+        guard let number = topicNumber(named: name), sees(.topic, name) || permissions.allowCreating(topic: name) else {
             return nil
         }
         return TopicShape(number, broker)
@@ -44,7 +44,7 @@ extension BrokerView {
 
     /// Name and shape of a topic that the client may describe. This is cheap also for a topic that it may not see.
     package func describe(topic number: UInt32) -> (name: ByteString, shape: TopicShape)? {
-        guard let name = broker.name(ofTopic: number), rights.allow(.describe, .topic, name) else { return nil }
+        guard let name = broker.name(ofTopic: number), permissions.allow(.describe, .topic, name) else { return nil }
         return TopicShape(number, broker).map { (name, $0) }
     }
 
@@ -54,7 +54,7 @@ extension BrokerView {
 
     /// See `Broker.missingSources`; nil unless the client may read `origin`, and so each of its sources.
     package func missingSources(of target: UInt32, forCopyFrom origin: ByteString) -> [ByteString]? {
-        rights.allow(.read, .topic, origin) ? broker.missingSources(of: target, forCopyFrom: origin) : nil
+        permissions.allow(.read, .topic, origin) ? broker.missingSources(of: target, forCopyFrom: origin) : nil
     }
 
     // MARK: Groups
@@ -66,7 +66,7 @@ extension BrokerView {
 
     /// Nil unless the client may describe the group.
     package func name(of group: ListedGroup) -> ByteString? {
-        rights.allow(.describe, .group, group.name) ? group.name : nil
+        permissions.allow(.describe, .group, group.name) ? group.name : nil
     }
 
     package func locks(ofGroup name: ByteString) -> GroupLocks? {
@@ -74,7 +74,7 @@ extension BrokerView {
     }
 
     /// Locks of all groups; empty if any rule can limit the client.
-    package var allLocks: [GroupLocks] { rights.areUnlimited ? broker.allLocks : [] }
+    package var allLocks: [GroupLocks] { permissions.areUnlimited ? broker.allLocks : [] }
     /// Number of the locks in `allLocks`.
-    package var lockCount: Int { rights.areUnlimited ? broker.lockCount : 0 }
+    package var lockCount: Int { permissions.areUnlimited ? broker.lockCount : 0 }
 }

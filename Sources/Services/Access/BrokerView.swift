@@ -1,21 +1,22 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// The broker's state as one client may see it. A resource on which the client has no right at all looks as if it did
-/// not exist. A gateway still checks the exact right of each request, because its protocol has a code for the refusal.
+/// The broker's state as one client may see it. A resource on which the client has no permission at all looks as if it
+/// did not exist. A gateway still checks the exact permission of each request, because its protocol has a code for the
+/// refusal.
 package struct BrokerView {
-    let rights: Rights
+    let permissions: Permissions
 
-    fileprivate init(_ rights: Rights) { self.rights = rights }
+    fileprivate init(_ permissions: Permissions) { self.permissions = permissions }
 
-    var broker: Broker { rights.broker }
+    var broker: Broker { permissions.broker }
 
     func sees(_ type: AclResourceType, _ name: ByteString) -> Bool {
-        rights.allow(.describe, type, name) || AclOperation.allCases.contains { rights.allow($0, type, name) }
+        permissions.allow(.describe, type, name) || AclOperation.allCases.contains { permissions.allow($0, type, name) }
     }
 
     func sees(topic: UInt32) -> Bool {
-        rights.areUnlimited || broker.name(ofTopic: topic).map { sees(.topic, $0) } ?? false
+        permissions.areUnlimited || broker.name(ofTopic: topic).map { sees(.topic, $0) } ?? false
     }
 
     // MARK: Numbers of topics
@@ -86,6 +87,6 @@ package struct BrokerView {
     }
 }
 
-extension Rights {
+extension Permissions {
     package var view: BrokerView { BrokerView(self) }
 }

@@ -1,19 +1,19 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Listener of a node: a port for the clients of one protocol, with or without TLS and login.
+/// Listener of a node: a port for the clients of one protocol, with or without TLS and authentication.
 package struct ClientListener: Hashable, Sendable {
     /// Name of the listener, as in `Advertisement.listeners`. It is the same on all nodes.
     package let name: String
     package var usesTLS: Bool
-    package let needsLogin: Bool
+    package let needsAuthentication: Bool
     /// Whether the routes of another shard may name this port's number. Only the node with the socket knows this.
     package var mayHavePortOfOtherShard = false
 
-    package init(name: String, usesTLS: Bool = false, needsLogin: Bool = false) {
+    package init(name: String, usesTLS: Bool = false, needsAuthentication: Bool = false) {
         self.name = name
         self.usesTLS = usesTLS
-        self.needsLogin = needsLogin
+        self.needsAuthentication = needsAuthentication
     }
 
     /// Decodes a name. A long one is refused, because `String` may take seconds to compare it.
@@ -23,12 +23,12 @@ package struct ClientListener: Hashable, Sendable {
         return name.description
     }
 
-    /// Whether the listener uses neither TLS nor login. Such a listener should be firewalled and used only by
+    /// Whether the listener uses neither TLS nor authentication. Such a listener should be firewalled and used only by
     /// administrators.
-    package var isPlain: Bool { !usesTLS && !needsLogin }
+    package var isPlain: Bool { !usesTLS && !needsAuthentication }
 }
 
-/// User, host and listener of a client. Access rules and quotas depend on them.
+/// User, host and listener of a client. Access rules and rate quotas depend on them.
 package struct ClientIdentity: Hashable, Sendable {
     package let principal: Principal
     package let host: ByteString
@@ -47,7 +47,7 @@ package struct ClientIdentity: Hashable, Sendable {
 
     package static func isLoopback(_ host: ByteString) -> Bool { host.hasPrefix("127.") || host == "::1" }
 
-    /// Whether the client is anonymous on a port with TLS or login. Such a client is never a super user.
+    /// Whether the client is anonymous on a port with TLS or authentication. Such a client is never a super user.
     var isAnonymousOnSecuredPort: Bool { isAnonymous && !listener.isPlain }
 
     /// Name of the user. Quotas are set for this name.
@@ -56,13 +56,14 @@ package struct ClientIdentity: Hashable, Sendable {
 
 extension ClientIdentity: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(principal, host, listener.name, listener.usesTLS, listener.needsLogin)
+        writer.write(principal, host, listener.name, listener.usesTLS, listener.needsAuthentication)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         principal = try reader.read()
         host = try reader.read()
         listener = ClientListener(
-            name: try ClientListener.name(from: &reader), usesTLS: try reader.read(), needsLogin: try reader.read())
+            name: try ClientListener.name(from: &reader), usesTLS: try reader.read(),
+            needsAuthentication: try reader.read())
     }
 }

@@ -11,7 +11,7 @@ package struct ConsumerGrant {
         self.topic = topic
     }
 
-    package var rights: Rights { topic.rights }
+    package var permissions: Permissions { topic.permissions }
 
     /// Error unless the client may still read the group, and the topic with this number.
     package func refusal(onTopic number: UInt32) -> BrokerError? {
@@ -20,12 +20,13 @@ package struct ConsumerGrant {
 
     /// Whether the group has a subscription to the topic.
     package var isSubscribed: Bool {
-        topic.topic.flatMap { rights.broker.subscriptions.id(group: group.name, topic: $0) } != nil
+        topic.topic.flatMap { permissions.broker.subscriptions.id(group: group.name, topic: $0) } != nil
     }
 }
 
-extension Rights {
-    /// Throws `unknownTopic` if there is no such topic, and `notAllowed` if the client lacks one of the two rights.
+extension Permissions {
+    /// Throws `unknownTopic` if there is no such topic, and `notAllowed` if the client lacks one of the two
+    /// permissions.
     package func grantConsuming(topic number: UInt32, group name: ByteString) throws(BrokerError) -> ConsumerGrant {
         guard let group = grant(.read, .group, name) else { throw .notAllowed(.group) }
         guard let topic = grant(.read, onTopic: number) else {
@@ -38,29 +39,29 @@ extension Rights {
 /// State of a grant's resource. These members need no further check of the rules.
 extension Grant {
     /// Nil if the resource is no topic that exists.
-    package var shape: TopicShape? { topic.flatMap { TopicShape($0, rights.broker) } }
+    package var shape: TopicShape? { topic.flatMap { TopicShape($0, permissions.broker) } }
 
     /// Committed offsets; empty if the resource is no group.
     package var groupOffsets: ChunkedArray<CommittedOffset> {
-        type == .group ? rights.broker.offsets(ofGroup: name) : ChunkedArray()
+        type == .group ? permissions.broker.offsets(ofGroup: name) : ChunkedArray()
     }
 
     /// Nil unless the resource is a group with a position in the partition.
     package func position(in key: PartitionKey) -> GroupPosition? {
-        type == .group ? rights.broker.position(ofGroup: name, in: key) : nil
+        type == .group ? permissions.broker.position(ofGroup: name, in: key) : nil
     }
 
     /// See `Broker.mayHaveStaleOffsets`. False if the resource is no group.
     package func mayHaveStaleOffsets(in key: PartitionKey) -> Bool {
-        type == .group && rights.broker.mayHaveStaleOffsets(group: name, in: key)
+        type == .group && permissions.broker.mayHaveStaleOffsets(group: name, in: key)
     }
 
     /// Nil unless the resource is a group with locks.
-    package var groupLocks: GroupLocks? { type == .group ? rights.broker.locks(ofGroup: name) : nil }
+    package var groupLocks: GroupLocks? { type == .group ? permissions.broker.locks(ofGroup: name) : nil }
 
     /// Settings of the group for its RocketMQ consumers. The resource must be a group.
     package func rocketMQSettings(topics: [UInt32]) -> SubscriptionSettings {
         guard type == .group else { fatalError("a grant for a \(type) has no settings of a group") }
-        return SubscriptionSettings(group: name, .rocketMQ, topics: topics, rights.broker)
+        return SubscriptionSettings(group: name, .rocketMQ, topics: topics, permissions.broker)
     }
 }

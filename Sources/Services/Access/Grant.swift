@@ -1,10 +1,10 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Proof that a client may perform one operation on one resource. Only `Rights` makes a grant. The operations that
+/// Proof that a client may perform one operation on one resource. Only `Permissions` makes a grant. The operations that
 /// append, read and settle messages require one, and check it again after each wait.
 package struct Grant {
-    package let rights: Rights
+    package let permissions: Permissions
     package let operation: AclOperation
     package let type: AclResourceType
     package let name: ByteString
@@ -12,37 +12,38 @@ package struct Grant {
     package let topic: UInt32?
     /// Log index of the last rule change when the grant was made; nil if the decision depends on more than the rules.
     fileprivate var rulesVersion: UInt64?
-    /// Whether the right comes from a permission for the topic's queue, and not from an access rule.
-    package fileprivate(set) var isByPermission = false
+    /// Whether the grant comes from a `VirtualHostPermission`, and not from an access rule.
+    package fileprivate(set) var isByVirtualHost = false
 
     fileprivate init(
-        _ rights: Rights, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString, topic: UInt32?
+        _ permissions: Permissions, _ operation: AclOperation, _ type: AclResourceType, _ name: ByteString,
+        topic: UInt32?
     ) {
-        self.rights = rights
+        self.permissions = permissions
         self.operation = operation
         self.type = type
         self.name = name
         self.topic = topic
-        let isByRules = !rights.areUnlimited && (type != .topic || rights.dependOnlyOnRules(forTopic: name))
-        rulesVersion = isByRules ? rights.broker.acls.changedAt : nil
+        let isByRules = !permissions.areUnlimited && (type != .topic || permissions.dependOnlyOnRules(forTopic: name))
+        rulesVersion = isByRules ? permissions.broker.acls.changedAt : nil
     }
 
-    /// Whether the client still has the right. If it has not, this counts and logs a refusal.
+    /// Whether the client still has the permission. If it has not, this counts and logs a refusal.
     package var isValid: Bool {
-        if isByPermission, rights.allow(operation, onQueueOf: name) { return true }
-        return rights.areUnlimited || rulesVersion == rights.broker.acls.changedAt
-            || !rights.mustRefuse(operation, type, name)
+        if isByVirtualHost, permissions.allow(operation, onQueueOf: name) { return true }
+        return permissions.areUnlimited || rulesVersion == permissions.broker.acls.changedAt
+            || !permissions.mustRefuse(operation, type, name)
     }
 
     /// Whether the grant holds without a look at the rules. A caller that keeps a grant replaces it when this is false.
-    package var isCurrent: Bool { rights.areUnlimited || rulesVersion == rights.broker.acls.changedAt }
+    package var isCurrent: Bool { permissions.areUnlimited || rulesVersion == permissions.broker.acls.changedAt }
 
     /// Error unless this is a valid grant for `operation` on the topic with this number.
     package func refusal(_ operation: AclOperation, onTopic number: UInt32) -> BrokerError? {
         guard self.operation == operation, type == .topic else { return .notAllowed(.topic) }
         if number != topic {
             // The topic may have been created after the grant was made.
-            guard let found = rights.broker.name(ofTopic: number) else { return .unknownPartition }
+            guard let found = permissions.broker.name(ofTopic: number) else { return .unknownPartition }
             guard found == name else { return .notAllowed(.topic) }
         }
         return isValid ? nil : .notAllowed(.topic)
@@ -55,17 +56,17 @@ package struct Grant {
 
     /// State of a partition of `topic`; nil if there is no such partition. This needs no further check of the rules.
     package func partition(_ index: UInt32) -> PartitionState? {
-        topic.flatMap { rights.broker.partition(PartitionKey(topic: $0, partition: index)) }
+        topic.flatMap { permissions.broker.partition(PartitionKey(topic: $0, partition: index)) }
     }
 
-    /// Charges the `bytes` of messages to the client's quota: that of producers if this is a grant to write, otherwise
-    /// that of consumers.
+    /// Charges the `bytes` of messages to the client's rate quota: that of producers if this is a grant to write,
+    /// otherwise that of consumers.
     package func charge(bytes: Int) {
-        rights.charge(operation == .write ? .producerByteRate : .consumerByteRate, bytes: bytes)
+        permissions.charge(operation == .write ? .producerByteRate : .consumerByteRate, bytes: bytes)
     }
 }
 
-extension Rights {
+extension Permissions {
     /// Returns nil if the access rules forbid the operation, and then counts and logs a refusal.
     package func grant(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) -> Grant? {
         if mustRefuse(operation, type, name) { return nil }
@@ -78,13 +79,13 @@ extension Rights {
         return Grant(self, operation, .topic, name, topic: number)
     }
 
-    /// Like `grant(_:onTopic:)`, but a permission for a queue also covers the messages in its topic.
+    /// Like `grant(_:onTopic:)`, but a virtual host permission also covers the messages in a queue's topic.
     package func grant(_ operation: AclOperation, onTopicOrQueue number: UInt32) -> Grant? {
         guard let name = broker.name(ofTopic: number), !allow(operation, .topic, name),
             allow(operation, onQueueOf: name)
         else { return grant(operation, onTopic: number) }
         var permitted = Grant(self, operation, .topic, name, topic: number)
-        permitted.isByPermission = true
+        permitted.isByVirtualHost = true
         permitted.rulesVersion = nil
         return permitted
     }

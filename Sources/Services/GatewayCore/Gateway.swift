@@ -25,7 +25,7 @@ package protocol Gateway: GatewayReporting, ProtocolRules, ProxyObserver {
     func tick()
     /// Called at the end of each turn of the event loop. Responses that become ready here are still sent in this turn.
     func endTurn()
-    /// Called when a simulated process has ended. Clients get no more responses.
+    /// Called when a simulated process has exited. Clients get no more responses.
     func abandon()
 
     /// Group or cluster whose access rules hold for the topic `name`, in all protocols; nil if the topic has its own.

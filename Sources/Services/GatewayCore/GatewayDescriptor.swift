@@ -20,21 +20,21 @@ package struct GatewayDescriptor: Sendable {
     /// Name in texts for people: "Kafka".
     package let displayName: String
     package let framing: Framing
-    /// Whether a client can log in with its TLS certificate, on a listener that needs a login.
-    package let hasCertificateLogin: Bool
+    /// Whether a client can log in with its TLS certificate, on a listener that needs authentication.
+    package let authenticatesByCertificate: Bool
     package let shutdown: Shutdown
     /// Maximum size of a length-prefixed frame from a client that has not logged in yet, in bytes. A protocol that
     /// signs each request needs room for a whole one.
     package let maximumLoginFrame: Int
 
     package init(
-        name: String, displayName: String? = nil, framing: Framing = .stream, hasCertificateLogin: Bool = false,
+        name: String, displayName: String? = nil, framing: Framing = .stream, authenticatesByCertificate: Bool = false,
         shutdown: Shutdown = .closeSessions, maximumLoginFrame: Int = 64 << 10
     ) {
         self.name = name
         self.displayName = displayName ?? name
         self.framing = framing
-        self.hasCertificateLogin = hasCertificateLogin
+        self.authenticatesByCertificate = authenticatesByCertificate
         self.shutdown = shutdown
         self.maximumLoginFrame = maximumLoginFrame
     }

@@ -8,11 +8,11 @@ import HoldfastPorts
 import HoldfastQueueSessions
 import HoldfastQueues
 
-/// Manages a node's clients in all protocols: connections, logins, quotas, and the routing of requests to the leader.
+/// Manages a node's clients in all protocols: connections, authentication, rate quotas, and routing to the leader.
 /// `NodeRuntime` calls `tick` about 20 times a second, and `endTurn` after each turn of the event loop.
 package final class GatewayHub {
     /// Reason for clients and operators while `awaitsImport` is true.
-    package static let importReason = "definitions-file is not imported yet; see the leader's log"
+    package static let importReason = "definitions-file has not been imported yet; see the leader's log"
 
     package let node: Node
     package let settings: GatewaySettings
@@ -59,7 +59,7 @@ package final class GatewayHub {
     package let halfMessages: HalfMessages
     package let users: UserOperations
     private let appender: InternalAppender
-    private let deadLetterRights: DeadLetterRights
+    private let deadLetterPermissions: DeadLetterPermissions
 
     /// Queue of the jobs of `ClientLink.hold(_:during:_:)`. Several jobs may be outstanding, so that the worker thread
     /// stays busy during a long turn of the event loop.
@@ -106,31 +106,31 @@ package final class GatewayHub {
             replica: replica, clock: clock, authorizer: authorizer, acknowledgements: acknowledgements, proxy: proxy,
             appender: appender)
         users = UserOperations(node: node, authorizer: authorizer, proposer: proposer, proxy: proxy, metrics: metrics)
-        deadLetterRights = DeadLetterRights(replica: replica, authorizer: authorizer)
+        deadLetterPermissions = DeadLetterPermissions(replica: replica, authorizer: authorizer)
 
         proxy.serveTopicCalls(topics: topics, authorizer: authorizer)
         proxy.onRoom = { [unowned self] in for link in clients(where: \.isPaused) { link.markDirty() } }
         authorizer.ownerOfTopic = { [unowned self] name in gateways.lazy.compactMap { $0.owner(ofTopic: name) }.first }
-        replica.queueEnvironment.policy = deadLetterRights
+        replica.queueEnvironment.policy = deadLetterPermissions
         replica.ledger.limits.areRulesEnforced = settings.access.isEnforced
-        if settings.access.isEnforced { replica.diskShares.isAdministrator = authorizer.isAdministrator }
+        if settings.access.isEnforced { replica.diskQuotas.isAdministrator = authorizer.isAdministrator }
     }
 
     deinit {
         node.replica.queueEnvironment.policy = nil
-        node.replica.diskShares.isAdministrator = nil
+        node.replica.diskQuotas.isAdministrator = nil
     }
 
     package var replica: Replica { node.replica }
     package var broker: Broker { replica.broker }
-    package var quotas: ClientQuotas { authorizer.quotas }
+    package var rateQuotas: RateQuotas { authorizer.rateQuotas }
     package var now: Instant { node.clock.now }
     /// The cluster time, in milliseconds since 1970. Gateways use it instead of this node's clock, which may be wrong.
     package var agreedMilliseconds: Int64 { replica.clusterClock.agreedMilliseconds }
     package var batches: BatchOperations { BatchOperations(replica: replica) }
     package var shares: ShareOperations { ShareOperations(replica: replica) }
     /// Numbers of delayed, half and parked messages, for operators.
-    package var waitingCounts: WaitingCounts { WaitingCounts(broker, replica.queueEnvironment) }
+    package var pendingCounts: PendingCounts { PendingCounts(broker, replica.queueEnvironment) }
     /// Log index of the last deletion of a virtual host. When it changes, sessions must check their virtual hosts.
     package var hostDeletedAt: UInt64 { broker.hostDeletedAt }
 
@@ -177,8 +177,8 @@ package final class GatewayHub {
             host: connection.clientHost, listener: listener)
         let link = open(connection, client, of: gateway, isForwarded: false)
         if stalls.isAfterStall { link.markOldInput(since: stalls.earliestArrival) }
-        if listener.needsLogin {
-            awaitLogin(of: link, Login(deadline: now + .milliseconds(settings.access.loginMilliseconds)))
+        if listener.needsAuthentication {
+            awaitLogin(of: link, SASLExchange(deadline: now + .milliseconds(settings.access.loginMilliseconds)))
         }
         return link
     }
@@ -190,7 +190,7 @@ package final class GatewayHub {
         set { awaitingLogin.limit = max(newValue, 1) }
     }
 
-    func awaitLogin(of link: ClientLink, _ login: Login) {
+    func awaitLogin(of link: ClientLink, _ login: SASLExchange) {
         link.login = login
         guard let evicted = awaitingLogin.add(link, id: link.number, host: link.client.host.description) else { return }
         metrics.closedBeforeLogin += 1
@@ -229,16 +229,16 @@ package final class GatewayHub {
     /// Closes the sessions of the gateway's clients, because this node stops.
     package func dismissClients(of gateway: any Gateway) {
         for link in clients(where: { $0.protocolID == gateway.protocolID }) {
-            link.dismiss(reason: "the node stops", mayDrain: true)
+            link.dismiss(reason: "the node is shutting down", mayDrain: true)
         }
     }
 
     /// Closes the connections that `dismissClients` has left open.
     package func closeDrainingClients() {
-        for link in clients(where: \.isDraining) { link.abort(reason: "the node stops") }
+        for link in clients(where: \.isDraining) { link.abort(reason: "the node is shutting down") }
     }
 
-    /// Called when a simulated process has ended. Clients get no more responses, and reference cycles are broken.
+    /// Called when a simulated process has exited. Clients get no more responses, and reference cycles are broken.
     package func abandon() {
         for link in links.values { link.end() }
         links = [:]
@@ -287,7 +287,7 @@ package final class GatewayHub {
         halfMessages.tick()
         proxy.tick(now: now)
         waiting.unmute(now: now)
-        quotas.removeIdle(now: now)
+        rateQuotas.removeIdle(now: now)
         expireLogins(now: now)
         limits.tick(self, now: now)
         shards?.tick(now: now, timeWithoutLeader: timeWithoutLeader)
@@ -368,9 +368,9 @@ package final class GatewayHub {
 
     /// See `Proposer.submit`.
     package func submit(
-        _ commands: [Command], for rights: Rights, by author: Principal? = nil, deadline: Instant? = nil,
+        _ commands: [Command], for permissions: Permissions, by author: Principal? = nil, deadline: Instant? = nil,
         completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
-        proposer.submit(commands, for: rights, by: author, deadline: deadline, completion: completion)
+        proposer.submit(commands, for: permissions, by: author, deadline: deadline, completion: completion)
     }
 }

@@ -25,7 +25,9 @@ package final class NodeRuntime {
         let hub = GatewayHub(node: node, settings: settings)
         makeGateways(hub)
         node.replica.brokerCallbacks.onApplied = { [unowned hub] in hub.onApplied($0) }
-        node.replica.brokerCallbacks.onPackLoaded = { [unowned hub] in hub.onApplied(BrokerChanges(partition: $0)) }
+        node.replica.brokerCallbacks.onRemoteSegmentLoaded = { [unowned hub] in
+            hub.onApplied(BrokerChanges(partition: $0))
+        }
         node.replica.callbacks.onRoleChange = { [unowned self, unowned hub] change in
             hub.onRoleChange()
             onRoleChange?(change)

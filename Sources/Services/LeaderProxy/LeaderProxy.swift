@@ -35,9 +35,9 @@ package struct ProxySettings: Sendable {
 }
 
 /// Carries appends, calls and the operations on queues from the sessions of any node to the leader. They outlive a
-/// change of leader, so a session notices only a pause.
+/// failover, so a session notices only a pause.
 ///
-/// A request's memory is charged to its client or its `account`; a nil account stands for the node itself.
+/// A request's memory is charged to its client or to `usage`; nil stands for the node itself.
 /// A completion is called once, on the event loop. Only a request that is refused at once completes during its call.
 package final class LeaderProxy {
     private struct Pipes {
@@ -73,11 +73,11 @@ package final class LeaderProxy {
     package private(set) lazy var queues = QueueSessions(
         host: self, entropy: node.entropy, timeouts: settings.sessionTimeouts,
         maximumBytes: settings.maximumPublishBytes)
-    /// Called when `isFull` has ended for some account.
+    /// Called when `isFull` has ended for some user.
     package var onRoom: (() -> Void)?
     let budget: ProxyBudget
     private let calls: PendingCalls
-    private var noticeHandlers: [CallID: (ByteSlice) -> Void] = [:]
+    private var notificationHandlers: [CallID: (ByteSlice) -> Void] = [:]
     /// Whether the proxy keeps a connection to the leader. False until its first use.
     private var isActive = false
     private var pipes: Pipes?
@@ -127,13 +127,13 @@ package final class LeaderProxy {
     /// be stored, but not after any that are appended later. With the deadline `distantFuture`, only a refusal that no
     /// retry can change is a failure. The result's `logAppendTime` is -1 if the connection to the leader was lost.
     ///
-    /// `grant` must allow writing, also when the records leave this node. Its client is charged for the quota and the
-    /// memory. With the node's own grant, `payer` is charged, if there is one.
+    /// `grant` must allow writing, also when the records leave this node. Its client is charged for the rate quota and
+    /// the memory. With the node's own grant, `payer` is charged, if there is one.
     ///
     /// If `sender` ends while this node has no connection to the leader, the records are not sent any more.
-    /// Their client may have repeated them at another node, and may have gone on.
+    /// Their client may have retried them at another node, and may have gone on.
     package func append(
-        _ records: [NewRecord], to key: PartitionKey, with grant: Grant, by payer: Rights? = nil,
+        _ records: [NewRecord], to key: PartitionKey, with grant: Grant, by payer: Permissions? = nil,
         from sender: (any AppendSender)? = nil, deadline: Instant,
         completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
     ) {
@@ -144,14 +144,14 @@ package final class LeaderProxy {
         enqueue(records, to: key, permit, from: sender, deadline: deadline, completion: completion)
     }
 
-    /// The part of `append` after the quota is charged.
+    /// The part of `append` after the rate quota is charged.
     func enqueue(
         _ records: [NewRecord], to key: PartitionKey, _ permit: AppendPermit, from sender: (any AppendSender)? = nil,
         deadline: Instant, completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
     ) {
         if records.isEmpty { return completion(.failure(.refused(.unreadableRecords))) }
         let size = records.reduce(0) { $0 + $1.maximumSize }
-        if let error = budget.take(size, for: permit.account, mayRefuse: deadline != .distantFuture) {
+        if let error = budget.take(size, for: permit.quotaUsage, mayRefuse: deadline != .distantFuture) {
             return completion(.failure(error))
         }
         let append = PendingAppend(records, size: size, deadline: deadline, budget, permit, completion)
@@ -160,22 +160,25 @@ package final class LeaderProxy {
         connect()
     }
 
-    /// Runs a call on the leader. A node's calls begin there in order, and are repeated until they have a response. The
+    /// Runs a call on the leader. A node's calls begin there in order, and are retried until they have a response. The
     /// error is `timedOut` at the deadline, and `unreadable` if the leader does not know the call.
     package func call<Call: LeaderCall>(
-        _ call: Call, for account: LedgerAccount? = nil, deadline: Instant,
+        _ call: Call, for usage: QuotaUsage? = nil, deadline: Instant,
         completion: @escaping (Result<Call.Response, OperationError>) -> Void
     ) {
-        calls.add(Call.id, call.proxyPayload, for: account, deadline: deadline) {
+        calls.add(Call.id, call.proxyPayload, for: usage, deadline: deadline) {
             completion($0.flatMap { Call.Response.decode(proxyPayload: $0) })
         }
         connect()
     }
 
-    /// Sets the handler for the leader's notices of one kind. A notice that cannot be decoded counts as lost.
-    package func observe<Notice: LeaderNotice>(_ kind: Notice.Type, _ handler: @escaping (Notice) -> Void) {
-        noticeHandlers[Notice.id] = {
-            if case .success(let notice) = Notice.decode(proxyPayload: $0) { handler(notice) }
+    /// Sets the handler for the leader's notifications of one kind. A notification that cannot be decoded counts as
+    /// lost.
+    package func observe<Notification: LeaderNotification>(
+        _ kind: Notification.Type, _ handler: @escaping (Notification) -> Void
+    ) {
+        notificationHandlers[Notification.id] = {
+            if case .success(let notification) = Notification.decode(proxyPayload: $0) { handler(notification) }
         }
     }
 
@@ -187,7 +190,7 @@ package final class LeaderProxy {
 
     /// Whether so many appends and calls of a user wait that its sessions must stop reading. A session reports this in
     /// `SessionBacklog.isFull`, and its link resumes by itself.
-    package func isFull(for account: LedgerAccount) -> Bool { budget.isFull(for: account) }
+    package func isFull(for usage: QuotaUsage) -> Bool { budget.isFull(for: usage) }
     /// Memory of the appends and calls that have no result yet, in bytes.
     package var pendingBytes: Int { budget.bytes }
 
@@ -199,7 +202,7 @@ package final class LeaderProxy {
     // MARK: On the leader
 
     /// Sets the handler for the calls of one kind. Every node must set it, because every node may lead. The handler
-    /// passes no read barrier by itself. If it responds with `notLeader`, the pipe closes and the call is repeated.
+    /// passes no read barrier by itself. If it responds with `notLeader`, the pipe closes and the call is retried.
     package func serve<Call: LeaderCall>(
         _ kind: Call.Type,
         _ handler: @escaping (Call, CallingNode, @escaping (Result<Call.Response, OperationError>) -> Void) -> Void
@@ -220,7 +223,7 @@ package final class LeaderProxy {
     func accept(_ number: UInt64, term: UInt64, lane: String, over link: RelayLink) {
         guard replica.isLeader, term == replica.term, number > link.lastProxyStream,
             let lane = ProxyPipe.Lane(rawValue: lane)
-        else { return link.send(.close(stream: number, reason: "this node does not lead")) }
+        else { return link.send(.close(stream: number, reason: "this node is not the leader")) }
         link.lastProxyStream = number
         server.add(.accept(lane, number, over: link, self), lane)
     }
@@ -296,7 +299,7 @@ package final class LeaderProxy {
             case .outcome(let id, let outcome): writers.onOutcome(outcome, of: id, now: clock.now)
             case .response(let number, let payload): calls.complete(number, .success(payload))
             case .failure(let number, let error): calls.complete(number, .failure(error))
-            case .notice(let id, let payload): noticeHandlers[id]?(payload)
+            case .notification(let id, let payload): notificationHandlers[id]?(payload)
             case .append, .find, .call, .status, .session: pipe.close()
             }
         }
@@ -368,7 +371,7 @@ package final class LeaderProxy {
         lagMarks.append((leaderStatus.value.appliedIndex, leaderStatus.arrival))
     }
 
-    /// Drops all requests without their completions. Called when a simulated process has ended.
+    /// Drops all requests without their completions. Called when a simulated process has exited.
     package func abandon() {
         server.abandon()
         calls.abandon()
@@ -376,7 +379,7 @@ package final class LeaderProxy {
         queues.abandon()
         relay.abandon()
         pipes = nil
-        noticeHandlers = [:]
+        notificationHandlers = [:]
         isActive = false
     }
 }

@@ -16,8 +16,8 @@ enum BatchOutcome: Equatable {
     case stored(AppendedRecords)
     /// The batch is not stored, and never will be. The error is nil if the batch was only lost on its way.
     case notStored(OperationError?)
-    /// Like `notStored`, because the batch has a half message whose owner has used up its share.
-    case exceedsShare(owner: Principal)
+    /// Like `notStored`, because the batch has a half message whose owner has used up its quota.
+    case exceedsQuota(owner: Principal)
     /// The batch is in the log, but must not be acknowledged.
     case unconfirmed(OperationError)
 }
@@ -44,13 +44,14 @@ enum ProxyMessage: Equatable {
     case call(number: UInt64, CallID, deadline: Instant, payload: ByteSlice)
     case response(number: UInt64, payload: ByteSlice)
     case failure(number: UInt64, OperationError)
-    case notice(CallID, payload: ByteSlice)
+    case notification(CallID, payload: ByteSlice)
     case status(ProxyStatus)
     case session(SessionMessage)
 
     var payload: ByteSlice? {
         switch self {
-        case .append(_, _, let bytes), .call(_, _, _, let bytes), .response(_, let bytes), .notice(_, let bytes): bytes
+        case .append(_, _, let bytes), .call(_, _, _, let bytes), .response(_, let bytes), .notification(_, let bytes):
+            bytes
         case .find, .outcome, .failure, .status, .session: nil
         }
     }
@@ -71,7 +72,7 @@ enum ProxyMessage: Equatable {
 extension ProxyMessage {
     private enum Kind: UInt8, BinaryCodable {
         case append = 1
-        case find, stored, notStored, unconfirmed, call, response, failure, notice, status, exceedsShare
+        case find, stored, notStored, unconfirmed, call, response, failure, notification, status, exceedsQuota
         case commands, events, allAttached
     }
 
@@ -83,12 +84,12 @@ extension ProxyMessage {
         case .outcome(let id, .stored(let records)):
             writer.write(Kind.stored, id, records.baseOffset, records.logAppendTime, records.logStartOffset)
         case .outcome(let id, .notStored(let error)): writer.write(Kind.notStored, id, error)
-        case .outcome(let id, .exceedsShare(let owner)): writer.write(Kind.exceedsShare, id, owner)
+        case .outcome(let id, .exceedsQuota(let owner)): writer.write(Kind.exceedsQuota, id, owner)
         case .outcome(let id, .unconfirmed(let error)): writer.write(Kind.unconfirmed, id, error)
         case .call(let number, let id, let deadline, _): writer.write(Kind.call, number, id, deadline)
         case .response(let number, _): writer.write(Kind.response, number)
         case .failure(let number, let error): writer.write(Kind.failure, number, error)
-        case .notice(let id, _): writer.write(Kind.notice, id)
+        case .notification(let id, _): writer.write(Kind.notification, id)
         case .session(.commands(let client, let commands, let size)):
             writer.reserve(size)
             writer.write(Kind.commands, client, commands)
@@ -114,14 +115,14 @@ extension ProxyMessage {
                 isDuplicate: false)
             self = .outcome(id, .stored(records))
         case .notStored: self = .outcome(try reader.read(), .notStored(try OperationError?(from: &reader)))
-        case .exceedsShare: self = .outcome(try reader.read(), .exceedsShare(owner: try reader.read()))
+        case .exceedsQuota: self = .outcome(try reader.read(), .exceedsQuota(owner: try reader.read()))
         case .unconfirmed: self = .outcome(try reader.read(), .unconfirmed(try reader.read()))
         case .call:
             self = .call(
                 number: try reader.read(), try reader.uint16(), deadline: try reader.read(), payload: try rest())
         case .response: self = .response(number: try reader.read(), payload: try rest())
         case .failure: self = .failure(number: try reader.read(), try reader.read())
-        case .notice: self = .notice(try reader.uint16(), payload: try rest())
+        case .notification: self = .notification(try reader.uint16(), payload: try rest())
         case .commands: self = .session(.commands(try reader.read(), try reader.read(), size: frame.count))
         case .events: self = .session(.events(try reader.read(), try reader.read(), size: frame.count))
         case .allAttached: self = .session(.allAttached)

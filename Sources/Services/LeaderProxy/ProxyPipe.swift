@@ -97,7 +97,7 @@ final class ProxyPipe: SessionPipe {
 
     /// Closes both ends, and drops the messages that are not sent yet.
     func close() {
-        stream?.abort(reason: "the proxy has closed the stream")
+        stream?.abort(reason: "the proxy closed the stream")
         twin?.onFinished()
         onFinished()
     }

@@ -7,7 +7,7 @@ import HoldfastQueueSessions
 
 /// The leader's side of all nodes' proxies. Each node has at most one open pipe for each `ProxyPipe.Lane`.
 package final class ProxyServer {
-    /// Number of calls after which `rightsByClient` is emptied. This bounds its memory.
+    /// Number of calls after which `permissionsByClient` is emptied. This bounds its memory.
     private static let callsPerCache = 10_000
 
     private let replica: Replica
@@ -16,8 +16,8 @@ package final class ProxyServer {
     private let acknowledgements: Acknowledgements
     private let protocols: ProtocolRegistry
     private let metrics: GatewayMetrics
-    /// Rights of the clients of recent calls. They are kept, because they cache their decisions.
-    private var rightsByClient: [ClientIdentity: Rights] = [:]
+    /// Permissions of the clients of recent calls. They are kept, because they cache their decisions.
+    private var permissionsByClient: [ClientIdentity: Permissions] = [:]
     private var cachedCalls = 0
     var handlers: [CallID: CallingNode.Handler] = [:]
     /// Nodes that make calls, oldest first. Closed ones stay until the next `serve`.
@@ -51,7 +51,7 @@ package final class ProxyServer {
         return leader.acceptsProposals
     }
 
-    /// Whether a request may still begin. After its deadline, its client may have repeated it through another node, and
+    /// Whether a request may still begin. After its deadline, its client may have retried it through another node, and
     /// may have gone on. Such a request is counted.
     func isInTime(for deadline: Instant) -> Bool {
         if clock.now < deadline { return true }
@@ -59,17 +59,17 @@ package final class ProxyServer {
         return false
     }
 
-    /// Rights of the client of a `ClientCall`.
-    func rights(of client: ClientIdentity) -> Rights {
+    /// Permissions of the client of a `ClientCall`.
+    func permissions(of client: ClientIdentity) -> Permissions {
         if cachedCalls == Self.callsPerCache {
-            rightsByClient = [:]
+            permissionsByClient = [:]
             cachedCalls = 0
         }
         cachedCalls += 1
-        if let known = rightsByClient[client] { return known }
-        let rights = authorizer.rights(of: client)
-        rightsByClient[client] = rights
-        return rights
+        if let known = permissionsByClient[client] { return known }
+        let permissions = authorizer.permissions(of: client)
+        permissionsByClient[client] = permissions
+        return permissions
     }
 
     /// Begins to serve a pipe, and closes the node's earlier pipe of that lane.
@@ -113,7 +113,7 @@ package final class ProxyServer {
             let caller = callers.remove(at: position)
             for observer in observers { observer.onProxyClosed(caller) }
         }
-        for receiver in receivers where receiver.pipe.hasInput || receiver.hasWaitingWrites {
+        for receiver in receivers where receiver.pipe.hasInput || receiver.hasPendingWrites {
             receiver.serve(by: self)
         }
         for caller in callers where caller.pipe.hasInput { caller.serve(by: self) }

@@ -1,14 +1,14 @@
 /// Counters since the process began.
 package final class GatewayMetrics {
     package var forwardedRequests: UInt64 = 0
-    package var refusedLogins: UInt64 = 0
+    package var failedAuthentications: UInt64 = 0
     /// Connections that were closed because they were idle.
     package var closedSilent: UInt64 = 0
     /// Connections that were closed because they had too many unread responses.
     package var closedUnread: UInt64 = 0
     /// Connections that were closed because too many waited for their login.
     package var closedBeforeLogin: UInt64 = 0
-    /// Sessions of queue clients that this leader has ended, because their node was silent or has restarted.
+    /// Sessions of queue clients that this leader has ended, because their node was unreachable or has restarted.
     package var expiredSessions: UInt64 = 0
     /// Times that the event loop has not run for more than `StallDetector.tolerance`.
     package var stalls: UInt64 = 0
@@ -20,9 +20,9 @@ package final class GatewayMetrics {
     package var discardedAcksZero: UInt64 = 0
     /// RocketMQ oneway sends that this node has read and then discarded.
     package var discardedOneway: UInt64 = 0
-    /// Requests that exceeded a quota.
+    /// Requests that exceeded a rate quota.
     package var throttledRequests: UInt64 = 0
-    /// Total time for which quotas paused connections, in milliseconds.
+    /// Total time for which rate quotas paused connections, in milliseconds.
     package var throttleMilliseconds: UInt64 = 0
 
     package init() {}

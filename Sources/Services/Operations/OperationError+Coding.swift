@@ -29,8 +29,8 @@ extension OperationError: BinaryCodable {
         case .topicNameCollision(let name, let existing): (3, [name, existing], [])
         case .invalidPartitionCount(let count, let limit): (4, [], [Int64(count), Int64(limit)])
         case .partitionCountNotLarger(let current, let requested): (5, [], [Int64(current), Int64(requested)])
-        case .exhausted(let resource, let limit, let isShare):
-            (isShare ? 7 : 6, [], [Int64(limit), Int64(resource.rawValue)])
+        case .exhausted(let resource, let limit, let isQuota):
+            (isQuota ? 7 : 6, [], [Int64(limit), Int64(resource.rawValue)])
         case .unknownConfig(let name): (8, [name], [])
         case .invalidConfig(let name, let value, let expected): (9, [name, value, ByteString(expected)], [])
         case .duplicateConfig(let name): (10, [name], [])
@@ -44,7 +44,7 @@ extension OperationError: BinaryCodable {
         case .tooMany(let things, let limit): (18, [ByteString(things)], [Int64(limit)])
         case .levelTooLow(let needed, let current): (19, [], [Int64(needed.rawValue), Int64(current.rawValue)])
         case .offsetMismatch(let expected, let found): (20, [], [expected, found])
-        case .shardSilent(let shard, let topic): (21, [topic], [Int64(shard)])
+        case .shardUnreachable(let shard, let topic): (21, [topic], [Int64(shard)])
         case .tooManyIDs(let limit): (70, [], [Int64(limit)])
         case .notAllowed(let type): (80, [], [Int64(type.rawValue)])
         // Only `invalidBatch` is left. The nodes build the batches themselves, so its details help no client.
@@ -83,7 +83,7 @@ extension OperationError: BinaryCodable {
         case 4: .invalidPartitionCount(first, limit: second)
         case 5: .partitionCountNotLarger(current: first, requested: second)
         case 6, 7:
-            Resource(rawValue: UInt8(clamping: second)).map { .exhausted($0, limit: first, isShare: parts.code == 7) }
+            Resource(rawValue: UInt8(clamping: second)).map { .exhausted($0, limit: first, isQuota: parts.code == 7) }
         case 8: .unknownConfig(name: name)
         case 9: .invalidConfig(name: name, value: texts[1], expected: texts[2].description)
         case 10: .duplicateConfig(name: name)
@@ -100,7 +100,7 @@ extension OperationError: BinaryCodable {
                 needed: ClusterLevel(rawValue: .init(clamping: first)),
                 current: ClusterLevel(rawValue: .init(clamping: second)))
         case 20: .offsetMismatch(expected: numbers[0], found: numbers[1])
-        case 21: .shardSilent(first, topic: name)
+        case 21: .shardUnreachable(first, topic: name)
         case 70: .tooManyIDs(limit: first)
         case 80: AclResourceType(rawValue: UInt8(clamping: first)).map(BrokerError.notAllowed)
         default: nil

@@ -13,6 +13,6 @@ package final class Turns {
 }
 
 extension Steps {
-    /// Cost of one item of a request or a walk: a lookup, and a check of rights.
+    /// Cost of one item of a request or a walk: a lookup, and a permission check.
     package static var item: Int { 16 }
 }

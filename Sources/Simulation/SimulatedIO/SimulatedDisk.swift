@@ -65,7 +65,7 @@ package final class SimulatedDisk: RewritableDisk, @unchecked Sendable {
         return tree.losePower(&random)
     }
 
-    /// Simulates the end of the process on a running machine: all writes survive, all files are closed.
+    /// Simulates a process exit on a running machine: all writes survive, all files are closed.
     package func killProcess() { closeAll() }
 
     /// Copies all files to a new disk, on which everything is durable and no file is open.

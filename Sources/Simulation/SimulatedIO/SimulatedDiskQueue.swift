@@ -135,7 +135,7 @@ package final class SimulatedDiskQueue: DiskQueue {
         }
     }
 
-    /// Drops all work without a completion, as the end of the process does.
+    /// Drops all work without a completion, as a process exit does.
     package func dropAll() {
         batches.removeAll()
         reads.removeAll()

@@ -29,7 +29,7 @@ package final class SimulatedObjectStore: ObjectStore {
         return true
     }
 
-    /// Drops all completions, as the end of the process does. The requests may still take effect.
+    /// Drops all completions, as a process exit does. The requests may still take effect.
     package func dropAll() {
         completions = [:]
         answers = []

@@ -14,7 +14,7 @@ final class SimulatedClientNetwork: RunnableNetwork {
     var dial: (BrokerAddress, _ isAMQP: Bool) -> any Socket
     /// Decides whether a connection breaks. It is asked after a send and before a receive.
     var shouldBreak = { false }
-    /// Whether the client's process has ended. All connections fail from then on.
+    /// Whether the client's process has exited. All connections fail from then on.
     private var isClosed = false
 
     init(_ simulation: Simulation, seed: UInt64) {
@@ -36,11 +36,11 @@ final class SimulatedClientNetwork: RunnableNetwork {
         completions.append { completion(work()) }
     }
 
-    func password(of login: Login, _ completion: @escaping Completion<String>) -> () -> Void {
-        fatalError("the simulated nodes have no logins")
+    func password(of credentials: SASLCredentials, _ completion: @escaping Completion<String>) -> () -> Void {
+        fatalError("the simulated nodes have no authentication")
     }
 
-    /// Ends the client's process. With `isSilent`, the nodes are not notified, as after a power failure.
+    /// Terminates the client's process. With `isSilent`, the nodes are not notified, as after a power failure.
     func close(isSilent: Bool) {
         isClosed = true
         for stream in streams { stream.socket.take()?.close(isSilent: isSilent) }

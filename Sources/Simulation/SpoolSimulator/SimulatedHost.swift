@@ -41,7 +41,7 @@ final class SimulatedHost: ForwarderHost {
     }
 
     private func network(mayBreak: Bool) throws -> SimulatedClientNetwork {
-        guard process.isRunning else { throw SpoolError("the spool has ended") }
+        guard process.isRunning else { throw SpoolError("the spool has exited") }
         let network = SimulatedClientNetwork(run.simulation, seed: random())
         network.shouldBreak = { [unowned run] in
             run.maybeCrash()
@@ -63,6 +63,6 @@ final class SimulatedHost: ForwarderHost {
             if !isCompleted { run.simulation.fail("spool: the event loop does not answer its forwarder") }
             run.maybeCrash()
         }
-        guard process.isRunning, run.simulation.violation == nil else { throw SpoolError("the spool has ended") }
+        guard process.isRunning, run.simulation.violation == nil else { throw SpoolError("the spool has exited") }
     }
 }

@@ -53,7 +53,7 @@ final class SpoolProcess: SpoolLoop {
         }
     }
 
-    /// Ends the process. A forwarder may be waiting; all its calls fail from now on.
+    /// Terminates the process. A forwarder may be waiting; all its calls fail from now on.
     func crash(losesPower: Bool, vanishes: Bool) {
         isRunning = false
         for network in networks { network.close(isSilent: vanishes) }

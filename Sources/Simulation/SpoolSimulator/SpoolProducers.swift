@@ -52,8 +52,8 @@ final class SpoolProducers {
     init(_ process: SpoolProcess, in run: SpoolRun) {
         self.run = run
         kafka = LocalSocket(to: process)
-        amqp = LocalSocket(to: process, by: AMQPListener.plain.listener(needsLogin: false))
-        rocketMQ = LocalSocket(to: process, by: RocketMQListener.plain.listener(needsLogin: false))
+        amqp = LocalSocket(to: process, by: AMQPListener.plain.listener(needsAuthentication: false))
+        rocketMQ = LocalSocket(to: process, by: RocketMQListener.plain.listener(needsAuthentication: false))
         // The spool has not learned the cluster's topics yet. It maps its partitions onto those of the cluster.
         let topics: [(ByteString, UInt32)] = [
             ("spooled", 3), ("narrow", 1), (MixedStore.topic.name, 3), (MixedStore.queue.name, 1),
@@ -63,7 +63,7 @@ final class SpoolProducers {
             let id = TopicID(high: 1, low: UInt64(number) + 1)
             return Command.topics(.create(name: topic.0, id: id, partitionCount: topic.1, configs: []))
         }
-        process.kafka.hub.submit(creations, for: process.kafka.hub.authorizer.nodeRights) { _ in }
+        process.kafka.hub.submit(creations, for: process.kafka.hub.authorizer.nodePermissions) { _ in }
         output.protocolHeader()
         let handshake: [AMQPMethod] = [
             .connectionStartOk(properties: [:], mechanism: "PLAIN", response: "\0guest\0guest", locale: "en_US"),

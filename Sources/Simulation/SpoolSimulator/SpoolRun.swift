@@ -99,7 +99,7 @@ package final class SpoolRun: BlockingClient {
 
     package func finish() {
         let end = simulation.now + Self.drainMicroseconds
-        while simulation.violation == nil, process?.backlog?.report.waiting?.records != 0 {
+        while simulation.violation == nil, process?.backlog?.report.backlog?.records != 0 {
             guard simulation.now < end else {
                 let problems = process?.backlog?.report.problems.jsonValue.encoded ?? "it does not start"
                 return simulation.fail("spool: records still wait long after all faults have ended: \(problems)")
@@ -182,9 +182,9 @@ package final class SpoolRun: BlockingClient {
         do { try body() } catch { simulation.fail("spool: \(error)") }
     }
 
-    /// Repeats `body` until it succeeds, for at most `drainMicroseconds`. The spool must be running.
+    /// Retries `body` until it succeeds, for at most `drainMicroseconds`. The spool must be running.
     func retrying<Value>(_ body: (SimulatedHost) throws -> Value) throws -> Value {
-        guard let process else { throw SpoolError("the spool has ended") }
+        guard let process else { throw SpoolError("the spool has exited") }
         let host = SimulatedHost(process, in: self)
         let end = simulation.now + Self.drainMicroseconds
         while true {

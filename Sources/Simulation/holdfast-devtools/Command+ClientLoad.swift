@@ -5,14 +5,15 @@ import HoldfastSystemIO
 
 extension Command {
     static let clientLoad = Command.awaiting(
-        "client-load", "use the Swift client with its defaults, for 'cluster/bench --sections swift-client'",
+        "client-load", "generate load with the Swift client, for 'cluster/bench --sections swift-client'",
         flags: [
             Flag("mode", "MODE", "produce, send, consume, idle, listen or stall", need: .required),
             Flag("brokers", "LIST", "Kafka ports of the nodes", need: .required),
             Flag("topic", "NAME", "an existing topic", need: .required),
             Flag("records", "N", "number of records", default: "1"),
             Flag("size", "BYTES", "size of a record", default: "1"),
-        ]
+        ],
+        examples: ["holdfast-devtools client-load --mode produce --brokers 127.0.0.1:9092 --topic load"]
     ) { arguments in
         let mode = try arguments.text("mode")
         let brokers = try arguments.text("brokers").split(separator: ",")

@@ -12,7 +12,8 @@ extension Command {
         details: """
             The first entry creates the topic '\(LogFiller.topic)'. Each other entry has one record of one byte.
             'cluster/bench --sections long-log' uses this command to measure the start of a node.
-            """
+            """,
+        examples: ["holdfast-devtools fill --data node-1 --entries 100000"]
     ) { arguments throws(CommandError) in
         let path = try arguments.text("data")
         let count = try arguments.integer("entries", in: 100...10_000_000_000)

@@ -13,7 +13,7 @@ extension Command {
             Flag("plan", "FILE", "take the choices in this file; without --seed or --seeds, also take its seeds"),
             Flag("set", "CHOICES", "fix choices, such as 'features = +spool; machines = 5'; replaces lines of --plan"),
             Flag(switch: "print-plan", "with --seed: print all its choices as a file for --plan, and run nothing"),
-            Flag(switch: "first-start", "run empty nodes with auto-format instead, on one thread"),
+            Flag(switch: "cluster-bootstrap", "run empty nodes with auto-format instead, on one thread"),
             Flag(switch: "bucket", "run the failure schedules of the continuous backup instead, on one thread"),
             Flag(switch: "lost-entries", "run three bare nodes that lose entries and change members, on one thread"),
             Flag(switch: "power-failures", "stop all nodes in the middle of writes, and count how often two recover"),
@@ -35,7 +35,8 @@ extension Command {
             The exit code is 1 if a seed fails. The output then has the command that repeats it. With
             \(Campaign.seedsForCoverage) seeds or more and no fixed choice, it is also 1 if a fault or a possible
             pair is missing.
-            """
+            """,
+        examples: ["holdfast-devtools simulate --seeds 1..100"]
     ) { arguments throws(CommandError) in
         if arguments.has("link-graphs") { return try linkGraphs() }
         if arguments.has("link-graph") {
@@ -146,14 +147,14 @@ extension Command {
 
 /// A simulation without a plan. The raw value is its flag.
 private enum SpecialRun: String, CaseIterable {
-    case firstStart = "first-start"
+    case bootstrap = "cluster-bootstrap"
     case bucket
     case lostEntries = "lost-entries"
     case powerFailures = "power-failures"
 
     var title: String {
         switch self {
-        case .firstStart: "first start"
+        case .bootstrap: "bootstrap run"
         case .bucket: "bucket run"
         case .lostEntries: "lost-entries run"
         case .powerFailures: "power failure"
@@ -163,7 +164,7 @@ private enum SpecialRun: String, CaseIterable {
     /// Returns the first violation; nil if there is none. Counts the power failures after which two nodes were enough.
     func run(seed: UInt64, trace: ((UInt64, String, String, String) -> Void)?, _ recoveredPairs: inout Int) -> String? {
         switch self {
-        case .firstStart: return FirstStartRun(seed: seed, trace: trace).run()
+        case .bootstrap: return BootstrapRun(seed: seed, trace: trace).run()
         case .lostEntries: return LostEntriesRun.run(seed: seed, trace: trace)
         case .powerFailures:
             let run = PowerFailureRun(seed: seed, trace: trace)

@@ -51,7 +51,7 @@ static void keep_alive(int socket) {
     setsockopt(socket, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
 }
 
-bool holdfast_posix_is_silent(int socket) {
+bool holdfast_posix_is_unreachable(int socket) {
 #ifdef __linux__
     // TCP_USER_TIMEOUT would also end the connection to a live broker that applies backpressure.
     const uint32_t milliseconds = 4000;

@@ -118,7 +118,7 @@ int holdfast_ignore_sigpipe(void) {
 int holdfast_block_all_signals(void) {
     sigset_t set;
     sigfillset(&set);
-    // These signals report a crash. They stay unblocked, so that a crash ends the process with its own signal.
+    // These signals report a crash. They stay unblocked, so that a crash terminates the process with its own signal.
     sigdelset(&set, SIGSEGV);
     sigdelset(&set, SIGBUS);
     sigdelset(&set, SIGILL);

@@ -47,7 +47,7 @@ ssize_t holdfast_pwrite_pieces(int fd, const struct holdfast_piece *pieces, int 
     RETRY(ssize_t, pwritev(fd, (const struct iovec *)pieces, count, (off_t)offset))
 }
 
-// These calls are not repeated after a signal: the result of an interrupted flush is unknown, and a failed flush is
+// These calls are not retried after a signal: the result of an interrupted flush is unknown, and a failed flush is
 // final.
 int holdfast_fdatasync(int fd) { return fdatasync(fd) == 0 ? 0 : -errno; }
 int holdfast_fsync(int fd) { return fsync(fd) == 0 ? 0 : -errno; }

@@ -237,7 +237,7 @@ ssize_t holdfast_sendfile(int socket, int file, uint64_t offset, size_t count) {
 int holdfast_shutdown(int fd) { return shutdown(fd, SHUT_RDWR) == 0 ? 0 : -errno; }
 int holdfast_shutdown_writing(int fd) { return shutdown(fd, SHUT_WR) == 0 ? 0 : -errno; }
 
-// Linux frees the descriptor even if close is interrupted by a signal, so close is never repeated.
+// Linux frees the descriptor even if close is interrupted by a signal, so close is never retried.
 int holdfast_close(int fd) { return close(fd) == 0 || errno == EINTR ? 0 : -errno; }
 
 int holdfast_poll_one(int fd, uint32_t events, int milliseconds) {

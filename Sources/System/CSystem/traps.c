@@ -76,7 +76,7 @@ static void on_entry_trap(int signal_number, siginfo_t *info, void *context) {
     if (entry.index != 0) {
         // The line is written with one call, so that the lines of other threads do not split it.
         char line[512] = "";
-        append_number(line, "the process crashed while it applied log entry ", entry.index);
+        append_number(line, "the process crashed while applying log entry ", entry.index);
         append_number(line, " (term ", entry.term);
         strcat(line, ", kind ");
         strcat(line, kind_names[entry.kind]);

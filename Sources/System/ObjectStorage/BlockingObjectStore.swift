@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastSystemIO
 
-/// An `ObjectStore` for commands: its calls wait, and repeat a request while the store is unreachable.
+/// An `ObjectStore` for commands: its calls wait, and retry a request while the store is unreachable.
 package final class BlockingObjectStore: CustomStringConvertible {
     /// A request that runs on the store's thread while the caller works.
     package final class Pending<Value> {
@@ -49,13 +49,13 @@ package final class BlockingObjectStore: CustomStringConvertible {
     package let loop: EventLoop
     package let store: any ObjectStore
     package let description: String
-    /// Time for which a failed request is repeated. A store that has never answered gets only `briefRetryTime`, because
+    /// Time for which a failed request is retried. A store that has never answered gets only `briefRetryTime`, because
     /// its address may be wrong.
     package var retryTime = Duration.minutes(15)
-    /// Gets the error of a request that is still being repeated, at most once a minute.
+    /// Gets the error of a request that is still being retried, at most once a minute.
     package var onDelay: (ObjectStoreError) -> Void = { _ in }
     private var hasAnswered = false
-    private var nextNotice = Instant.zero
+    private var nextWarning = Instant.zero
 
     package convenience init(bucket: BucketSettings) throws(ObjectStoreError) {
         try self.init(BucketWorker(bucket), location: bucket.description)
@@ -82,13 +82,13 @@ package final class BlockingObjectStore: CustomStringConvertible {
         }
     }
 
-    /// Whether to repeat a request that has been failing for `time`.
+    /// Whether to retry a request that has been failing for `time`.
     func retries(_ error: ObjectStoreError, after time: Duration) -> Bool {
         if error.isBusy { hasAnswered = true }
         guard error.kind == .unreachable, max(time, .zero) < retryTime else { return false }
         if time < Self.briefRetryTime { return true }
-        if hasAnswered, SystemClock.now >= nextNotice {
-            nextNotice = SystemClock.now + .minutes(1)
+        if hasAnswered, SystemClock.now >= nextWarning {
+            nextWarning = SystemClock.now + .minutes(1)
             onDelay(error)
         }
         return hasAnswered

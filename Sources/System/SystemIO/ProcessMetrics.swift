@@ -14,10 +14,11 @@ package enum ProcessMetrics {
     }
 
     /// Raises the limit of open files to the highest permitted value. Every client and every segment of the log takes a
-    /// descriptor. The usual limit of 1,024 is soon used up, and a log that cannot open its next file ends the process.
+    /// descriptor. The usual limit of 1,024 is soon used up, and a log that cannot open its next file terminates the
+    /// process.
     package static func raiseDescriptorLimit() throws(SystemError) {
         let result = holdfast_raise_descriptor_limit()
-        if result < 0 { throw SystemError("raising the limit of open files", errno: -result) }
+        if result < 0 { throw SystemError("raising the open file limit", errno: -result) }
     }
 
     private static func reading(_ value: Int64) -> Int? { value < 0 ? nil : Int(value) }

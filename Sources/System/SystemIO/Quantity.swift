@@ -10,7 +10,7 @@ package enum Quantity: Sendable {
         "ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 604_800_000,
     ]
 
-    /// Derives the kind from the name of a flag, setting, quota or queue argument; nil if the name has no unit.
+    /// Derives the kind from the name of a flag, setting, rate quota or queue argument; nil if the name has no unit.
     package init?(of name: String) {
         let words = name.lowercased().split { ".-_".contains($0) }
         if words.contains("bytes") || words.contains("byte") {
@@ -28,7 +28,7 @@ package enum Quantity: Sendable {
 
     /// End of an error message about a wrong value.
     package var advice: String {
-        self == .bytes ? "; sizes such as 64MiB work, too" : "; durations such as 2h or 7d work, too"
+        self == .bytes ? "; sizes such as 64MiB also work" : "; durations such as 2h or 7d also work"
     }
 
     /// Converts a plain number, or parts such as `1h30m` and `1.5GiB`. Nil unless the result is a whole number.

@@ -1,10 +1,10 @@
 import HoldfastBytes
 import Testing
 
-@Suite struct HostSharesTests {
+@Suite struct FairConnectionLimiterTests {
     private func losers(_ hosts: String, limit: Int) -> [Int] {
-        var shares = FairConnectionLimiter<Int>(limit: limit)
-        return hosts.enumerated().compactMap { shares.add($0.offset, id: UInt64($0.offset), host: "\($0.element)") }
+        var limiter = FairConnectionLimiter<Int>(limit: limit)
+        return hosts.enumerated().compactMap { limiter.add($0.offset, id: UInt64($0.offset), host: "\($0.element)") }
     }
 
     @Test func theBusiestHostLosesItsOldestItem() {
@@ -14,10 +14,10 @@ import Testing
     }
 
     @Test func aRemovedItemLeavesItsPlace() {
-        var shares = FairConnectionLimiter<String>(limit: 1)
-        #expect(shares.add("old", id: 1, host: "a") == nil)
-        #expect(shares.remove(1) == "old")
-        #expect(shares.add("new", id: 2, host: "b") == nil)
-        #expect(shares.items() == ["new"])
+        var limiter = FairConnectionLimiter<String>(limit: 1)
+        #expect(limiter.add("old", id: 1, host: "a") == nil)
+        #expect(limiter.remove(1) == "old")
+        #expect(limiter.add("new", id: 2, host: "b") == nil)
+        #expect(limiter.items() == ["new"])
     }
 }

@@ -31,7 +31,7 @@ struct AccountTests {
     }
 
     @Test mutating func aSnapshotKeepsPermissionsAndTheRestOfAnImport() throws {
-        let permission = Permission(user: "u", host: "/", configure: "c", write: "w", read: "")
+        let permission = VirtualHostPermission(user: "u", host: "/", configure: "c", write: "w", read: "")
         try setPassword(1)
         try leader.run(.accounts(.setPermission(permission)))
         try leader.run(.imports(.begin(number: 1, steps: 3, plan: ByteSlice([1, 2, 3]))))

@@ -80,7 +80,7 @@ struct AclTests {
         #expect(verdict(table, .write, "t", by: "b", at: "good") == .allowed)
     }
 
-    @Test func aRightToSomeResourceIsFound() {
+    @Test func aPermissionOnSomeResourceIsFound() {
         var table = table(binding("t", "a", .write), binding("u", "b", .write), binding("g", "c", .write, type: .group))
         let mayWrite = { table.allowsAnyResource(.write, on: .topic, by: .user($0), at: "h") }
         #expect(mayWrite("a") && mayWrite("b") && !mayWrite("c"))

@@ -51,7 +51,7 @@ struct ChangesTests {
         let commands: [(Command, BrokerChanges.Parts)] = [
             (.topics(.delete(0)), [.topics, .offsets]), (.offsets(.expire(before: 0)), [.offsets, .groups]),
             (.groups(.delete("g")), [.offsets, .groups]), (.access(.add([])), .access),
-            (.quotas(.set(QuotaEntity(user: .standard, client: nil), changes: [])), .quotas),
+            (.rateQuotas(.set(RateQuotaEntity(user: .standard, client: nil), changes: [])), .rateQuotas),
             (.configuration(.set(.brokers, changes: [], replacesAll: false)), .configuration),
             (.producers(.allocate(bumping: nil)), []), (.clock(.confirm(1)), []),
         ]
@@ -67,9 +67,9 @@ struct ChangesTests {
         #expect(first.isEmpty)
         first.insert(key(5))
         second.insert(key(2))
-        second.parts = .quotas
+        second.parts = .rateQuotas
         first.merge(second)
-        #expect((0..<9).filter { first.contains(key($0)) } == [2, 5] && first.parts == .quotas)
+        #expect((0..<9).filter { first.contains(key($0)) } == [2, 5] && first.parts == .rateQuotas)
     }
 
     @Test func tooManyPartitionsCountAsAll() {

@@ -87,13 +87,14 @@ struct CommandCodingTests {
         .offsets(.expire(before: -1)),
         .offsets(
             .pass(group: "g", gaps: [OffsetGap(key: PartitionKey(topic: 1, partition: 2), end: 3, isSkipped: true)])),
-        .quotas(
+        .rateQuotas(
             .set(
-                QuotaEntity(user: .standard, client: .named("é")),
+                RateQuotaEntity(user: .standard, client: .named("é")),
                 changes: [
-                    QuotaChange(kind: .producerByteRate, bits: .max), QuotaChange(kind: .requestPercentage, bits: nil),
+                    RateQuotaChange(kind: .producerByteRate, bits: .max),
+                    RateQuotaChange(kind: .requestPercentage, bits: nil),
                 ])),
-        .quotas(.set(QuotaEntity(user: nil, client: .standard), changes: [])),
+        .rateQuotas(.set(RateQuotaEntity(user: nil, client: .standard), changes: [])),
         .access(
             .add([
                 AclBinding(
@@ -163,7 +164,8 @@ struct CommandCodingTests {
                 user: "ann", tags: ["monitoring"], salt: ByteSlice(utf8: "salt"),
                 hash: PasswordHash(.sha256, bytes: ByteSlice([UInt8](repeating: 7, count: 36))))),
         .accounts(.delete(user: "ann")), .accounts(.completeCredentials(user: "ann", [])),
-        .accounts(.setPermission(Permission(user: "ann", host: "shop", configure: "^a", write: ".*", read: ""))),
+        .accounts(
+            .setPermission(VirtualHostPermission(user: "ann", host: "shop", configure: "^a", write: ".*", read: ""))),
         .accounts(.deletePermission(user: "ann", host: "shop")),
         .imports(.begin(number: 1, steps: 2, plan: ByteSlice(utf8: "plan"))),
         .imports(.advance(steps: 1, bytes: 2, failures: ["no"])), .imports(.setPolicies("shop", [])),
@@ -176,7 +178,7 @@ struct CommandCodingTests {
         .access(.setAccessKey(user: "", secret: nil)), .access(.endLogins(user: "é")),
         .accounts(.set(user: "é", tags: ["t"], salt: ByteSlice([1]), hash: .init(.sha512, bytes: ByteSlice([2])))),
         .accounts(.delete(user: "u")), .accounts(.completeCredentials(user: "u", [.pending(salt: ByteSlice([1]))])),
-        .accounts(.setPermission(Permission(user: "u", host: "/", configure: "c", write: "w", read: ""))),
+        .accounts(.setPermission(VirtualHostPermission(user: "u", host: "/", configure: "c", write: "w", read: ""))),
         .accounts(.deletePermission(user: "u", host: "/")), .imports(.begin(number: 1, steps: 2, plan: ByteSlice([3]))),
         .imports(.advance(steps: 1, bytes: 2, failures: ["f"])), .imports(.setPolicies("/", [])),
         .subscriptions(.start(group: "é", topic: 1, .rocketMQ, offsets: [2, nil], resets: true)),
@@ -189,20 +191,21 @@ struct CommandCodingTests {
                     arguments: ["x-dedup-window-ms": .int32(9)], owner: "ann"), id: TopicID(high: 3, low: 3))),
         .backups(.recordBackup(CompletedBackup(cluster: "c", startedAt: 1))), .backups(.endRestore(topic: 1)),
         .backups(.saveRestore(RestoreProgress(topic: 0, source: 2))), .backups(.resumeExpiry),
-        .backups(.history(.begin(HistoryID(1), token: 2, first: 3, reason: .clone))),
-        .backups(.history(.addWriter(token: 4))), .backups(.history(.mark(6, timeMs: 5))),
-        .backups(.history(.addBase(KeptBase(base, madeAtMs: 9, format: 10)))), .backups(.history(.skip(first: 11))),
-        .backups(.history(.expire(before: 2))), .testMark,
-        .records(.addPack(PartitionKey(topic: 1, partition: 2), pack, generation: 3)),
-        .backups(.history(.releasePacks(through: 12))),
+        .backups(.timeline(.begin(TimelineID(1), token: 2, first: 3, reason: .clone))),
+        .backups(.timeline(.addWriter(token: 4))), .backups(.timeline(.mark(6, timeMs: 5))),
+        .backups(.timeline(.addBaseBackup(KeptBaseBackup(base, madeAtMs: 9, format: 10)))),
+        .backups(.timeline(.skip(first: 11))),
+        .backups(.timeline(.expire(before: 2))), .testMark,
+        .records(.addRemoteSegment(PartitionKey(topic: 1, partition: 2), segment, generation: 3)),
+        .backups(.timeline(.releaseRemoteSegments(through: 12))),
     ]
 
-    private static let pack = Pack(
-        id: PackID(history: HistoryID(1), writer: base.writer, counter: 2), baseOffset: 3, endOffset: 4,
+    private static let segment = RemoteSegment(
+        id: RemoteSegmentID(timeline: TimelineID(1), writer: base.writer, counter: 2), baseOffset: 3, endOffset: 4,
         maxTimestamp: 5,
         storedIndex: 6, batchLength: 70, indexLength: 80, indexChecksum: 9)
 
-    private static let base = BackupBase(
+    private static let base = BaseBackup(
         first: 3, last: 4, timeMs: 5, stateLength: 6, writer: WriterID(index: 7, token: 8), counter: 9)
 
     private var commandsOfLevel1: [Command] { commands.filter { $0.refusal(at: .first) == nil } }
@@ -264,7 +267,7 @@ struct CommandCodingTests {
         groups: [
             LoggedIDs.Group(
                 key: PartitionKey(topic: 4, partition: 5), producer: 6, baseOffset: 7,
-                originals: [RecordID(IDDigest(low: 8, high: .max), position: 9)], repeatCount: 1, gaps: [10]),
+                originals: [RecordID(IDDigest(low: 8, high: .max), position: 9)], duplicateCount: 1, gaps: [10]),
             LoggedIDs.Group(
                 key: PartitionKey(topic: 4, partition: 5),
                 originals: [RecordID(IDDigest(low: 1, high: 2), time: IDTime(acknowledgedAt: 3), position: 4)],

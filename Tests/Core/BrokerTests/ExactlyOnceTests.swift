@@ -152,7 +152,7 @@ struct ExactlyOnceTests {
         }
     }
 
-    @Test(.slow) func lostMessagesAndLeadersLoseAndRepeatNoRecord() throws {
+    @Test(.slow) func lostMessagesAndLeadersLoseAndDuplicateNoRecord() throws {
         var duplicates = 0
         var refusals = 0
         for seed in UInt64(30)..<38 {

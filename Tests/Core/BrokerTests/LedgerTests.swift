@@ -1,4 +1,3 @@
-import Foundation
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
@@ -91,20 +90,5 @@ struct LedgerTests {
         try leader.run(.topics(.addPartitions(topic: topic, total: 10)))
         try leader.run(start)
         #expect(leader.broker.usage(of: .subscribedPartitions).total == 1)
-    }
-
-    @Test func theHandbookListsEveryResource() throws {
-        let root = #filePath.split(separator: "/").dropLast(4).reduce("") { $0 + "/" + $1 }
-        let page = try String(contentsOfFile: root + "/Sources/Handbook/Operations/Configuration.md", encoding: .utf8)
-        let rows = Resource.allCases.map(\.definition).map { resource -> String in
-            let digits = String(resource.defaultLimit).reversed().enumerated().flatMap { place, digit -> [Character] in
-                place > 0 && place % 3 == 0 ? [",", digit] : [digit]
-            }
-            let limit = resource.unit == .bytes ? "\(resource.defaultLimit >> 20) MiB" : String(digits.reversed())
-            let setting = resource.setting.map { " (`\($0)`)" } ?? ""
-            return "| `\(resource.name)` | \(resource.contents) | \(limit)\(setting) | \(resource.scope.rawValue) |\n"
-        }
-        let table = "| name | what counts | limit | where |\n|---|---|---|---|\n" + rows.joined() + "\n"
-        #expect(page.contains(table), "the page needs this table:\n\(table)")
     }
 }

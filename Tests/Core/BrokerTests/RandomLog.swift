@@ -182,10 +182,13 @@ struct RandomLog {
         case 3: return .offsets(.delete(group: ByteString(group), keys: [key(), key()]))
         case 4: return .offsets(.expire(before: leader.clock - Int64(random.below(2_000))))
         case 8:
-            return .quotas(
+            return .rateQuotas(
                 .set(
-                    QuotaEntity(user: random.below(2) == 0 ? nil : .named("u\(random.below(3))"), client: .standard),
-                    changes: [QuotaChange(kind: .consumerByteRate, bits: random.below(3) == 0 ? nil : random.next())]))
+                    RateQuotaEntity(
+                        user: random.below(2) == 0 ? nil : .named("u\(random.below(3))"), client: .standard),
+                    changes: [
+                        RateQuotaChange(kind: .consumerByteRate, bits: random.below(3) == 0 ? nil : random.next())
+                    ]))
         case 11: return .producers(.expire(before: leader.clock - Int64(random.below(5_000))))
         case 12: return access()
         default:

@@ -123,7 +123,7 @@ struct RetentionTests {
         try leader.run(commit(0, of: "g", in: read))
         for end in [4, 4, 7] as [Int64] { try leader.run(.records(.expire(unread, before: end))) }
         try leader.reload()
-        let positions = leader.broker.record(ofGroup: "g").accountedPositions
+        let positions = leader.broker.record(ofGroup: "g").countedPositions
         let sum = leader.broker.losses.missed
         #expect(positions.map(\.key) == [unread, read] && positions.map(\.missed) == [0, 7] && sum == 7)
     }

@@ -63,7 +63,7 @@ struct SealingTests {
             while true {
                 switch broker.partition(key)?.search(reaching: timestamp, from: offset) {
                 case .found(let range): return range
-                case .some(.none), .packed, nil: return nil
+                case .some(.none), .remote, nil: return nil
                 case .sealed(let place):
                     let rows = try rows(key, at: place)
                     if let range = rows.range(reaching: timestamp, from: place.offset) { return range }

@@ -67,7 +67,7 @@ struct SnapshotTests {
             "topics.addPartitions", "topics.configure", "producers.allocate", "producers.expire",
             "transactions.initialize", "transactions.add", "transactions.addOffsets", "transactions.end",
             "transactions.expire", "offsets.commit", "offsets.delete", "offsets.expire", "groups.store",
-            "groups.change", "groups.delete", "access.add", "access.remove", "access.setCredential", "quotas.set",
+            "groups.change", "groups.delete", "access.add", "access.remove", "access.setCredential", "rateQuotas.set",
             "configuration.set", "clock.confirm", "refused", "producers", "epochs", "trimmed", "open", "aborted",
         ]
         for kind in wanted { #expect(seen[kind, default: 0] > 0, "\(kind): \(seen)") }

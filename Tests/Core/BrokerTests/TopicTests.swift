@@ -127,7 +127,7 @@ struct TopicTests {
         #expect(TopicSettings(defaults) == TopicSettings([]))
     }
 
-    /// A topic without an own value has the brokers' value, also after a snapshot.
+    /// A topic without an own value has the brokers' value, even after a snapshot.
     @Test func topicsInheritSettingsOfTheBrokers() throws {
         var leader = Leader()
         let own = try leader.createTopic(configs: [ConfigEntry(name: "retention.ms", value: "5")])

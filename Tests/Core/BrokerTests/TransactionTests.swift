@@ -88,13 +88,13 @@ struct TransactionTests {
         try leader.end("x", commits: true)
         let payload = try #require(leader.pending.last).payload
         let intact = payload.withUnsafeBytes { Array($0) }
-        let mended = intact.indices.compactMap { place in
+        let repaired = intact.indices.compactMap { place in
             var bytes = intact
             bytes[place] ^= 0x10
             return DamagedCommand.repair(ByteSlice(bytes), checksum: CRC32C.checksum(payload))
         }
-        #expect(mended.count == 2 * (RecordBatch.markerBytes - 21), "the bytes that a batch's checksum covers")
-        #expect(mended.allSatisfy { $0.payload == payload && $0.lost.isEmpty })
+        #expect(repaired.count == 2 * (RecordBatch.markerBytes - 21), "the bytes that a batch's checksum covers")
+        #expect(repaired.allSatisfy { $0.payload == payload && $0.lost.isEmpty })
     }
 
     @Test func theMarkerIsABatchOfOneRecord() throws {

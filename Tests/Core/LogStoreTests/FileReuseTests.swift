@@ -114,7 +114,7 @@ import Testing
 /// Snapshots that do not belong to the log beside them.
 @Suite struct ForeignSnapshotTests {
     /// A snapshot is being written while the log is reset. It is removed when it is complete, or at the next opening if
-    /// the process ends before that.
+    /// the process exits before that.
     @Test(arguments: [false, true]) func aSnapshotTakenBeforeTheResetIsRemoved(_ crashes: Bool) throws {
         let fixture = Fixture()
         let store = try fixture.created()

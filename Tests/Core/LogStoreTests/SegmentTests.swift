@@ -79,7 +79,7 @@ import Testing
         if case .damaged(let found) = LogVerifier().verify(fixture.disk, directory: Fixture.directory) {
             problem = found.what
         }
-        let expected: String? = slot == 1 && saves == 1 ? nil : "slot \(slot) is older; the other one counts"
+        let expected: String? = slot == 1 && saves == 1 ? nil : "slot \(slot) is older; using the other one"
         #expect(problem == expected)
         fixture.disk.losePower()
         let term = try fixture.open().recovered.term
@@ -302,7 +302,7 @@ import Testing
         #expect(try recovered.contents().map { $0.payload } == [payload(index: 1, term: 1, size: 10)])
     }
 
-    /// 1. The process ends after writing the new log start, but before syncing it.
+    /// 1. The process exits after writing the new log start, but before syncing it.
     /// 2. The next process reads the log start from the page cache, and deletes files because of it.
     /// 3. The power fails. The log start on the disk must not be older than the files.
     @Test(.slow) func filesAreDeletedOnlyAfterTheStateIsDurable() throws {

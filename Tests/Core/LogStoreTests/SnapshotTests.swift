@@ -216,7 +216,7 @@ import Testing
         #expect(starts.count == 2)
     }
 
-    /// The segment with the damage also holds needed entries, so the log begins inside it, also after restarts. The
+    /// The segment with the damage also holds needed entries, so the log begins inside it, even after restarts. The
     /// power fails at different disk calls.
     @Test(.slow, arguments: [UInt64(9), 100]) func theLogCanBeginInsideASegment(_ index: UInt64) throws {
         var starts: Set<UInt64> = []

@@ -166,6 +166,83 @@ import Testing
         #expect(try scene.kept.readAll(at: member, cluster) == ["kept"])
     }
 
+    /// The follower has no space for the deletion. With 10 segments it stops among the records that stay, so the leader
+    /// offers no snapshot. If another program has filled the disk, the leader's snapshot does not fit.
+    @Test(.slow, arguments: [10, 20], [false, true])
+    func aDeletionFreesAFollowerThatIsBehind(segments: Int, isFilledByOthers: Bool) throws {
+        let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
+        let (cluster, leader) = (scene.cluster, try scene.leader)
+        let member = try #require(cluster.members.first { $0 !== cluster.leader })
+        let follower = try #require(member.node?.replica)
+        func produce(_ writer: Writer, segments: Int) throws {
+            for value in scene.values(segments: segments) {
+                try writer.produce(value)
+                cluster.run(milliseconds: 20)
+            }
+        }
+        try produce(scene.passing, segments: 10)
+        member.disk.capacity = member.disk.usedBytes + (isFilledByOthers ? 0 : 2 * Self.segmentBytes)
+        cluster.run(milliseconds: 2_000)
+        try produce(scene.passing, segments: segments - 10)
+        try produce(scene.kept, segments: 6)
+        try #require(follower.log.lastIndex < leader.log.lastIndex)
+        try scene.passing.recreateTopic()
+        let last = leader.log.lastIndex
+        #expect(cluster.run(until: { follower.log.flushedIndex >= last && follower.appliedIndex >= last }))
+        let isIntact = try scene.kept.readAll(at: member, cluster) == scene.values(segments: 6)
+        #expect(isIntact && follower.fault == nil)
+    }
+
+    @Test(.slow) func recoveryNamesTheRecordsThatAFollowerHasDeletedEarly() throws {
+        let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
+        let cluster = scene.cluster
+        let member = try #require(cluster.members.first { $0 !== cluster.leader })
+        let follower = try #require(member.node?.replica)
+        func damage() throws -> LogDamage {
+            let disk = member.disk.duplicate(seed: 1)
+            return try SurvivingNode(disk, settings: cluster.settings.log, entropy: SeededEntropy(seed: 4)).image.damage
+        }
+        try scene.passing.produce(scene.values(segments: 4))
+        try scene.kept.produce(scene.values(segments: 2))
+        member.disk.reportedFreeBytes = 0
+        cluster.run(milliseconds: 2_000)
+        try scene.kept.produce(scene.values(segments: 2))
+        try scene.passing.recreateTopic()
+        try #require(cluster.run(until: { follower.log.firstIndex > 1 }))
+        cluster.run(milliseconds: 200)
+        let losses = try damage().losses
+        #expect(losses.count == 1 && losses[0].hasSuffix("of topic passing, partition 0"))
+        member.disk.reportedFreeBytes = nil
+        cluster.run(milliseconds: 3_000)
+        #expect(try damage().isEmpty && follower.log.awaitedEntry == nil)
+    }
+
+    /// The third node returns from a copy of its disk, which was made before or after the deletion.
+    @Test(.slow, arguments: [false, true]) func aFollowerStopsIfItsEarlyDeletionIsLost(isLost: Bool) throws {
+        let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
+        let (cluster, leader) = (scene.cluster, try #require(scene.cluster.leader))
+        let others = cluster.members.filter { $0 !== leader }
+        let (full, third) = (others[0], others[1])
+        try scene.passing.produce(scene.values(segments: 4))
+        try scene.kept.produce(scene.values(segments: 2))
+        full.disk.reportedFreeBytes = 0
+        cluster.run(milliseconds: 2_000)
+        try scene.kept.produce(scene.values(segments: 2))
+        let earlier = third.disk.duplicate(seed: 1)
+        try scene.passing.recreateTopic()
+        try #require(cluster.run(until: { full.node?.replica.log.awaitedEntry != nil }))
+        cluster.run(milliseconds: 200)
+        for member in cluster.members { cluster.crash(member, losesPower: false) }
+        third.disk.restore(isLost ? earlier : third.disk.duplicate(seed: 2), asImage: false)
+        full.disk.reportedFreeBytes = nil
+        for member in others { try cluster.start(member) }
+        let witnesses = try #require(third.node?.replica.witnesses)
+        try #require(cluster.run(until: { witnesses.possibleLoss != nil }))
+        witnesses.acceptLoss()
+        #expect(cluster.run(until: { full.fault != nil || full.node?.replica.log.awaitedEntry == nil }))
+        #expect(isLost ? full.fault?.description.contains("deleted old records") == true : full.fault == nil)
+    }
+
     @Test(.slow) func aBurstBetweenTwoReadingsDoesNotStopAFollower() throws {
         let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
         let member = try #require(scene.cluster.members.first { $0 !== scene.cluster.leader })
@@ -273,8 +350,10 @@ import Testing
         #expect(lowDisks == 3)
     }
 
-    /// The usual floor of this watermark is less than a segment.
-    @Test(.slow, arguments: [UInt64(60), 90]) func theFloorKeepsSpaceForASpareFile(freeKibibytes: UInt64) throws {
+    /// The usual critical threshold of this watermark is less than a segment.
+    @Test(.slow, arguments: [UInt64(60), 90]) func theCriticalThresholdKeepsSpaceForASpareFile(freeKibibytes: UInt64)
+        throws
+    {
         let scene = try Scene { $0.minimumFreeBytes = 96 << 10 }
         for member in scene.cluster.members { member.disk.reportedFreeBytes = freeKibibytes << 10 }
         scene.cluster.run(milliseconds: 3_000)
@@ -355,7 +434,7 @@ import Testing
         for (free, isExceeded) in [(28_000, false), (7_000, true)] as [(UInt64, Bool)] {
             scene.cluster.member(1).disk.reportedFreeBytes = Self.segmentBytes + free
             scene.cluster.run(milliseconds: 600)
-            #expect(try scene.leader.diskShares.isExceeded == isExceeded)
+            #expect(try scene.leader.diskQuotas.isExceeded == isExceeded)
         }
     }
 

@@ -133,7 +133,7 @@ import Testing
         cluster.crash(followers[0], losesPower: false)
         cluster.run(milliseconds: 50)
         let refusal = ChangeRefusalReason.noQuorum(
-            working: 1, needed: 2, silent: [followers[0].id.rawValue], behind: [])
+            working: 1, needed: 2, unreachable: [followers[0].id.rawValue], behind: [])
         #expect(try story.ask(.remove(followers[1].id.rawValue)) == .refused(refusal))
         #expect(try story.ask(.addLearner(leader.id.rawValue)) == .refused(.alreadyMember))
         #expect(try story.ask(.remove(9)) == .refused(.unknownMember))
@@ -201,7 +201,7 @@ import Testing
 
     // MARK: Lost disks
 
-    /// A lost disk was formatted for a founder again. The others recognise it, ignore its votes, and it stops.
+    /// A lost disk was formatted for an initial voter again. The others recognise it, ignore its votes, and it stops.
     @Test func aLostDiskDoesNotComeBackUnderItsOldIdentity() throws {
         let story = try Story(seed: 9)
         let cluster = story.cluster
@@ -213,7 +213,7 @@ import Testing
         try story.produce(5)
         cluster.crash(others[1], losesPower: true)
         cluster.crash(leader, losesPower: false)
-        try cluster.replaceDisk(of: others[1], founders: Membership(voters: [1, 2, 3]))
+        try cluster.replaceDisk(of: others[1], initialVoters: Membership(voters: [1, 2, 3]))
         try cluster.start(others[1])
         #expect(cluster.run(until: { others[1].fault != nil }, limit: 5_000))
         guard case .wrongDataDirectory(others[1].id)? = others[1].fault else {
@@ -237,7 +237,7 @@ import Testing
         let lost = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         let entry = try #require(cluster.leader?.node?.replica.membership.configurations.entries.last)
         cluster.crash(lost, losesPower: true)
-        try cluster.replaceDisk(of: lost, founders: Membership(voters: [1, 2, 3]))
+        try cluster.replaceDisk(of: lost, initialVoters: Membership(voters: [1, 2, 3]))
         try cluster.start(lost)
         let replica = try #require(lost.node?.replica)
         replica.consensus.remember(entry.configuration, at: entry.index)
@@ -282,7 +282,7 @@ import Testing
         let replica = try #require(member.node?.replica)
         let peer = try #require(cluster.members.first { $0.id != member.id })
         let known = try #require(replica.consensus.members.peerIdentities.hellos[peer.id.rawValue])
-        // The configuration at index 0 does not record the directories of the founders.
+        // The configuration at index 0 does not record the directories of the initial voters.
         let rest = replica.raft.membership.voters.filter { $0 != peer.id.rawValue }
         let later = ConfigurationLog(base: Membership(voters: rest, learners: [peer.id.rawValue]))
         replica.consensus.perform(replica.consensus.members.replace(later, applied: replica.appliedIndex, before: 0))

@@ -15,13 +15,13 @@ import Testing
         var peerIdentities = PeerIdentities(identity)
         let before = GroupConfiguration(
             membership: Membership(voters: [1, 2, 3]), records: [MemberRecord(id: 3, incarnation: 33)])
-        peerIdentities.add(3, hello: Hello(incarnation: 33, isFounder: false), configuration: before)
+        peerIdentities.add(3, hello: Hello(incarnation: 33, isInitialVoter: false), configuration: before)
         let nobody = GroupConfiguration(membership: Membership(voters: [1, 2]))
         peerIdentities.removeMember(3, incarnation: 33, newest: nobody)
         let after = GroupConfiguration(membership: Membership(voters: [1, 2], learners: [3]))
         #expect(peerIdentities.completing(after, self: 1) == nil)
         peerIdentities.remove(3)
-        peerIdentities.add(3, hello: Hello(incarnation: 44, isFounder: false), configuration: after)
+        peerIdentities.add(3, hello: Hello(incarnation: 44, isInitialVoter: false), configuration: after)
         #expect(peerIdentities.completing(after, self: 1) == [MemberRecord(id: 3, incarnation: 44)])
         // An introduction from before the removal does not count for the new member.
         peerIdentities.removeMember(3, incarnation: 33, newest: nobody)
@@ -46,10 +46,10 @@ import Testing
         let records = [1, 2, 3].map { MemberRecord(id: $0, incarnation: UInt64($0) * 11) }
         let configuration = GroupConfiguration(membership: membership, records: records)
         peerIdentities.add(
-            2, hello: Hello(incarnation: 22, isFounder: true, advertisement: advertisement("two")),
+            2, hello: Hello(incarnation: 22, isInitialVoter: true, advertisement: advertisement("two")),
             configuration: configuration)
         peerIdentities.add(
-            3, hello: Hello(incarnation: 44, isFounder: true, advertisement: advertisement("three")),
+            3, hello: Hello(incarnation: 44, isInitialVoter: true, advertisement: advertisement("three")),
             configuration: configuration)
         let completed = peerIdentities.completing(configuration, self: 1)
         #expect(completed?.map(\.advertisement.rack) == ["one", "two", ""])
@@ -58,15 +58,16 @@ import Testing
         #expect(peerIdentities.completing(known, self: 1) == nil)
     }
 
-    /// Simulator seed 29794: a voter without a recorded directory is a founder. A directory that was formatted to join
-    /// is another node with the founder's id.
-    @Test func aVoterWithoutARecordIsAFounder() {
-        let founders = Membership(voters: [1, 2, 3])
-        let identity = NodeIdentity(cluster: ClusterID(high: 1, low: 2), node: NodeID(1), membership: founders)
+    /// Simulator seed 29794: a voter without a recorded directory is an initial voter. A directory that was formatted
+    /// to join is another node with the initial voter's id.
+    @Test func aVoterWithoutARecordIsAnInitialVoter() {
+        let initialVoters = Membership(voters: [1, 2, 3])
+        let identity = NodeIdentity(cluster: ClusterID(high: 1, low: 2), node: NodeID(1), membership: initialVoters)
         var peerIdentities = PeerIdentities(identity)
-        let configuration = GroupConfiguration(membership: founders, records: [MemberRecord(id: 1, incarnation: 11)])
-        peerIdentities.add(2, hello: Hello(incarnation: 22, isFounder: true), configuration: configuration)
-        peerIdentities.add(3, hello: Hello(incarnation: 33, isFounder: false), configuration: configuration)
+        let configuration = GroupConfiguration(
+            membership: initialVoters, records: [MemberRecord(id: 1, incarnation: 11)])
+        peerIdentities.add(2, hello: Hello(incarnation: 22, isInitialVoter: true), configuration: configuration)
+        peerIdentities.add(3, hello: Hello(incarnation: 33, isInitialVoter: false), configuration: configuration)
         #expect(peerIdentities.unknownPeers == [3])
         #expect(peerIdentities.completing(configuration, self: 1)?.map(\.incarnation) == [11, 22])
     }

@@ -187,7 +187,8 @@ import Testing
         }
         #expect(decoded == report)
         var bytes = frame[0].array
-        bytes[bytes.count - 1] = 2
+        // Three numbers follow the flag.
+        bytes[bytes.count - 25] = 2
         #expect(throws: (any Error).self) { try PeerFrame.decode(ByteSlice(bytes)) }
     }
 }

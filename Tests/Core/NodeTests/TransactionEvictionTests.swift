@@ -52,15 +52,15 @@ struct TransactionEvictionTests {
         #expect(remainingIDs() == "adefo")
         #expect(replica.ledger.usage(of: .transactions) == bytes && replica.brokerMetrics.evictedTransactionalIDs == 2)
         #expect(replica.broker.preview(.transactions(late)) == .refused(.unknownTransaction))
-        #expect(!replica.ledger.isShareUsedUp(of: .transactions))
+        #expect(!replica.ledger.isQuotaUsedUp(of: .transactions))
     }
 
     @Test func openTransactionsStayEvenBeforeTheyAreApplied() throws {
         for name in ["a", "b", "c", "d"] as [ByteString] { #expect(propose(try addition(to: name)) == nil) }
-        let refusal = BrokerError.exhausted(.transactions, limit: 12_500, isShare: true)
+        let refusal = BrokerError.exhausted(.transactions, limit: 12_500, isQuota: true)
         for _ in 0..<2 { #expect(initialize("e") == refusal && remainingIDs() == "abcdo") }
         #expect(propose(.evict(names: ["a"])) == nil && remainingIDs() == "abcdo")
-        #expect(replica.ledger.isShareUsedUp(of: .transactions))
+        #expect(replica.ledger.isQuotaUsedUp(of: .transactions))
     }
 
     @Test func idleIDsLeaveRoomForPartitionsThatJoinByABatch() {

@@ -87,7 +87,7 @@ import Testing
         try nodes.run(milliseconds: 1_000)
         let refusal = try nodes.refusal(of: .remove(nodes.followers[1].id.rawValue))
         let hung = nodes.followers[0].id.rawValue
-        #expect(refusal == .noQuorum(working: 1, needed: 2, silent: [hung], behind: []))
+        #expect(refusal == .noQuorum(working: 1, needed: 2, unreachable: [hung], behind: []))
     }
 
     /// The fault begins together with the command, so the leader has seen no sign of it.
@@ -98,7 +98,7 @@ import Testing
         if isDisk { nodes.hungDisk = hung.id } else { nodes.set(hung, .hung) }
         let refusal = try nodes.refusal(of: .remove((removesLeader ? nodes.leader : nodes.followers[1]).id.rawValue))
         let ids = [hung.id.rawValue]
-        #expect(refusal == .noQuorum(working: 1, needed: 2, silent: isDisk ? [] : ids, behind: isDisk ? ids : []))
+        #expect(refusal == .noQuorum(working: 1, needed: 2, unreachable: isDisk ? [] : ids, behind: isDisk ? ids : []))
         try nodes.run(milliseconds: 1_000)
         let pause = nodes.longestPause
         #expect(pause < 400)

@@ -148,7 +148,7 @@ import Testing
         #expect(sent(outputs(&raft)) == [.heartbeatReply(HeartbeatReply(term: 1, round: 3, roleChanges: 1))])
     }
 
-    @Test("§5.2 Followers 2: election timeout without hearing a leader or giving a vote: start an election")
+    @Test("§5.2 Followers 2: election timeout without hearing from a leader or giving a vote: start an election")
     func silenceLeadsToAnElection() {
         var raft = member()
         for _ in 0..<9 { raft.tick() }

@@ -29,7 +29,7 @@ struct StandingTests {
     private var standing: String {
         if leader.raft.hasCaughtUp(3) { return "caught up" }
         if leader.raft.isInSync(3) { return "in sync" }
-        return leader.raft.answers(3) ? "answers" : "silent"
+        return leader.raft.answers(3) ? "answers" : "unreachable"
     }
 
     private var knowsItIsInSync: Bool { third.raft.isInSync(3) }
@@ -41,7 +41,7 @@ struct StandingTests {
         pass(ticks: 20)
         #expect(standing == "caught up")
         pass(ticks: 1)
-        #expect(standing == "silent")
+        #expect(standing == "unreachable")
     }
 
     @Test func aLagIsATimeAndNotANumberOfEntries() {

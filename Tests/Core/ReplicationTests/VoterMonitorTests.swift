@@ -13,7 +13,7 @@ struct VoterMonitorTests {
         return monitor.status.offline == [voter]
     }
 
-    @Test mutating func aSilentVoterIsOfflineAfterNineSeconds() {
+    @Test mutating func anUnreachableVoterIsOfflineAfterNineSeconds() {
         let seen = [
             isOffline(at: 0, answers: true), isOffline(at: 9_000, answers: false), isOffline(at: 9_001, answers: false),
         ]

@@ -87,25 +87,25 @@ struct ClusterChoiceTests {
         #expect(try one.credentials(for: one.namedPorts(.admin)).token?.text == (isSent ? "dTpw" : nil))
     }
 
-    @Test func aContextSuppliesTLSAndLogin() async throws {
+    @Test func aContextSuppliesTLSAndCredentials() async throws {
         let settings = try choice().clientSettings()
-        #expect(try await settings.login?.password() == "s e = c ret " && settings.login?.user == "alice")
+        #expect(try await settings.credentials?.password() == "s e = c ret " && settings.credentials?.user == "alice")
         #expect(settings.tls?.authorities == "ca.crt" && settings.tls?.verifiesBrokers == true)
         let other = try choice(environment: ["HOLDFAST_PASSWORD": "other"])
-        #expect(try await other.clientSettings().login?.password() == "other")
+        #expect(try await other.clientSettings().credentials?.password() == "other")
     }
 
     @Test func aPasswordIsUsedOnlyForItsClusterAndUser() async throws {
-        #expect(try choice("--bootstrap", "flag:1").clientSettings().login == nil)
-        #expect(try choice(environment: ["HOLDFAST_BOOTSTRAP": "env:1"]).clientSettings().login == nil)
+        #expect(try choice("--bootstrap", "flag:1").clientSettings().credentials == nil)
+        #expect(try choice(environment: ["HOLDFAST_BOOTSTRAP": "env:1"]).clientSettings().credentials == nil)
         let named = ["HOLDFAST_CONTEXT": "production"]
-        #expect(try choice("--bootstrap", "flag:1", environment: named).clientSettings().login == nil)
+        #expect(try choice("--bootstrap", "flag:1", environment: named).clientSettings().credentials == nil)
         let both = ["HOLDFAST_BOOTSTRAP": "env:1", "HOLDFAST_PASSWORD": "other"]
         let production = try choice("--context", "production", environment: both)
         #expect(try addresses(production) == ["one:1", "two:2"])
-        #expect(try await production.clientSettings().login?.password() == "s e = c ret ")
+        #expect(try await production.clientSettings().credentials?.password() == "s e = c ret ")
         let together = try choice("--bootstrap", "flag:1", "--context", "production")
-        #expect(try together.clientSettings().login?.user == "alice")
+        #expect(try together.clientSettings().credentials?.user == "alice")
         #expect(throws: CommandError.self) { try choice("--login", "bob").clientSettings() }
     }
 
@@ -143,12 +143,13 @@ struct ClusterChoiceTests {
     }
 
     @Test(arguments: [
-        ("use = gone", "'use = gone' names a context that is not there"), ("[a\nb = c", "line 1: '[a' is not [NAME]"),
+        ("use = gone", "'use = gone' names a context that does not exist"), ("[a\nb = c", "line 1: '[a' is not [NAME]"),
         ("[a b]", "'[a b]' is not [NAME]"),
         ("[a]\nbotstrap = x:1", "line 2: unknown setting 'botstrap'; did you mean 'bootstrap'?"),
         ("[a]\nwhat", "line 2: 'what' is neither"), ("[a]\nadmin = x\nadmin = y", "line 3: 'admin' is given twice"),
-        ("[a]\n\n[a]", "line 3: context 'a' exists"), ("bootstrap = x:1", "line 1: before the first [NAME]"),
-        ("use = local\nuse = local", "line 2: before the first [NAME]"),
+        ("[a]\n\n[a]", "line 3: context 'a' already exists"),
+        ("bootstrap = x:1", "line 1: only one 'use = NAME' is allowed"),
+        ("use = local\nuse = local", "line 2: only one 'use = NAME' is allowed"),
     ])
     func errorsNameTheLineAndTheProblem(_ text: String, _ expected: String) {
         let error = #expect(throws: CommandError.self) { try ContextFile(parsing: text, path: "contexts") }

@@ -15,8 +15,8 @@ struct ClusterStatusTests {
         let text = """
             {"node":\(node),"role":"\(role)","term":\(term),"leader":\(leader.map { "\($0)" } ?? "null"),"commit":90,
             "applied":\(90 - node),"ready":true,"followers":\(role == "leader" ? followers : "[]"),
-            "links":[{"node":2,"heard":false},{"node":\(4 - node),"heard":true}],
-            "voters":[1,2,3],"inTouch":2,"intakeStopped":\(role == "leader"),
+            "links":[{"node":2,"reachable":false},{"node":\(4 - node),"reachable":true}],
+            "voters":[1,2,3],"reachableVoters":2,"intakeStopped":\(role == "leader"),
             "disk":{"free":\(node * 1_500_000),"total":100000000,"minimum":2000000,"low":\(node == 1)},
             "topics":[{"name":"orders","partitions":2,"records":5,"bytes":1234,"copies":3}],
             "groups":[{"name":"billing","members":2,"partitions":2,"lag":41}]}
@@ -30,23 +30,23 @@ struct ClusterStatusTests {
             try responded(3, leader: 1, term: 4),
         ])
         #expect(status.leader == 1 && status.term == 4)
-        #expect(
-            status.table.hasPrefix(
-                """
-                NODE  ROLE         TERM  LEADER  COMMIT  APPLIED  LAG  READY  HEARS  DISK FREE      ADMIN
-                1     leader       4     1       90      89       0    yes    3      1.4 MiB (low)  127.0.0.1:8081
-                ?     unreachable  -     -       -       -        -    no     -      -              127.0.0.1:8082 (off)
-                3     follower     4     1       90      87       17   yes    1      4.3 MiB        127.0.0.1:8083
+        let table = """
+            NODE  ROLE         TERM  LEADER  COMMIT  APPLIED  LAG  READY  PEERS           DISK FREE      ADMIN
+            1     leader       4     1       90      89       0    yes    cannot reach 2  1.4 MiB (low)  127.0.0.1:8081
+            ?     unreachable  -     -       -       -        -    no     -               -              \
+            127.0.0.1:8082 (off)
+            3     follower     4     1       90      87       17   yes    cannot reach 2  4.3 MiB        127.0.0.1:8083
 
-                TOPIC   PARTITIONS  RECORDS  BYTES  COPIES
-                orders  2           5        1234   3, ack after 3 (only 2 in touch)
+            TOPIC   PARTITIONS  RECORDS  BYTES  COPIES
+            orders  2           5        1234   3, ack after 3 (only 2 reachable)
 
-                GROUP    MEMBERS  PARTITIONS  LAG
-                billing  2        2           41
+            GROUP    MEMBERS  PARTITIONS  LAG
+            billing  2        2           41
 
-                leader: node 1, term 4; 2 of 3 nodes answered
+            leader: node 1, term 4; 2 of 3 nodes answered
 
-                """))
+            """
+        #expect(status.table.hasPrefix(table))
         let json = try JSONValue(parsing: status.json.encoded)
         #expect(json["leader"]?.int == 1 && json["term"]?.int == 4)
         #expect(json["nodes"]?.elements.map { $0["reachable"]?.flag } == [true, false, true])
@@ -62,7 +62,9 @@ struct ClusterStatusTests {
         ]
         #expect(NodeReport.mostCurrent(of: reports)?.document?.node == 3)
         #expect(NodeReport.mostCurrent(of: Array(reports.prefix(2)))?.document?.node == 2)
-        let alone = ClusterStatus(nodes: [.silent(1, via: try address(3)), .silent(2, via: try address(3)), reports[2]])
+        let alone = ClusterStatus(nodes: [
+            .unreachableMember(1, via: try address(3)), .unreachableMember(2, via: try address(3)), reports[2],
+        ])
         #expect(alone.leader == 3)
     }
 
@@ -73,7 +75,7 @@ struct ClusterStatusTests {
             {"node":4,"copy":{"source":"snapshot","done":1500000,"total":4500000}}]}
             """
         let table = ClusterStatus(nodes: [.responded(try address(1), try JSONValue(parsing: text))]).table
-        #expect(table.contains("node 2 copies the log: 30 of 200 entries, 15 %\nnode 4 copies a snapshot: "))
+        #expect(table.contains("node 2 is copying the log: 30 of 200 entries, 15 %\nnode 4 is copying a snapshot: "))
         #expect(table.contains("1.4 MiB of 4.3 MiB, 33 %"))
     }
 
@@ -84,7 +86,7 @@ struct ClusterStatusTests {
             .responded(try address(1), try JSONValue(parsing: leader)),
             .responded(try address(2), try JSONValue(parsing: new)),
         ]).table
-        #expect(table.contains("learner") && !table.contains("no member"))
+        #expect(table.contains("learner") && !table.contains("not a member"))
     }
 
     @Test func thereIsNoLeaderWithoutAMajority() throws {

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastClient
 import HoldfastSystemIO
 import HoldfastTestTiers
 import Testing
@@ -95,14 +96,67 @@ struct CommandLineTests {
 
     @Test(.slow) func everyCommandHasHelpThatNamesItsFlags() throws {
         let tool = CommandLineTool.holdfast
+        let common = try tool.help(for: ["flags"])
         for command in Command.all {
             let page = try tool.help(for: command.name.split(separator: " ").map(String.init))
             #expect(page.contains("usage: holdfast \(command.name)") && page.contains(command.summary))
-            for flag in command.flags { #expect(page.contains("--\(flag.name)"), "\(command.name) \(flag.name)") }
+            for flag in command.flags {
+                let text = flag.isClusterFlag ? common : page
+                #expect(text.contains("--\(flag.name)"), "\(command.name) \(flag.name)")
+            }
+            if command.flags.contains(where: \.isClusterFlag) {
+                #expect(page.contains("'holdfast help flags'") && !page.contains("--tls-ca"), "\(command.name)")
+            }
+            for example in command.examples { #expect(page.contains(example)) }
             #expect(tool.fullList.contains(command.name))
         }
         #expect(try tool.help(for: ["topic"]).contains("topic describe"))
         #expect(throws: CommandError.self) { try tool.help(for: ["nonsense"]) }
+    }
+
+    /// Splits a line into words as a shell does, with single and double quotes.
+    private func shellWords(_ line: String) -> [String] {
+        var words = [""]
+        var quote: Character?
+        for character in line {
+            if character == quote {
+                quote = nil
+            } else if quote == nil, character == "'" || character == "\"" {
+                quote = character
+            } else if quote == nil, character == " " {
+                words.append("")
+            } else {
+                words[words.count - 1].append(character)
+            }
+        }
+        #expect(quote == nil, "\(line)")
+        return words
+    }
+
+    @Test func everyCommandHasExamplesThatParse() throws {
+        for command in Command.all {
+            #expect(!command.examples.isEmpty, "\(command.name)")
+            for example in command.examples {
+                var names: [String] = []
+                for words in shellWords(example).split(whereSeparator: { $0 == "|" }) where words.first == "holdfast" {
+                    let named = Command.all.named(by: Array(words.dropFirst()))
+                    let found = try #require(named, "\(example)")
+                    #expect(throws: Never.self, "\(example)") { try Arguments(found.rest, for: found.command) }
+                    names.append(found.command.name)
+                }
+                #expect(names.contains(command.name), "\(example)")
+            }
+        }
+    }
+
+    @Test func acksTakeKafkasValues() throws {
+        let levels: [String: Acknowledgement] = ["0": Acknowledgement.none, "1": .leader, "all": .quorum]
+        for command in [Command.produce, Command.bench] {
+            for (value, level) in levels {
+                let option = try Arguments(["t", "--acks", value], for: command).choice("acks", AcksOption.self)
+                #expect(option.acknowledgement == level)
+            }
+        }
     }
 
     /// Texts that a newcomer reads first must name the task, not the mechanism behind it.

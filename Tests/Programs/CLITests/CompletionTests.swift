@@ -12,13 +12,15 @@ struct CompletionTests {
         #expect(offered("to") == ["topic", "token"])
         #expect(offered("topic", "d") == ["describe", "delete"])
         #expect(offered("help", "topic", "cr") == ["create"])
+        #expect(offered("help", "fl") == ["flags"])
         #expect(offered("nonsense", "").isEmpty)
     }
 
     @Test func flagsAndTheirValuesAreCompleted() {
         #expect(offered("topic", "create", "--part") == ["--partitions"])
         #expect(offered("topic", "create", "t", "--partitions", "1", "--part").isEmpty)
-        #expect(offered("produce", "t", "--acks", "") == ["none", "leader", "quorum"])
+        #expect(offered("produce", "t", "--acks", "") == ["none", "leader", "quorum", "0", "1", "all"])
+        #expect(offered("bench", "t", "--acks", "a") == ["all"])
         #expect(offered("consume", "t", "--from", "e") == ["earliest"])
         #expect(offered("topic", "list", "--sasl-mechanism", "SCRAM-SHA-5") == ["SCRAM-SHA-512"])
         #expect(offered("completion", "") == ["bash", "zsh", "fish"])

@@ -64,9 +64,11 @@ struct SynonymTests {
         let root = #filePath.split(separator: "/").dropLast(4).reduce("") { $0 + "/" + $1 }
         let bytes = try TextFile.bytes(root + "/Sources/Handbook/Guides/CommandLine.md", limit: 1 << 20)
         let quoted = Set(String(decoding: bytes, as: UTF8.self).split(separator: "`").map(String.init))
+        let common = try CommandLineTool.holdfast.help(for: ["flags"])
         var accepted: Set<String> = []
         for command in Command.all {
-            let page = Set(command.helpPage(in: "holdfast").split { " ,\n".contains($0) }.map(String.init))
+            let text = command.helpPage(in: "holdfast") + (command.flags.contains(where: \.isClusterFlag) ? common : "")
+            let page = Set(text.split { " ,\n".contains($0) }.map(String.init))
             let words = Set(command.flags.flatMap(command.synonyms) + command.usualSwitches)
             let missing = words.subtracting(page)
             #expect(missing.isEmpty, "\(command.name)")

@@ -32,7 +32,7 @@ import Testing
             ?? "served"
     }
 
-    @Test func thePageIsOpenAndMessagesAreNot() throws {
+    @Test func theWebUIIsOpenAndMessagesAreNot() throws {
         #expect(try verdict("GET /", reads: .nothing) == "served")
         #expect(try verdict("GET /api/v1/openapi.json", reads: .nothing) == "served")
         #expect(try verdict("GET /api/v1/topics", reads: .nothing) == "no-token")
@@ -101,7 +101,7 @@ import Testing
         #expect(try verdict("GET /status", "Authorization: Bearer x", reads: .publicNames) == "wrong-token")
     }
 
-    @Test func aCallerHasNoRightsUnlessItGetsThem() {
+    @Test func aCallerHasNoPermissionsUnlessItGetsThem() {
         let caller = AdminCaller()
         #expect(caller.isLimited && !caller.sees(.topic, "t") && !caller.sees(virtualHost: "/"))
         #expect(!caller.unlimited.isLimited && caller.unlimited.sees(.topic, "t"))

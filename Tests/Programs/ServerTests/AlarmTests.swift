@@ -21,19 +21,19 @@ import Testing
     }
 
     @Test func theAlarmsOfEachNodeCountButOnlyTheLeadersAlarmsAboutTheCluster() {
-        let full = Alarm(code: .shareUsedUp, node: NodeID(2), text: "Full.", advice: "Look.")
+        let full = Alarm(code: .quotaUsedUp, node: NodeID(2), text: "Full.", advice: "Look.")
         let leader: Document = ["clusterAlarms": [alarm(.queueGrows), alarm(.intakeStopped, .red)]]
         let follower: Document = ["nodeAlarms": [full], "clusterAlarms": [alarm(.backupOverdue)]]
         let health = ClusterHealth(reports([leader, follower], leader: NodeID(1)).alarms, nodeCount: 2)
             .document.jsonValue
         let alarms = Alarm.list(in: Report<OverviewFields>(json: health).alarms)
         #expect(health["health"]?.text == "red")
-        #expect(alarms.map(\.code) == [.intakeStopped, .shareUsedUp])
+        #expect(alarms.map(\.code) == [.intakeStopped, .quotaUsedUp])
         #expect(alarms.map(\.node) == [nil, NodeID(2)])
-        #expect(health["incidents"]?.elements.map { $0["name"]?.text } == ["q"])
+        #expect(health["notices"]?.elements.map { $0["name"]?.text } == ["q"])
     }
 
-    @Test func anIncidentKeepsTheColourButNotTheWordsThatAllIsWell() {
+    @Test func aNoticeKeepsTheColourButNotTheWordsThatAllIsWell() {
         let health = ClusterHealth([alarm(.hungConsumer)], nodeCount: 3).document.jsonValue
         #expect(health["health"]?.text == "green")
         #expect(health["summary"]?.text == "1 problem needs attention, although all 3 nodes are up.")
@@ -54,14 +54,14 @@ import Testing
     @Test func aNodeWithoutALeaderSpeaksOnlyForItself() {
         let alarms = reports([["clusterAlarms": [alarm(.backupOverdue)]], nil, nil], leader: nil).alarms
         #expect(alarms.map(\.code) == [.noLeader, .nodeDown, .nodeDown])
-        #expect(alarms[0].text.hasPrefix("Node 1 knows no leader"))
-        #expect(alarms[1].text == "Node 2 does not answer node 1.")
+        #expect(alarms[0].text.hasPrefix("Node 1 has no leader"))
+        #expect(alarms[1].text == "Node 2 is not responding to node 1.")
         let advice = alarms.map(\.advice).joined()
         #expect(!advice.contains("recover") && !advice.contains("remove"))
     }
 
     @Test func anIsolatedNodeIsCutOff() {
-        let link: Document = ["node": 3, "heard": false, "cut": true]
+        let link: Document = ["node": 3, "reachable": false, "cut": true]
         let report: Document = ["status": ["links": [link]] as Document]
         let alarms = reports([report, report, nil], leader: NodeID(1)).alarms
         #expect(alarms.map(\.text) == ["Node 3 is cut off from the other nodes."])

@@ -5,12 +5,12 @@ import Testing
 @testable import HoldfastMonitoring
 
 struct BrokenLinkTests {
-    /// Status of one of the nodes 1 to 3. It does not hear `silent` and `cut`.
+    /// Status of one of the nodes 1 to 3. It cannot reach `unreachable` and `cut`.
     private func status(
-        _ node: Int64, silent: [Int64] = [], cut: [Int64] = [], uptime: Int64 = 60_000
+        _ node: Int64, unreachable: [Int64] = [], cut: [Int64] = [], uptime: Int64 = 60_000
     ) -> (node: Int64, status: Report<StatusFields>) {
         let links = (1...3 as ClosedRange<Int64>).filter { $0 != node }.map { other -> Report<LinkFields> in
-            [\.node: other, \.heard: !(silent + cut).contains(other), \.cut: cut.contains(other)]
+            [\.node: other, \.reachable: !(unreachable + cut).contains(other), \.cut: cut.contains(other)]
         }
         return (node, [\.links: links, \.uptimeMilliseconds: uptime])
     }
@@ -22,14 +22,14 @@ struct BrokenLinkTests {
     @Test func aLinkIsNamedOnceWithItsDirections() {
         #expect(texts(status(1), status(2), status(3)) == [])
         #expect(
-            texts(status(1, silent: [2]), status(2, silent: [1, 3]), status(3)) == [
+            texts(status(1, unreachable: [2]), status(2, unreachable: [1, 3]), status(3)) == [
                 "The link between nodes 1 and 2 is broken.", "The link from node 3 to node 2 is broken.",
             ])
     }
 
     @Test func aNodeThatIsDownOrHasJustStartedHasNoBrokenLinks() {
-        #expect(texts(status(1, silent: [3]), status(2, silent: [3])) == [])
-        #expect(texts(status(1), status(2, silent: [3]), status(3, silent: [2], uptime: 500)) == [])
+        #expect(texts(status(1, unreachable: [3]), status(2, unreachable: [3])) == [])
+        #expect(texts(status(1), status(2, unreachable: [3]), status(3, unreachable: [2], uptime: 500)) == [])
     }
 
     @Test func aCutIsNamedEvenIfItsSenderDoesNotAnswer() {

@@ -68,25 +68,29 @@ import Testing
 
     @Test func theContinuousBackupHasSettings() throws {
         let (defaults, own) = (try configuration(Self.minimum).nodeSettings.backup, BackupSettings())
-        #expect(defaults.keepTime == own.keepTime && defaults.baseInterval == own.baseInterval)
+        #expect(defaults.keepTime == own.keepTime && defaults.baseBackupInterval == own.baseBackupInterval)
         #expect(defaults.uploadInterval == own.uploadInterval && defaults.alarmAge == own.alarmAge)
         #expect(
             try configuration(Self.minimum + ["--backup-keep-hours", "2"]).nodeSettings.backup.keepTime == .hours(2))
-        let short = ["--backup-keep-ms", "3000", "--backup-base-interval-ms", "500"]
+        let short = ["--backup-keep-ms", "3000", "--base-backup-interval-ms", "500"]
         let backup = try configuration(Self.minimum + short).nodeSettings.backup
-        #expect(backup.keepTime == .seconds(3) && backup.baseInterval == .milliseconds(500))
+        #expect(backup.keepTime == .seconds(3) && backup.baseBackupInterval == .milliseconds(500))
         #expect(
-            complaint(Self.minimum + ["--backup-keep-hours", "9000", "--backup-base-interval-ms", "500"]).contains(
-                "10000 bases"))
+            complaint(Self.minimum + ["--backup-keep-hours", "9000", "--base-backup-interval-ms", "500"]).contains(
+                "10000 base backups"))
     }
 
-    @Test func theSizeOfPacksIsASetting() throws {
+    @Test func theSizeOfRemoteSegmentsIsASetting() throws {
         let (defaults, own) = (try configuration(Self.minimum).nodeSettings.tiering, NodeSettings().tiering)
-        #expect(defaults.minimumPackBytes == own.minimumPackBytes && defaults.maximumPackBytes == own.maximumPackBytes)
-        #expect(defaults.packsInFlight == own.packsInFlight && defaults.checkInterval == own.checkInterval)
-        let small = try configuration(Self.minimum + ["--pack-bytes=1MiB", "--memory-bytes=1GiB"]).nodeSettings.tiering
-        #expect(small.minimumPackBytes == 1 << 20 && small.maximumPackBytes == 2 << 20 && small.packsInFlight == 1)
-        #expect(complaint(Self.minimum + ["--pack-bytes", "1"]).contains("pack-bytes"))
+        #expect(
+            defaults.minimumSegmentBytes == own.minimumSegmentBytes
+                && defaults.maximumSegmentBytes == own.maximumSegmentBytes)
+        #expect(defaults.segmentsInFlight == own.segmentsInFlight && defaults.checkInterval == own.checkInterval)
+        let small = try configuration(Self.minimum + ["--remote-segment-bytes=1MiB", "--memory-bytes=1GiB"])
+            .nodeSettings.tiering
+        #expect(
+            small.minimumSegmentBytes == 1 << 20 && small.maximumSegmentBytes == 2 << 20 && small.segmentsInFlight == 1)
+        #expect(complaint(Self.minimum + ["--remote-segment-bytes", "1"]).contains("remote-segment-bytes"))
     }
 
     @Test func theMemoryForMessageIDsIsASetting() throws {
@@ -244,12 +248,13 @@ import Testing
 
     @Test(
         arguments: [
-            ([], false), (["--amqp-login", "true"], true), (["--authorization", "true"], true),
-            (["--sasl-port-offset", "1"], true), (["--authorization", "true", "--amqp-login", "false"], false),
-            (["--rocketmq-login", "true"], true),
+            ([], false), (["--amqp-authentication", "true"], true), (["--authorization", "true"], true),
+            (["--sasl-port-offset", "1"], true),
+            (["--authorization", "true", "--amqp-authentication", "false"], false),
+            (["--rocketmq-authentication", "true"], true),
         ] as [([String], Bool)])
-    func amqpNeedsLoginsIfOtherClientsAreChecked(_ extra: [String], _ expected: Bool) throws {
-        #expect(try amqpListeners(extra).map { $0.listener.needsLogin } == [expected])
+    func amqpNeedsAuthenticationIfOtherClientsAreChecked(_ extra: [String], _ expected: Bool) throws {
+        #expect(try amqpListeners(extra).map { $0.listener.needsAuthentication } == [expected])
         let said = complaint(Self.minimum + extra + ["--amqp-remote-guests", "true"])
         #expect(said.contains(expected ? "AMQP clients must log in" : "accepted"))
     }
@@ -264,32 +269,38 @@ import Testing
         let arguments = Self.minimum + "\(extra) --tls-certificate c --tls-key k".split(separator: " ").map(String.init)
         let made = try section(RocketMQConfiguration.self, of: configuration(arguments))
         let ports = made.brokers.map { port, address in
-            "\(address)\(port.advertised == nil ? " unlisted" : "")\(port.listener.needsLogin ? " signed" : "")"
+            "\(address)\(port.advertised == nil ? " unlisted" : "")"
+                + (port.listener.needsAuthentication ? " signed" : "")
         }
         #expect(ports.joined(separator: ", ") == expected)
         #expect(complaint(Self.minimum + ["--rocketmq-listen", "0.0.0.0:1"]).contains("set rocketmq-advertise"))
     }
 
-    /// `open` names the ports without a login.
+    /// `open` names the ports without authentication.
     @Test(arguments: [
-        ("", "kafka amqp rocketmq broker management admin"), ("first-user-file=u", ""), ("amqp-login=true", ""),
-        ("rocketmq-login=true", ""), ("sasl-port-offset=1", ""), ("listeners=amqp:a=a:1\tlogin=true", ""),
+        ("", "kafka amqp rocketmq broker management admin"), ("first-user-file=u", ""),
+        ("amqp-authentication=true", ""),
+        ("rocketmq-authentication=true", ""), ("sasl-port-offset=1", ""),
+        ("listeners=amqp:a=a:1\tauthentication=true", ""),
         ("tls-client-ca=a ssl-port-offset=1", "kafka-ssl"), ("authorization=true", "kafka"),
         ("first-user-file=u super-users=User:ANONYMOUS", "kafka"), ("first-user-file=u plain-listener=true", "kafka"),
-        ("first-user-file=u amqp-login=false", "amqp"), ("first-user-file=u rocketmq-login=false", "rocketmq broker"),
+        ("first-user-file=u amqp-authentication=false", "amqp"),
+        ("first-user-file=u rocketmq-authentication=false", "rocketmq broker"),
         ("first-user-file=u admin-open-reads=true", "admin"), ("admin-open-reads=false", "kafka amqp rocketmq broker"),
     ])
     func oneCheckedPortClosesAllOthers(_ settings: String, _ open: String) throws {
         let extra = "\(settings) tls-certificate=c tls-key=k".split(separator: " ").map { "--\($0)" }
         let made = try configuration(Self.minimum + extra, files: ["u": "ann:secret"])
-        var names = made.access.listeners.filter { !$0.listener.needsLogin }.map { $0.role ?? $0.listener.name }
-        if !made.management.needsLogin { names.append("management") }
+        var names = made.access.listeners.filter { !$0.listener.needsAuthentication }.map {
+            $0.role ?? $0.listener.name
+        }
+        if !made.management.needsAuthentication { names.append("management") }
         if made.access.anonymousReads == .everything { names.append("admin") }
         #expect(names.joined(separator: " ") == open)
     }
 
-    @Test func aTLSPortMustNotBypassLogins() {
-        let extra = ["--amqp-login=true", "--ssl-port-offset=1", "--tls-certificate=c", "--tls-key=k"]
+    @Test func aTLSPortMustNotBypassAuthentication() {
+        let extra = ["--amqp-authentication=true", "--ssl-port-offset=1", "--tls-certificate=c", "--tls-key=k"]
         #expect(complaint(Self.minimum + extra).contains("set tls-client-ca or authorization"))
         #expect(complaint(Self.minimum + ["--ssl-principal-mapping-rules=RULE:a"]).contains("rule 1 is not"))
     }

@@ -39,7 +39,7 @@ import Testing
         ("/cluster/remove", #"{"node":1,"force":true}"#, "'force'"), ("/cluster/add", #"{"node":1}"#, "'peer'"),
         ("/cluster/add", #"{"node":1,"peer":"here","kafka":"a:1"}"#, "'here', not HOST:PORT"),
         ("/cluster/add", #"{"node":1,"peer":"a:1","kafka":"a:0"}"#, "'kafka'"),
-        ("/cluster/add", #"{"node":1,"peer":"0.0.0.0:1"}"#, "nobody can connect"),
+        ("/cluster/add", #"{"node":1,"peer":"0.0.0.0:1"}"#, "cannot be connected to"),
     ])
     func invalidFieldsAreNamed(_ path: String, _ body: String, _ named: String) throws {
         let refused = try #require(refusal(path, body))
@@ -53,8 +53,8 @@ import Testing
     }
 
     @Test func aRefusalNamesTheNodesThatAreMissing() {
-        let error = AdminError(.noQuorum(working: 2, needed: 3, silent: [2], behind: [5]), node: "4", members: "")
-        #expect(error.message.contains("node 2 does not answer, node 5 has not caught up"))
+        let error = AdminError(.noQuorum(working: 2, needed: 3, unreachable: [2], behind: [5]), node: "4", members: "")
+        #expect(error.message.contains("node 2 is not responding, node 5 has not caught up"))
     }
 
     /// Programs decide by the code whether to try again.
@@ -64,7 +64,7 @@ import Testing
             (.transferring, 503, "transferring"), (.pending(index: 7), 409, "change-pending"),
             (.alreadyMember, 409, "already-member"), (.unknownMember, 404, "not-a-member"),
             (.lastVoter, 409, "last-voter"), (.notCaughtUp(matched: 1, last: 9, answers: true), 409, "not-caught-up"),
-            (.noQuorum(working: 1, needed: 2, silent: [2], behind: []), 409, "no-quorum"),
+            (.noQuorum(working: 1, needed: 2, unreachable: [2], behind: []), 409, "no-quorum"),
         ]
         for (refusal, status, code) in refusals {
             let error = AdminError(refusal, node: "4", members: "1, 2")

@@ -25,7 +25,8 @@ import Testing
     @Test func aLowLimitOfOpenFilesIsNamedWithTheOneNeeded() {
         let few = ClientListeners.clientLimit(wanted: 10_000, openFiles: 20_000, securePorts: 1)
         #expect(few.limit == 3_333)
-        let expected = "limited to 3,333 clients, not 10,000: raise open files from 20,000 to 60,000 (ulimit -n)"
+        let expected =
+            "limited to 3,333 clients, not 10,000: raise the open file limit from 20,000 to 60,000 (ulimit -n)"
         #expect(few.warning == expected)
         let enough = ClientListeners.clientLimit(wanted: 10_000, openFiles: 60_000, securePorts: 1)
         #expect(enough.limit == 10_000 && enough.warning == nil)

@@ -92,7 +92,7 @@ import Testing
         #expect(text.contains("line 2") && !text.contains("admin-"))
     }
 
-    @Test func silenceAndWrongSettingsAreAlarms() {
+    @Test func unreachableShardsAndWrongSettingsAreAlarms() {
         let settings = ShardSettings(own: 0, others: [.init(shard: 1, addresses: ["a"])])
         var watch = ShardWatch(settings.others[0], first: 0, now: .zero)
         func codes(at seconds: Int) -> [AlarmCode] {
@@ -101,12 +101,12 @@ import Testing
         func answer(listed: [Int], at seconds: Int) {
             let status = ShardStatus(
                 shard: 1, cluster: ClusterID(high: 1, low: 1), term: 1, leader: NodeID(1), voters: [], listed: listed,
-                heard: [], topicsDigest: ShardTopics([]).digest)
+                reachable: [], topicsDigest: ShardTopics([]).digest)
             let now = Instant.zero + .seconds(seconds)
             _ = watch.takeCalls(now: now)
             watch.onAnswer(.success(ShardAnswer(status: status, index: 1, topics: nil).encoded), from: 0, now: now)
         }
-        #expect(codes(at: 4) == [] && codes(at: 5) == [.shardSilent])
+        #expect(codes(at: 4) == [] && codes(at: 5) == [.shardUnreachable])
         _ = watch.takeCalls(now: .zero)
         watch.onAnswer(.failure(.refused("no")), from: 0, now: .zero)
         #expect(codes(at: 1) == [.shardMisconfigured])

@@ -20,15 +20,17 @@ struct KeptRecordTests {
         let run: SpoolRun
         private let body: (Rig) throws -> Void
 
-        private init(checksRights: Bool, _ body: @escaping (Rig) throws -> Void) {
+        private init(checksPermissions: Bool, _ body: @escaping (Rig) throws -> Void) {
             var plan = SimulationPlan(seed: 1, fixing: SimulationPlan.quiet)
-            if checksRights { (plan.gateways.access.isEnforced, plan.gateways.access.allowsWithoutACL) = (true, true) }
+            if checksPermissions {
+                (plan.gateways.access.isEnforced, plan.gateways.access.allowsWithoutACL) = (true, true)
+            }
             (run, self.body) = (SpoolRun(plan: plan), body)
         }
 
-        /// With `checksRights`, the spool may use every resource that no access rule names.
-        static func run(checksRights: Bool = false, _ body: @escaping (Rig) throws -> Void) {
-            let rig = Rig(checksRights: checksRights, body)
+        /// With `checksPermissions`, the spool may use every resource that no access rule names.
+        static func run(checksPermissions: Bool = false, _ body: @escaping (Rig) throws -> Void) {
+            let rig = Rig(checksPermissions: checksPermissions, body)
             rig.run.simulation.blockingClient = rig
             withExtendedLifetime(rig) { _ = rig.run.simulation.run() }
             rig.run.crash()
@@ -80,7 +82,7 @@ struct KeptRecordTests {
 
         func submit(_ command: Command) {
             guard let cluster else { return }
-            cluster.submit([command], for: cluster.authorizer.nodeRights) { _ in }
+            cluster.submit([command], for: cluster.authorizer.nodePermissions) { _ in }
         }
 
         /// Number of operations that the cluster's access rules have refused.
@@ -139,7 +141,7 @@ struct KeptRecordTests {
             rig.submit(.queues(.declare(queue, id: id)))
             let spool = try #require(rig.run.process?.kafka.hub)
             let topic = TopicCommand.create(name: "full", id: id, partitionCount: 1, configs: [])
-            spool.submit([.topics(topic)], for: spool.authorizer.nodeRights) { _ in }
+            spool.submit([.topics(topic)], for: spool.authorizer.nodePermissions) { _ in }
             rig.work()
             for topic in ["full", "spooled"] as [ByteString] { try rig.write(to: topic) }
             rig.work()
@@ -174,11 +176,11 @@ struct KeptRecordTests {
         }
     }
 
-    /// Without any right on the topic, Metadata refuses it, too.
+    /// Without any permission on the topic, Metadata refuses it, too.
     @Test(.slow, arguments: [true, false]) func recordsOfAForbiddenTopicStayUntilTheirCopiesAreChecked(
         mayDescribe: Bool
     ) {
-        Rig.run(checksRights: true) { rig in
+        Rig.run(checksPermissions: true) { rig in
             try rig.commitWithoutCopies()
             let user = mayDescribe ? Principal.anonymous : .user("other")
             let rule = AclRule(principal: user, host: "*", operation: .describe, isDenial: false)

@@ -164,7 +164,7 @@ import Testing
     }
 
     @Test func aScramPasswordStaysOnThisMachineWithoutTLS() async throws {
-        try await SimulatedDriver.withClient({ $0.login = .scram(user: "ann") { "secret" } }) { client, _ in
+        try await SimulatedDriver.withClient({ $0.credentials = .scram(user: "ann") { "secret" } }) { client, _ in
             #expect(await code { try await client.declareQueue("jobs") } == .invalidArgument)
         }
         let hosts = ["127.0.0.2", "::1", "localhost", "127.0.0.1.example.com", "127.a.b.c", "10.0.0.1"]

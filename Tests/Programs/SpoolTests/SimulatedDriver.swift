@@ -38,7 +38,9 @@ final class SimulatedDriver: ClientDriver, BlockingClient, @unchecked Sendable {
     var now: Instant { network.now }
     var wallMilliseconds: Int64 { network.wallMilliseconds }
     func random() -> UInt64 { network.random() }
-    func password(of login: Login, _ done: @escaping Completion<String>) -> () -> Void { fatalError("no logins") }
+    func password(of credentials: SASLCredentials, _ done: @escaping Completion<String>) -> () -> Void {
+        fatalError("no authentication")
+    }
     func close() { network.close(isSilent: false) }
 
     func connect(to address: BrokerAddress, handler: any StreamHandler) -> any ClientStream {

@@ -7,7 +7,7 @@ import HoldfastSimulator
 import Testing
 
 /// Operation on one resource, for the rules of a test.
-struct Right {
+struct Permission {
     let operation: AclOperation
     let resource: AclResource
 
@@ -35,8 +35,9 @@ struct AccessCluster {
         PartitionKey(topic: try #require(hub.broker.topicNumber(named: topic)), partition: 0)
     }
 
-    func rights(of user: ByteString) -> Rights {
-        hub.users.rights(of: user, at: "10.0.0.1", listener: ClientListener(name: "notes", needsLogin: true))
+    func permissions(of user: ByteString) -> Permissions {
+        hub.users.permissions(
+            of: user, at: "10.0.0.1", listener: ClientListener(name: "notes", needsAuthentication: true))
     }
 
     /// Begins an operation, and waits for its result.
@@ -48,28 +49,30 @@ struct AccessCluster {
     }
 
     /// Returns the error of each command, or nil if it was applied.
-    func submit(_ commands: [Command], for rights: Rights, by author: Principal? = nil) throws -> [OperationError?] {
-        try result { hub.submit(commands, for: rights, by: author, completion: $0) }.map { OperationError($0) }
+    func submit(_ commands: [Command], for permissions: Permissions, by author: Principal? = nil) throws
+        -> [OperationError?]
+    {
+        try result { hub.submit(commands, for: permissions, by: author, completion: $0) }.map { OperationError($0) }
     }
 
-    /// Applies a command with the node's own rights.
+    /// Applies a command with the node's own permissions.
     func run(_ command: Command) throws {
-        try #require(try submit([command], for: hub.authorizer.nodeRights) == [nil])
+        try #require(try submit([command], for: hub.authorizer.nodePermissions) == [nil])
     }
 
-    /// The command that adds a rule for each of `rights`.
-    func rules(_ rights: [Right], for user: ByteString, isDenial: Bool) -> Command {
-        let bindings = rights.map { right in
-            let rule = AclRule(principal: .user(user), host: "*", operation: right.operation, isDenial: isDenial)
-            return AclBinding(resource: right.resource, rule: rule)
+    /// The command that adds a rule for each of `permissions`.
+    func rules(_ permissions: [Permission], for user: ByteString, isDenial: Bool) -> Command {
+        let bindings = permissions.map { permission in
+            let rule = AclRule(principal: .user(user), host: "*", operation: permission.operation, isDenial: isDenial)
+            return AclBinding(resource: permission.resource, rule: rule)
         }
         return .access(.add(bindings))
     }
 
-    @discardableResult func allow(_ user: ByteString, _ given: [Right]) throws -> Rights {
+    @discardableResult func allow(_ user: ByteString, _ given: [Permission]) throws -> Permissions {
         if !given.isEmpty { try run(rules(given, for: user, isDenial: false)) }
-        return rights(of: user)
+        return permissions(of: user)
     }
 
-    func deny(_ user: ByteString, _ denied: Right) throws { try run(rules([denied], for: user, isDenial: true)) }
+    func deny(_ user: ByteString, _ denied: Permission) throws { try run(rules([denied], for: user, isDenial: true)) }
 }

@@ -13,9 +13,9 @@ struct DeniedDeleteTests {
         func change(_ name: ByteString, _ value: ByteString?, replacesAll: Bool = false) -> Command {
             .topics(.configure(topic: topic, changes: [.init(name: name, value: value)], replacesAll: replacesAll))
         }
-        let ann = try access.allow("ann", [Right(.alterConfigs, .topic, "a")])
-        let bob = try access.allow("bob", [Right(.alterConfigs, .topic, "a")])
-        try access.deny("ann", Right(.delete, .topic, "a"))
+        let ann = try access.allow("ann", [Permission(.alterConfigs, .topic, "a")])
+        let bob = try access.allow("bob", [Permission(.alterConfigs, .topic, "a")])
+        try access.deny("ann", Permission(.delete, .topic, "a"))
         for command in [change("retention.ms", "-1"), change("max.message.bytes", "1000")] {
             #expect(try access.submit([command], for: ann) == [nil])
         }

@@ -44,7 +44,7 @@ private final class NoteSession: ClientSession {
         let words = frame.text.split(separator: " ").map(String.init)
         switch (words.first, words.count) {
         case ("list", 1):
-            let view = link.rights.view
+            let view = link.permissions.view
             answer(view.topicNumbers.compactMap { view.name(ofTopic: $0)?.description }.joined(separator: " "))
         case ("poll", 4):
             poll(ByteString(words[1]), from: Int64(words[2]) ?? 0, wait: .milliseconds(Int(words[3]) ?? 0))
@@ -55,27 +55,28 @@ private final class NoteSession: ClientSession {
     }
 
     private func runOnLeader(_ words: [String]) {
-        let (rights, name) = (link.rights, ByteString(words[1]))
+        let (permissions, name) = (link.permissions, ByteString(words[1]))
         switch words[0] {
         case "create":
-            hub.topics.create(name, partitions: 1, for: rights) { self.answer($0.map { "\($0)" } ?? "created") }
+            hub.topics.create(name, partitions: 1, for: permissions) { self.answer($0.map { "\($0)" } ?? "created") }
         case "produce":
-            guard let grant = rights.grant(.write, .topic, name) else { return answer("not allowed") }
+            guard let grant = permissions.grant(.write, .topic, name) else { return answer("not allowed") }
             hub.partitions.append(noteBatch(words[2], hub), to: partition(of: name), with: grant, level: .quorum) {
                 self.answer($0.map { "stored at \($0.baseOffset)" })
             }
         case "commit":
             let offset = CommittedOffset(key: partition(of: name), offset: Int64(words[3]) ?? 0)
-            hub.offsets.reset([offset], group: ByteString(words[2]), for: rights) {
+            hub.offsets.reset([offset], group: ByteString(words[2]), for: permissions) {
                 self.answer($0.map { "\($0)" } ?? "committed")
             }
-        default: hub.offsets.fetch(groups: [name], for: rights) { self.answer($0.map { "\($0[0].map(\.offset))" }) }
+        default:
+            hub.offsets.fetch(groups: [name], for: permissions) { self.answer($0.map { "\($0[0].map(\.offset))" }) }
         }
     }
 
     private func poll(_ topic: ByteString, from offset: Int64, wait: Duration) {
         let (key, deadline) = (partition(of: topic), hub.now + wait)
-        guard let grant = link.rights.grant(.read, .topic, topic) else { return answer("not allowed") }
+        guard let grant = link.permissions.grant(.read, .topic, topic) else { return answer("not allowed") }
         hub.partitions.read(
             key, from: offset, maximumBytes: 1 << 20, isolation: .readCommitted, with: grant, waitingUntil: deadline,
             in: watches
@@ -85,7 +86,7 @@ private final class NoteSession: ClientSession {
     }
 
     private func partition(of topic: ByteString) -> PartitionKey {
-        PartitionKey(topic: link.rights.view.topicNumber(named: topic) ?? .max, partition: 0)
+        PartitionKey(topic: link.permissions.view.topicNumber(named: topic) ?? .max, partition: 0)
     }
 
     private func answer(_ result: Result<String, OperationError>) {

@@ -21,13 +21,13 @@ struct OperationTests {
         nodes.cluster.run(milliseconds: 500)
     }
 
-    private var rights: Rights { nodes.hubs[leader].authorizer.nodeRights }
+    private var permissions: Permissions { nodes.hubs[leader].authorizer.nodePermissions }
 
     private func crash(_ position: Int) { nodes.cluster.crash(nodes.cluster.members[position], losesPower: false) }
 
     private func configure(_ name: ByteString, _ value: ByteString?) -> [OperationError?] {
         var results: [OperationError?] = []
-        nodes.hubs[leader].topics.configure("memo", [ConfigChange(name: name, value: value)], for: rights) {
+        nodes.hubs[leader].topics.configure("memo", [ConfigChange(name: name, value: value)], for: permissions) {
             results.append($0)
         }
         #expect(nodes.cluster.run(until: { !results.isEmpty }))
@@ -45,11 +45,11 @@ struct OperationTests {
     @Test func aTopicGrowsAndIsDeleted() {
         let hub = nodes.hubs[leader]
         var results: [OperationError?] = []
-        hub.topics.addPartitions(to: "memo", total: 3, for: rights) { results.append($0) }
+        hub.topics.addPartitions(to: "memo", total: 3, for: permissions) { results.append($0) }
         #expect(nodes.cluster.run(until: { results.count == 1 }))
         #expect(hub.broker.topic(named: "memo")?.partitions.count == 3)
         for count in 2...3 {
-            hub.topics.delete("memo", for: rights) { results.append($0) }
+            hub.topics.delete("memo", for: permissions) { results.append($0) }
             #expect(nodes.cluster.run(until: { results.count == count }))
         }
         #expect(results == [nil, nil, .unknownTopic])
@@ -68,7 +68,7 @@ struct OperationTests {
         // The hub is called directly, because a `LeaderRequest` would already fail at its read barrier.
         var results: [Result<AppendedRecords, OperationError>] = []
         let before = hub.replica.view.flushedIndex
-        let grant = try #require(rights.grant(.write, .topic, "memo"))
+        let grant = try #require(permissions.grant(.write, .topic, "memo"))
         hub.partitions.append(noteBatch("one", hub), to: key, with: grant, level: .quorum) { results.append($0) }
         nodes.cluster.settle()
         #expect(hub.replica.view.flushedIndex > before && results.isEmpty)
@@ -115,7 +115,7 @@ struct OperationTests {
         let key = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "memo")), partition: 0)
         for (offset, metadata) in [(Int64(5), CommittedOffset.permanentMetadata), (2, ByteString(given))] {
             let committed = CommittedOffset(key: key, offset: offset, metadata: metadata)
-            hub.offsets.commit([committed], group: "g", for: rights) { _ in }
+            hub.offsets.commit([committed], group: "g", for: permissions) { _ in }
             nodes.cluster.run(milliseconds: 200)
         }
         #expect(hub.broker.offsets(ofGroup: "g").map { "\($0.offset) \($0.metadata)" } == ["2 \(stored)"])

@@ -28,9 +28,9 @@ struct OwnerTurnTests {
         nodes = try ProxyCluster { ($0.minimumFreeBytes, $0.stepsPerTurn) = (Self.minimumFree, 2_000) }
         hub = nodes.hub(try nodes.leader())
         for user: ByteString in ["eve", "ann"] {
-            let rights = hub.authorizer.nodeRights
-            hub.topics.create(user, partitions: 1, for: rights, by: .user(user)) { _ in }
-            hub.topics.create("\(user)-given", partitions: 1, for: rights, by: .user("admin")) { _ in }
+            let permissions = hub.authorizer.nodePermissions
+            hub.topics.create(user, partitions: 1, for: permissions, by: .user(user)) { _ in }
+            hub.topics.create("\(user)-given", partitions: 1, for: permissions, by: .user("admin")) { _ in }
         }
         nodes.cluster.run(milliseconds: 100)
     }
@@ -61,16 +61,18 @@ struct OwnerTurnTests {
         }
         for user in users {
             let topic: ByteString = isGiven ? "\(user)-given" : user
-            let rights = hub.clientRights(.user(user))
+            let permissions = hub.clientPermissions(.user(user))
             let (key, grant, deadline) = (try key(topic), hub.nodeGrant(.write, topic), hub.now + .seconds(2))
             switch kind {
             case .plain: hub.proxy.append([record], to: key, with: grant, deadline: deadline) { note($0) }
             case .delayed:
-                hub.delays.append(record, to: key, due: due, with: grant, by: rights, deadline: deadline) { note($0) }
+                hub.delays.append(record, to: key, due: due, with: grant, by: permissions, deadline: deadline) {
+                    note($0)
+                }
             case .half:
                 hub.halfMessages.append(
                     record, to: key, producerGroup: "g", transactionID: user, with: grant,
-                    by: rights, deadline: deadline
+                    by: permissions, deadline: deadline
                 ) { note($0) }
             }
         }
@@ -83,16 +85,16 @@ struct OwnerTurnTests {
         try #require(try send(kind, by: Array(repeating: "eve", count: 20), bytes: 100_000).isEmpty)
         nodes.cluster.run(milliseconds: 500)
         leave(200_000)
-        let shares = hub.replica.diskShares
-        #expect(shares.blockedOwners == [.user("eve")] && shares.isShareUsedUp)
+        let quotas = hub.replica.diskQuotas
+        #expect(quotas.blockedOwners == [.user("eve")] && quotas.isQuotaUsedUp)
         for other in Kind.allCases {
             #expect(try send(other, by: ["eve"]) == [other == .half ? .refused(.queueFull) : .writesBlocked])
             #expect(try send(other, by: ["ann"]).isEmpty)
         }
-        hub.topics.delete("eve", for: hub.authorizer.nodeRights) { #expect($0 == nil) }
+        hub.topics.delete("eve", for: hub.authorizer.nodePermissions) { #expect($0 == nil) }
         nodes.cluster.run(milliseconds: 1_500)
-        #expect(shares.blockedOwners.isEmpty && shares.usage[.user("eve")] == 0)
-        #expect(hub.waitingCounts.delayed == 1 && hub.waitingCounts.open == 1, "Ann's messages stay")
+        #expect(quotas.blockedOwners.isEmpty && quotas.usage[.user("eve")] == 0)
+        #expect(hub.pendingCounts.delayed == 1 && hub.pendingCounts.open == 1, "Ann's messages stay")
     }
 
     @Test(.slow) func aFloodOfAnAdministratorsTopicStopsOnlyThatTopicAndItsSender() throws {
@@ -121,7 +123,7 @@ struct OwnerTurnTests {
         for _ in 0..<20_000 where released(ann) == 0 { if !nodes.cluster.step() { nodes.cluster.tick() } }
         #expect(released(ann) == 1 && released(eve) < 1_000)
         nodes.cluster.run(milliseconds: 1_500)
-        #expect(released(eve) == 2_000 && hub.waitingCounts.delayed == 0)
+        #expect(released(eve) == 2_000 && hub.pendingCounts.delayed == 0)
     }
 
     @Test func aBurstOfChecksMakesNoOtherSenderLate() throws {
@@ -137,13 +139,13 @@ struct OwnerTurnTests {
     }
 
     @Test func theLeaderRemovesTheOffsetsOfADeletedTopicLater() throws {
-        let rights = hub.authorizer.nodeRights
-        hub.topics.create("wide", partitions: 1_000, for: rights) { _ in }
+        let permissions = hub.authorizer.nodePermissions
+        hub.topics.create("wide", partitions: 1_000, for: permissions) { _ in }
         nodes.cluster.settle()
         let offsets = [CommittedOffset(key: try key("wide"), offset: 1)]
-        hub.submit((0..<30).map { .offsets(.commit(group: "g\($0)", offsets: offsets)) }, for: rights) { _ in }
+        hub.submit((0..<30).map { .offsets(.commit(group: "g\($0)", offsets: offsets)) }, for: permissions) { _ in }
         nodes.cluster.settle()
-        hub.submit([.topics(.delete(offsets[0].key.topic))], for: rights) { _ in }
+        hub.submit([.topics(.delete(offsets[0].key.topic))], for: permissions) { _ in }
         nodes.cluster.settle()
         #expect(hub.broker.hasOffsetsOfDeletedTopics == true)
         nodes.cluster.run(milliseconds: 200)

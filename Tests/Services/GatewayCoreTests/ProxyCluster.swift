@@ -14,17 +14,18 @@ import Testing
 extension GatewayHub {
     /// The node's own grant for a topic, which need not exist.
     func nodeGrant(_ operation: AclOperation, _ topic: ByteString = "t") -> Grant {
-        authorizer.nodeRights.grant(operation, .topic, topic)!
+        authorizer.nodePermissions.grant(operation, .topic, topic)!
     }
 
-    /// Rights of a client without a connection.
-    func clientRights(_ principal: Principal = .anonymous) -> Rights {
-        authorizer.rights(of: ClientIdentity(principal: principal, host: "h", listener: ClientListener(name: "proxy")))
+    /// Permissions of a client without a connection.
+    func clientPermissions(_ principal: Principal = .anonymous) -> Permissions {
+        authorizer.permissions(
+            of: ClientIdentity(principal: principal, host: "h", listener: ClientListener(name: "proxy")))
     }
 }
 
-/// Call and notice with one text. The leader's handler records it, and responds with its node id.
-struct Note: LeaderCall, LeaderNotice {
+/// Call and notification with one text. The leader's handler records it, and responds with its node id.
+struct Note: LeaderCall, LeaderNotification {
     typealias Response = UInt32
     static let id: CallID = 900
     let text: String
@@ -43,7 +44,7 @@ final class ProxyGateway: Gateway {
 
     init(_ hub: GatewayHub) {
         hub.add(self)
-        hub.proxy.observe(Note.self) { [unowned self] in events.append("notice \($0.text)") }
+        hub.proxy.observe(Note.self) { [unowned self] in events.append("notification \($0.text)") }
         hub.proxy.serve(Note.self) { [unowned self, unowned hub] note, _, respond in
             events.append(note.text)
             if responds { respond(.success(hub.replica.node.rawValue)) }
@@ -59,19 +60,19 @@ final class ProxyGateway: Gateway {
 
     private final class Session: ClientSession {
         private unowned let hub: GatewayHub
-        private let account: LedgerAccount
-        private let rights: Rights
+        private let quotaUsage: QuotaUsage
+        private let permissions: Permissions
 
-        init(_ link: ClientLink) { (hub, account, rights) = (link.hub, link.account, link.rights) }
+        init(_ link: ClientLink) { (hub, quotaUsage, permissions) = (link.hub, link.quotaUsage, link.permissions) }
 
         func receive(_ frame: ByteSlice) {
             let key = PartitionKey(topic: hub.broker.topicNumber(named: "t") ?? 0, partition: 0)
             let record = NewRecord(value: frame, timestamp: -1)
-            guard let grant = rights.grant(.write, .topic, "t") else { return }
+            guard let grant = permissions.grant(.write, .topic, "t") else { return }
             hub.proxy.append([record], to: key, with: grant, deadline: .distantFuture) { _ in }
         }
 
-        var backlog: SessionBacklog { SessionBacklog(isFull: hub.proxy.isFull(for: account)) }
+        var backlog: SessionBacklog { SessionBacklog(isFull: hub.proxy.isFull(for: quotaUsage)) }
         func sendReady() {}
         func onSent() {}
         func onEnd() {}
@@ -106,7 +107,7 @@ final class ProxyCluster {
         let hub = hub(try follower())
         var errors: [OperationError?] = []
         hub.proxy.createTopic(
-            "t", partitions: 1, configs: configs, for: hub.authorizer.nodeRights, deadline: .distantFuture
+            "t", partitions: 1, configs: configs, for: hub.authorizer.nodePermissions, deadline: .distantFuture
         ) { errors.append($0) }
         try #require(cluster.run(until: { errors == [nil] }))
         key = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "t")), partition: 0)

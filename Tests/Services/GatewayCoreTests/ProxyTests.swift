@@ -50,7 +50,7 @@ struct ProxyTests {
     }
 
     /// Schedules 2 and 4: the batch is lost on its way, or is stored and its outcome is lost.
-    @Test(arguments: [false, true]) func anExpiredAppendIsNotRepeatedAndSparesItsNeighbours(isStored: Bool) throws {
+    @Test(arguments: [false, true]) func anExpiredAppendIsNotRetriedAndSparesItsNeighbours(isStored: Bool) throws {
         let nodes = try ProxyCluster()
         let (leader, follower) = (try nodes.leader(), try nodes.follower())
         nodes.append("a", at: follower)
@@ -114,7 +114,7 @@ struct ProxyTests {
         try store("e")
         #expect(try nodes.stored() == ["a", "b", "c", "d", "e"])
         let leading = nodes.hub(try nodes.leader())
-        leading.topics.delete("t", for: leading.authorizer.nodeRights) { #expect($0 == nil) }
+        leading.topics.delete("t", for: leading.authorizer.nodePermissions) { #expect($0 == nil) }
         nodes.cluster.settle()
         nodes.append("f", at: follower, timeout: nil)
         #expect(try nodes.result("f") == .failure(.refused(.unknownPartition)))
@@ -170,7 +170,7 @@ struct ProxyTests {
         #expect(nodes.cluster.run(until: { !link.isPaused }) && hub.proxy.pendingBytes == 0)
     }
 
-    @Test func callsAreRepeatedInOrderAtTheNextLeader() throws {
+    @Test func callsAreRetriedInOrderAtTheNextLeader() throws {
         let nodes = try ProxyCluster()
         let (leader, follower) = (try nodes.leader(), try nodes.follower())
         let (hub, old) = (nodes.hub(follower), nodes.gateway(leader))
@@ -188,7 +188,7 @@ struct ProxyTests {
         #expect(results == [.failure(.timedOut)] + repeatElement(.success(new.id.rawValue), count: 3))
         #expect(old.events == ["1", "expires", "2", "3", "closed \(follower.id)"])
         #expect(nodes.gateway(new).events.suffix(3) == ["1", "2", "3"])
-        #expect(nodes.gateway(follower).events.prefix(3) == ["connected", "notice hello", "connected"])
+        #expect(nodes.gateway(follower).events.prefix(3) == ["connected", "notification hello", "connected"])
     }
 
     /// Schedule 8.
@@ -222,14 +222,14 @@ struct ProxyTests {
     @Test func errorsReachTheCallingNode() throws {
         let refusals: [BrokerError] = [
             .queueFull, .topicExists(name: "a"), .invalidTopicName("", .empty),
-            .exhausted(.topics, limit: 1, isShare: false), .exhausted(.sendBacks, limit: 3, isShare: true),
+            .exhausted(.topics, limit: 1, isQuota: false), .exhausted(.sendBacks, limit: 3, isQuota: true),
             .topicNameCollision(name: "a.", existing: "a_"), .invalidPartitionCount(0, limit: 9),
             .partitionCountNotLarger(current: 2, requested: 1), .unknownConfig(name: "a"),
             .invalidConfig(name: "a", value: "b", expected: "c"), .duplicateConfig(name: "a"), .keyMissing(at: [1, 2]),
             .headersTooLarge(size: 2, limit: 1), .timestampOutOfRange(timestamp: 1, now: 2, at: [3]),
             .invalidProducerEpoch(current: 4), .outOfOrderSequence(expected: nil), .tooMany("locks", limit: 5),
             .offsetOutOfRange(logStart: 1, end: 2), .levelTooLow(needed: .test, current: .first),
-            .offsetMismatch(expected: 1, found: 2), .shardSilent(3, topic: "t"),
+            .offsetMismatch(expected: 1, found: 2), .shardUnreachable(3, topic: "t"),
         ]
         for error in refusals.map(OperationError.refused) + [.reservedTopic(reason: "a"), .unknownTopic] {
             #expect(OperationError.decode(proxyPayload: error.proxyPayload) == .success(error))

@@ -10,7 +10,7 @@ import HoldfastSimulator
 import HoldfastTestTiers
 import Testing
 
-/// Tests `PartitionOperations.read` with transactions and with a change of leader.
+/// Tests `PartitionOperations.read` with transactions and with a failover.
 final class ReadTests {
     private let nodes: NoteCluster
     private let leader: Int
@@ -47,7 +47,7 @@ final class ReadTests {
     }
 
     private func propose(_ command: TransactionCommand) {
-        hub.submit([.transactions(command)], for: hub.authorizer.nodeRights) { _ in }
+        hub.submit([.transactions(command)], for: hub.authorizer.nodePermissions) { _ in }
         nodes.cluster.run(milliseconds: 200)
     }
 
@@ -60,7 +60,7 @@ final class ReadTests {
             producerId: producer.id, producerEpoch: producer.epoch, baseSequence: 0,
             attributes: RecordBatch.transactionalBit)
         batch.append(key: nil, value: ByteSlice(utf8: "one"), timestamp: hub.node.clock.wallMilliseconds)
-        let writing = try #require(hub.authorizer.nodeRights.grant(.write, .topic, "memo"))
+        let writing = try #require(hub.authorizer.nodePermissions.grant(.write, .topic, "memo"))
         hub.partitions.append(batch.finish(), to: key, with: writing, level: .quorum) { _ in }
         nodes.cluster.run(milliseconds: 200)
         return producer

@@ -21,7 +21,7 @@ struct RelayTests {
         nodes.cluster.settle()
     }
 
-    private var notices: [String] { nodes.gateway(follower).events.filter { $0.hasPrefix("notice") } }
+    private var notifications: [String] { nodes.gateway(follower).events.filter { $0.hasPrefix("notification") } }
 
     @Test func aStreamSendsOneWindowAndThenWaitsForCredit() {
         let text = String(repeating: "x", count: 3 * caller.pipe.window)
@@ -29,7 +29,7 @@ struct RelayTests {
         leader.endTurn()
         #expect(caller.pipe.backlogBytes / caller.pipe.window == 2)
         nodes.cluster.settle()
-        #expect(notices == ["notice " + text])
+        #expect(notifications == ["notification " + text])
     }
 
     @Test func bytesWaitWhileTheLinkIsFull() throws {
@@ -37,10 +37,10 @@ struct RelayTests {
         transport.maximumClientFrame = 0
         caller.notify(Note("1"))
         nodes.cluster.run(milliseconds: 100)
-        #expect(notices.isEmpty)
+        #expect(notifications.isEmpty)
         transport.maximumClientFrame = .max
         nodes.cluster.run(milliseconds: 10)
-        #expect(notices == ["notice 1"])
+        #expect(notifications == ["notification 1"])
     }
 
     /// The second of three frames is overtaken, lost, or preceded by a repetition.
@@ -52,7 +52,7 @@ struct RelayTests {
         try #require(nodes.cluster.network.framesInFlight == 3)
         nodes.cluster.network.rearrange(order)
         nodes.cluster.settle()
-        #expect(notices == ["notice 1"] && !caller.isOpen)
+        #expect(notifications == ["notification 1"] && !caller.isOpen)
     }
 
     @Test func positionsWrapAround() { #expect(RelayPosition(rawValue: .max).next == .first) }

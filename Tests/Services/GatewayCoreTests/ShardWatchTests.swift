@@ -17,7 +17,7 @@ struct ShardWatchTests {
         let listeners = [ListenerAddress("rocketmq", Endpoint(host: "a", port: 1))]
         let status = ShardStatus(
             shard: 1, cluster: ClusterID(high: 1, low: 2), term: term, leader: leader.map { NodeID($0) },
-            voters: [.init(id: NodeID(1), works: true, listeners: listeners)], listed: [0, 1, 15], heard: [0],
+            voters: [.init(id: NodeID(1), works: true, listeners: listeners)], listed: [0, 1, 15], reachable: [0],
             topicsDigest: topics.digest)
         return ShardAnswer(status: status, index: index, topics: topics)
     }
@@ -33,7 +33,7 @@ struct ShardWatchTests {
         watch.onAnswer(.success(answer.encoded), from: target, now: now)
     }
 
-    /// Lets all nodes answer their first calls, and makes the first waiting request.
+    /// Lets all nodes answer their first calls, and makes the first pending request.
     private mutating func begin() {
         let first = calls()
         for target in 0..<3 { give(from: target) }
@@ -69,7 +69,7 @@ struct ShardWatchTests {
         #expect(watch.topics["t"] != nil && next == ["b"])
     }
 
-    @Test mutating func aHangingNodeDoesNotSilenceItsShard() {
+    @Test mutating func aHangingNodeLeavesItsShardReachable() {
         begin()
         let early = calls(after: 1950)
         let late = calls()
@@ -79,21 +79,21 @@ struct ShardWatchTests {
         #expect(watch.works(now: now) && next == ["b*"])
     }
 
-    @Test mutating func statusesWithoutALeaderLeaveTheShardSilent() {
+    @Test mutating func statusesWithoutALeaderLeaveTheShardUnreachable() {
         begin()
         for second in 1...5 {
             for target in 0..<3 { give(Self.answer(leader: nil, topics: []), from: target) }
             _ = calls(after: 1000)
-            #expect(watch.isSilent(now: now) == (second == 5))
+            #expect(watch.isUnreachable(now: now) == (second == 5))
         }
         #expect(watch.topics["t"] != nil && watch.refusal == nil)
     }
 
-    @Test mutating func aLateAnswerDoesNotEndTheSilence() {
+    @Test mutating func aLateAnswerLeavesTheShardUnreachable() {
         begin()
         _ = calls(after: 8000)
         give(from: 0)
-        #expect(watch.isSilent(now: now))
+        #expect(watch.isUnreachable(now: now))
     }
 
     @Test mutating func aRestoredShardCountsAgainAfterHalfAMinute() {

@@ -40,7 +40,7 @@ struct SubscriptionTests {
     }
 
     private func run(_ command: Command) throws {
-        _ = try result { try hub.submit([command], for: hub.authorizer.nodeRights, completion: $0) }
+        _ = try result { try hub.submit([command], for: hub.authorizer.nodePermissions, completion: $0) }
     }
 
     private func set(_ name: ByteString, _ value: ByteString) throws {
@@ -50,7 +50,7 @@ struct SubscriptionTests {
     /// A follower that has just restarted may not know the topic yet, and so gets no grant before it has caught up.
     private func grant(at hub: GatewayHub, of user: Principal = .anonymous) throws -> ConsumerGrant {
         _ = nodes.cluster.run(until: { hub.broker.hasTopic(nodes.key.topic) })
-        return try hub.clientRights(user).grantConsuming(topic: nodes.key.topic, group: "g")
+        return try hub.clientPermissions(user).grantConsuming(topic: nodes.key.topic, group: "g")
     }
 
     /// Takes messages through a follower. The result has the text and the delivery count of each, such as "a1 b1".
@@ -121,7 +121,7 @@ struct SubscriptionTests {
         let small = [ConfigChange(name: "max.message.bytes", value: "10")]
         _ = try result {
             try hub.topics.create(
-                ".DLQ.g", partitions: 1, configs: small, for: hub.authorizer.nodeRights, completion: $0)
+                ".DLQ.g", partitions: 1, configs: small, for: hub.authorizer.nodePermissions, completion: $0)
         }
         #expect(try take(1) == "a1 b1 c1" && settle(1, 1, .reject) && settle(1, 1))
         try changeLeader()
@@ -132,15 +132,15 @@ struct SubscriptionTests {
     }
 
     @Test(.slow) func aDeadLetterWaitsForTheQuotaOfTheUserWhoRejects() throws {
-        let rate = QuotaChange(kind: .producerByteRate, bits: 100.0.bitPattern)
-        try run(.quotas(.set(QuotaEntity(user: .named("eve"), client: nil), changes: [rate])))
+        let rate = RateQuotaChange(kind: .producerByteRate, bits: 100.0.bitPattern)
+        try run(.rateQuotas(.set(RateQuotaEntity(user: .named("eve"), client: nil), changes: [rate])))
         #expect(try take(1) == "a1 b1 c1")
-        let wait = try hub.quotas.charge(.producerByteRate, bytes: 1_500, to: "eve")
+        let wait = try hub.rateQuotas.charge(.producerByteRate, bytes: 1_500, to: "eve")
         #expect(try settle(0, 1, .reject, by: .user("eve")) && settle(2, 1, .reject, by: .user("eve")))
         #expect(try settle(1, 1, .reject, by: .user("bob")))
         nodes.cluster.run(milliseconds: 2_500)
         #expect(try hub.broker.size(ofTopic: deadLetterTopic).records == 1)
-        // The first dead letter uses the quota up again.
+        // The first dead letter uses the rate quota up again.
         nodes.cluster.run(milliseconds: wait + 10_000)
         #expect(try hub.broker.size(ofTopic: deadLetterTopic).records == 3)
     }
@@ -152,7 +152,7 @@ struct SubscriptionTests {
         try changeLeader()
         _ = try result {
             try hub.topics.configure(
-                "t", [.init(name: "retention.ms", value: "1")], for: hub.authorizer.nodeRights, completion: $0)
+                "t", [.init(name: "retention.ms", value: "1")], for: hub.authorizer.nodePermissions, completion: $0)
         }
         nodes.cluster.run(milliseconds: 4_000)
         #expect(try hub.broker.partition(nodes.key)?.logStartOffset == 3)

@@ -10,9 +10,9 @@ import Testing
 
 @testable import HoldfastSimulator
 
-/// Hand-made histories. Entry 1 begins the history, and entry N has the timestamp N seconds.
+/// Hand-made histories. Entry 1 begins the timeline, and entry N has the timestamp N seconds.
 final class BackupCheckTests {
-    private let id = HistoryID(7)
+    private let id = TimelineID(7)
     private let writer = WriterID(index: 1, token: 9)
     private let store: SimulatedObjectStore
     private let check: BackupCheck
@@ -30,7 +30,7 @@ final class BackupCheckTests {
         for _ in 2...4 { try apply(.backups(.resumeExpiry)) }
     }
 
-    private func log(_ command: HistoryCommand) throws { try apply(.backups(.history(command))) }
+    private func log(_ command: TimelineCommand) throws { try apply(.backups(.timeline(command))) }
 
     private func apply(_ command: Command) throws {
         index += 1
@@ -47,29 +47,29 @@ final class BackupCheckTests {
         .part(PartName(first: first, last: last, timeMs: 0, stored: 1..<1, writer: writer, counter: 1))
     }
 
-    private func base(_ last: UInt64) -> BackupBase {
-        BackupBase(first: 2, last: last, timeMs: Int64(last) * 1_000, stateLength: 2, writer: writer, counter: 2)
+    private func base(_ last: UInt64) -> BaseBackup {
+        BaseBackup(first: 2, last: last, timeMs: Int64(last) * 1_000, stateLength: 2, writer: writer, counter: 2)
     }
 
-    private func objects(of base: BackupBase) -> [BackupObject] {
+    private func objects(of base: BaseBackup) -> [BackupObject] {
         [.manifest(base), .state(base, offset: 0), .state(base, offset: 1)]
     }
 
-    private func put(_ objects: [BackupObject], _ text: String = "x", in history: HistoryID? = nil) {
-        for object in objects { store.put(object.name(in: history ?? id), [ByteSlice(utf8: text)]) { _ in } }
+    private func put(_ objects: [BackupObject], _ text: String = "x", in timeline: TimelineID? = nil) {
+        for object in objects { store.put(object.name(in: timeline ?? id), [ByteSlice(utf8: text)]) { _ in } }
         while store.deliverNext() {}
     }
 
-    private func delete(_ object: BackupObject, in history: HistoryID? = nil) {
-        store.delete(object.name(in: history ?? id)) { _ in }
+    private func delete(_ object: BackupObject, in timeline: TimelineID? = nil) {
+        store.delete(object.name(in: timeline ?? id)) { _ in }
         while store.deliverNext() {}
     }
 
-    /// Stores and logs the entries 1 to 4, and bases at the entries 3 and 4. The log then ends at entry 7.
+    /// Stores and logs the entries 1 to 4, and base backups at the entries 3 and 4. The log then ends at entry 7.
     private func backUp() throws {
         put([part(1, 1), part(2, 2), part(3, 4)] + objects(of: base(3)) + objects(of: base(4)))
         try log(.mark(4, timeMs: 0))
-        for last in [3, 4] as [UInt64] { try log(.addBase(KeptBase(base(last)))) }
+        for last in [3, 4] as [UInt64] { try log(.addBaseBackup(KeptBaseBackup(base(last)))) }
     }
 
     @Test func releasedAndCoveredObjectsMayGo() throws {
@@ -88,10 +88,10 @@ final class BackupCheckTests {
     }
 
     @Test(arguments: [(0, "the manifest"), (1, "byte 0"), (2, "byte 1")])
-    func anIncompleteBaseIsRejected(absent: Int, words: String) throws {
+    func anIncompleteBaseBackupIsRejected(absent: Int, words: String) throws {
         put([part(1, 4)] + objects(of: base(3)).enumerated().filter { $0.offset != absent }.map(\.element))
         try log(.mark(4, timeMs: 0))
-        try log(.addBase(KeptBase(base(3))))
+        try log(.addBaseBackup(KeptBaseBackup(base(3))))
         expect(wrong, "O2: the log relies on \(words)")
     }
 
@@ -99,7 +99,7 @@ final class BackupCheckTests {
         check.keepTime = .seconds(5)
         try backUp()
         try log(.expire(before: 4))
-        expect(wrong, "O2: the oldest kept base is only 4000 ms old")
+        expect(wrong, "O2: the oldest kept base backup is only 4000 ms old")
     }
 
     @Test(arguments: [false, true]) func aGapNeedsAReason(isExcused: Bool) throws {
@@ -107,7 +107,7 @@ final class BackupCheckTests {
         if isExcused { check.sites[0].excused = [.gap] }
         try log(.skip(first: 7))
         #expect(wrong?.hasPrefix("O2: no fault explains the break at entry 8") == (isExcused ? nil : true))
-        expect(check.lag(of: 0, goal: 6), "O6: no leader stores a base")
+        expect(check.lag(of: 0, goal: 6), "O6: no leader stores a base backup")
         expect(check.lag(of: 0, goal: 7), "O6: the mark stays at 6")
     }
 
@@ -118,12 +118,12 @@ final class BackupCheckTests {
         #expect(wrong?.hasSuffix("relies on entry 2") == true)
     }
 
-    @Test func aDeletionInAnotherHistoryIsRejected() {
-        delete(part(1, 1), in: HistoryID(8))
+    @Test func aDeletionInAnotherTimelineIsRejected() {
+        delete(part(1, 1), in: TimelineID(8))
         expect(wrong, "O4: a node deletes 0000000000000008/")
     }
 
-    @Test func aNameKeepsItsBytesAlsoAfterItsDeletion() {
+    @Test func aNameKeepsItsBytesEvenAfterItsDeletion() {
         put([part(1, 1), part(1, 1)])
         delete(part(1, 1))
         #expect(wrong == nil)
@@ -161,7 +161,7 @@ struct CommittedLogTests {
         let site = try run.addSite()
         defer { run.lose(site) }
         try run.pass(.seconds(1))
-        let point = try RestorePoint(.newest, from: try run.check.reader(of: try run.history(of: 0).id))
+        let point = try RestorePoint(.newest, from: try run.check.reader(of: try run.timeline(of: 0).id))
         var entries: [LogEntry] = []
         try point.image.forEachEntry { entries.append($0) }
         let known = run.check.sites[0].log
@@ -226,7 +226,7 @@ struct BackupRunTests {
             + "backup.faults = bucket-slow; backup.upload-ms = 200; backup.base-ms = 1000"
         var coverage = Coverage()
         var isCovered: Bool {
-            coverage[.bucketSilent] > 0 && coverage[.baseStored] >= 3 && coverage[.backupRestored] >= 6
+            coverage[.bucketSilent] > 0 && coverage[.baseBackupStored] >= 3 && coverage[.backupRestored] >= 6
         }
         // The counts depend on timing, so the test takes as many seeds as it needs.
         for seed in 1...12 as ClosedRange<UInt64> where !isCovered {

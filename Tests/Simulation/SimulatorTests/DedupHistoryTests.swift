@@ -16,7 +16,7 @@ struct DedupHistoryTests {
         #expect(history.audit() == nil)
     }
 
-    @Test mutating func aRedeliveryIsRightButARepeatIsWrong() {
+    @Test mutating func aRedeliveryIsRightButADuplicateIsWrong() {
         history.willCommit([1])
         let verdicts = [0, 0, 1].map { history.receive($0, from: .topic)?.prefix(2) }
         #expect(verdicts == [nil, nil, "D2"])

@@ -40,8 +40,8 @@ struct GroupHistoryTests {
         history.onResponse(history.attemptCommit(identity, 0, offset, ownership: ownership), answer)
     }
 
-    private func fetch(_ offset: Int64, floor: Int64) -> String? {
-        history.fetched(group, 0, offset, floor: floor, requestedAt: history.nextTimestamp())
+    private func fetch(_ offset: Int64, threshold: Int64) -> String? {
+        history.fetched(group, 0, offset, threshold: threshold, requestedAt: history.nextTimestamp())
     }
 
     @Test func acceptsACorrectHistory() {
@@ -50,7 +50,7 @@ struct GroupHistoryTests {
         #expect(commit(classic("a", 1), 5, ownership: 1) == nil)
         #expect(assign(classic("a", 2), [1]) == nil)
         #expect(assign(classic("b", 2), [0]) == nil)
-        #expect(fetch(5, floor: history.floor(group, 0)) == nil)
+        #expect(fetch(5, threshold: history.threshold(group, 0)) == nil)
         #expect(commit(classic("b", 2), 7, ownership: 2) == nil)
         // The group changes to the KIP-848 protocol.
         #expect(tell(consumer("c", 3), sent: 0) == nil)
@@ -63,41 +63,41 @@ struct GroupHistoryTests {
 
     @Test func reportsAMissingCommittedOffset() {
         #expect(commit(classic("a", 1), 5) == nil)
-        expect(fetch(-1, floor: history.floor(group, 0)), "lost")
+        expect(fetch(-1, threshold: history.threshold(group, 0)), "lost")
     }
 
     @Test func reportsACommittedOffsetThatGoesBack() {
         #expect(commit(classic("a", 1), 3) == nil)
         #expect(commit(classic("a", 1), 5) == nil)
-        expect(fetch(3, floor: history.floor(group, 0)), "went back")
+        expect(fetch(3, threshold: history.threshold(group, 0)), "went back")
         expect(commit(classic("a", 1), 4), "went back")
     }
 
     @Test func reportsAMissingOffsetThatAMemberHasSeen() {
         #expect(commit(classic("a", 1), 5, .unknown) == nil)
-        #expect(fetch(-1, floor: -1) == nil)
-        #expect(fetch(5, floor: -1) == nil)
-        expect(fetch(-1, floor: history.floor(group, 0)), "lost")
+        #expect(fetch(-1, threshold: -1) == nil)
+        #expect(fetch(5, threshold: -1) == nil)
+        expect(fetch(-1, threshold: history.threshold(group, 0)), "lost")
     }
 
     /// A request that was sent before the acknowledgement may get either offset.
     @Test func acceptsTheOldOffsetForAnEarlierRequest() {
-        let floor = history.floor(group, 0)
+        let threshold = history.threshold(group, 0)
         #expect(commit(classic("a", 1), 5) == nil)
-        #expect(fetch(-1, floor: floor) == nil)
+        #expect(fetch(-1, threshold: threshold) == nil)
     }
 
     @Test func reportsAnOffsetThatNobodyCommitted() {
-        expect(fetch(5, floor: -1), "phantom")
+        expect(fetch(5, threshold: -1), "phantom")
         #expect(commit(classic("a", 1), 5, .refused) == nil)
-        expect(fetch(5, floor: -1), "phantom")
+        expect(fetch(5, threshold: -1), "phantom")
     }
 
     /// The commit has no answer, but the coordinator had to refuse it.
     @Test func reportsAnOffsetOfAnOldGeneration() {
         #expect(assign(classic("a", 2), [0]) == nil)
         #expect(commit(classic("a", 1), 5, .unknown) == nil)
-        expect(fetch(5, floor: -1), "phantom")
+        expect(fetch(5, threshold: -1), "phantom")
     }
 
     @Test func reportsSkippedRecords() {
@@ -187,18 +187,18 @@ struct GroupHistoryTests {
 
     @Test func reportsAMissingOffsetOfACommittedTransaction() {
         let attempt = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
-        #expect(fetch(-1, floor: history.floor(group, 0)) == nil)
+        #expect(fetch(-1, threshold: history.threshold(group, 0)) == nil)
         #expect(history.accepted(attempt) == nil)
         history.willCommit(attempt)
-        #expect(fetch(5, floor: -1) == nil)
+        #expect(fetch(5, threshold: -1) == nil)
         #expect(history.ended(attempt) == nil)
-        expect(fetch(-1, floor: history.floor(group, 0)), "lost")
+        expect(fetch(-1, threshold: history.threshold(group, 0)), "lost")
     }
 
     @Test func reportsAnOffsetOfAnUncommittedTransaction() {
         let attempt = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
         #expect(history.accepted(attempt) == nil)
-        expect(fetch(5, floor: -1), "phantom")
+        expect(fetch(5, threshold: -1), "phantom")
     }
 
     /// A member that gets the old offset starts there, and processes the records of the transaction twice (KIP-447).
@@ -206,7 +206,7 @@ struct GroupHistoryTests {
         #expect(commit(classic("a", 1), 3) == nil)
         let attempt = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
         #expect(history.accepted(attempt) == nil)
-        #expect(fetch(3, floor: 3) == nil)
+        #expect(fetch(3, threshold: 3) == nil)
         history.willCommit(attempt)
         expect(history.ended(attempt), "unstable")
     }
@@ -215,7 +215,7 @@ struct GroupHistoryTests {
     @Test func acceptsAnAnswerDuringAnAbortedTransaction() {
         let aborted = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
         #expect(history.accepted(aborted) == nil)
-        #expect(fetch(-1, floor: -1) == nil)
+        #expect(fetch(-1, threshold: -1) == nil)
         let committed = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
         #expect(history.accepted(committed) == nil)
         history.willCommit(committed)
@@ -228,9 +228,9 @@ struct GroupHistoryTests {
         let attempt = history.attemptCommit(classic("a", 1), 0, 5, ownership: 1, inTransaction: true)
         let requestedAt = history.nextTimestamp()
         #expect(history.accepted(attempt) == nil)
-        #expect(history.fetched(group, 0, -1, floor: -1, requestedAt: requestedAt) == nil)
+        #expect(history.fetched(group, 0, -1, threshold: -1, requestedAt: requestedAt) == nil)
         history.willCommit(attempt)
-        #expect(fetch(-1, floor: -1) == nil)
+        #expect(fetch(-1, threshold: -1) == nil)
         #expect(history.ended(attempt) == nil)
     }
 

@@ -60,7 +60,7 @@ struct MixedHistoryTests {
     }
 
     @Test(arguments: ["ok c0 c1 s0 d0 a0 d1 a1", "M1 c0 c1 s0 d0 a0", "M3 s0 s1"])
-    func onlyTheStoreWithAWindowDropsARepeat(_ line: String) {
+    func onlyTheStoreWithAWindowDropsADuplicate(_ line: String) {
         #expect(verdict(String(line.dropFirst(3)), features: "deduplication") == line.prefix(2))
     }
 

@@ -26,9 +26,9 @@ struct SimulationTests {
         #expect(first.result.eventHash != transcript(4, plan.text).result.eventHash)
     }
 
-    @Test(.slow, arguments: [3, 5]) func silentMachinesReturnAlsoWithNewAddresses(machines: Int) {
+    @Test(.slow, arguments: [3, 5]) func unreachableHostsReturnAlsoWithNewAddresses(machines: Int) {
         let choices =
-            "machines = \(machines); faults = silent-machine new-address; frequent-faults =; features =; "
+            "machines = \(machines); faults = unreachable-host new-address; frequent-faults =; features =; "
             + "workloads = queues; fault-phase = 6000000; fault-interval = 1000000"
         var coverage = Coverage()
         for seed in 1...4 as ClosedRange<UInt64> {
@@ -36,7 +36,7 @@ struct SimulationTests {
             #expect(result.violation == nil, "seed \(seed)")
             coverage.add(result.coverage)
         }
-        #expect(coverage[.silentMachine] > 0 && coverage[.newAddress] > 0)
+        #expect(coverage[.unreachableHost] > 0 && coverage[.newAddress] > 0)
     }
 
     @Test(.slow) func aFormerAddressIsNoticedUntilTheLogHasTheNewOne() {

@@ -6,7 +6,7 @@ import Testing
 
 /// Histories of the messages 0 and 1, with one event a second. A delivery hides its messages for 2.5 s.
 struct SubscriptionHistoryTests {
-    /// Events: `a01` gives both messages to the request a, and `A01` to its repeat. `+a0` accepts message 0 with that
+    /// Events: `a01` gives both messages to the request a, and `A01` to its retry. `+a0` accepts message 0 with that
     /// request's receipt, `-a0` releases it, and `!a0` rejects it. `#0` is its dead letter, and `.` is a pause.
     /// `*a0` accepts in a batch. With `ordered-pop`, only the requests ask for order.
     private func verdict(_ script: String) -> String {
@@ -27,7 +27,7 @@ struct SubscriptionHistoryTests {
             if event == "forget" { counts = [0, 0] }
             let types: [Substring: AckType] = ["+": .accept, "*": .accept, "-": .release, "!": .reject]
             for number in event.compactMap(\.wholeNumberValue) {
-                let (place, isRepeat) = (history.messages[number].place, event.contains(where: \.isUppercase))
+                let (place, isRepeated) = (history.messages[number].place, event.contains(where: \.isUppercase))
                 let held = history.deliveries.last { $0.place == place && $0.take.token == token }
                 if let type = types[event.prefix(1)], let held {
                     history.acknowledgements.append(
@@ -42,7 +42,7 @@ struct SubscriptionHistoryTests {
                 } else {
                     if held == nil { counts[number] += 1 }
                     let take = SubscriptionHistory.Take(
-                        token: token, sent: time, holdTime: 2_500_000, received: time + 1, isRepeat: isRepeat)
+                        token: token, sent: time, holdTime: 2_500_000, received: time + 1, isRepeated: isRepeated)
                     history.deliveries.append(.init(take: take, place: place, value: 7, count: counts[number]))
                 }
             }

@@ -34,7 +34,8 @@ import Testing
         while results.count < 3 { loop.turn() }
         withExtendedLifetime(store) {}
         #expect(results[6] == .success("/b/p/6") && results[7] == .success("/b/p/7"))
-        let text = "reading s3://b/p/5 failed: the answer of http://127.0.0.1:\(server.port) is larger than requested"
+        let text =
+            "reading s3://b/p/5 failed: the response from http://127.0.0.1:\(server.port) is larger than requested"
         #expect(results[5] == .failure(ObjectStoreError(.unreachable, text)))
     }
 

@@ -17,7 +17,7 @@ import Testing
         return writer.finish()
     }
 
-    @Test func onlyControlPassesWaitingFrames() {
+    @Test func onlyControlPassesPendingFrames() {
         var scheduler = LaneScheduler()
         let frames: [(Int, PeerLane)] = [(10, .entries), (11, .entries), (1, .relay), (11, .control)]
         let held = frames.map { size, lane in scheduler.hold([frame(1, size)], size: size, in: lane, room: 10) }

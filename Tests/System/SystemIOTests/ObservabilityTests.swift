@@ -46,7 +46,7 @@ import Testing
 
     @Test func invisibleCharactersAreShown() throws {
         let name = "\u{200d}a\u{3164}b" + String(repeating: "\u{301}", count: 7)
-        let line = try #require(try lines { $0.warning("login refused", ["user": name]) }.first)
+        let line = try #require(try lines { $0.warning("authentication failed", ["user": name]) }.first)
         let expected = #"user="\u{200d}a\u{3164}b"# + String(repeating: "\u{301}", count: 6) + #"\u{301}""#
         #expect(Array(line.utf8.suffix(expected.utf8.count)) == Array(expected.utf8))
     }
@@ -82,7 +82,7 @@ import Testing
         }
         try #require(written.count == 23)
         #expect(written[20].hasSuffix("peer=10.0.0.1:1"))
-        #expect(written[21].hasSuffix("event=\"lines were left out\" of=refused count=980"))
+        #expect(written[21].hasSuffix("event=\"lines were omitted\" of=refused count=980"))
     }
 
     @Test func manyHostsHideNeitherOtherEventsNorAdministrators() throws {

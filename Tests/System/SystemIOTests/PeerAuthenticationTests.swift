@@ -40,7 +40,8 @@ import Testing
     @Test func onlyNodesWithTheSameKeyConnect() {
         #expect(shake(side(1), side(2)).end == "up")
         #expect(shake(side(1, key: nil), side(2, key: nil)).end == "up")
-        #expect(shake(side(1, key: .random()), side(2)).end.hasPrefix("node 1 has not proved the cluster key"))
+        #expect(
+            shake(side(1, key: .random()), side(2)).end.hasPrefix("node 1 has not proved that it has the cluster key"))
         #expect(shake(side(1, key: nil), side(2)).end.hasPrefix("node 1 has no cluster key"))
         #expect(shake(side(1), side(2, key: nil)).end.hasPrefix("node 2 has no cluster key"))
     }
@@ -62,7 +63,7 @@ import Testing
     @Test func recordedFramesOfACallerProveNothing() {
         let recorded = shake(side(1), side(2)).frames
         let again = shake(side(1), side(2)) { if $0 % 2 == 0 { $1 = recorded[$0] } }
-        #expect(again.end.contains("has not proved the cluster key"))
+        #expect(again.end.contains("has not proved that it has the cluster key"))
     }
 
     @Test func aCallerRefusesARecordedWelcomeAndItsOwnProof() {
@@ -73,7 +74,8 @@ import Testing
             Issue.record("no proof")
             return
         }
-        let reason = "node 2 has not proved the cluster key of node 1; all nodes need the same file cluster.key"
+        let reason =
+            "node 2 has not proved that it has the cluster key of node 1; all nodes need the same file cluster.key"
         for welcome in [recorded[3], PeerHandshake.welcome(proof: own).encode()] {
             var copy = caller
             #expect(copy.receive(welcome) == .fail(reason))

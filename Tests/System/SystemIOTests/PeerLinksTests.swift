@@ -80,11 +80,11 @@ import Testing
         two.links.setCuts([one.id])
         #expect(one.links.send([ByteSlice([1, 1])], to: two.id) && two.links.send([ByteSlice([2, 2])], to: one.id))
         #expect(turn(loop) { one.frames == [[2, 2]] })
-        #expect(one.links.hears(two.id) && !two.links.hears(one.id))
+        #expect(one.links.canReach(two.id) && !two.links.canReach(one.id))
         two.links.setCuts([])
         #expect(turn(loop) { one.events.last == "up 2" && two.events == ["up 1", "down 1", "up 1"] })
         one.links.send([ByteSlice([3, 3])], to: two.id)
-        #expect(turn(loop) { two.frames == [[3, 3]] } && two.links.hears(one.id))
+        #expect(turn(loop) { two.frames == [[3, 3]] } && two.links.canReach(one.id))
         shutDown(loop, one, two)
     }
 
@@ -296,7 +296,7 @@ import Testing
         let second = try Peer(loop, 2) { $0.reverseDialDelay = .milliseconds(2) }
         second.links.setPeers([one.address])
         #expect(turn(loop) { !second.reports.isEmpty })
-        let reason = "another process runs as node 2, at 127.0.0.1; stop one of them"
+        let reason = "another process is running as node 2, at 127.0.0.1; stop one of them"
         #expect(second.reports == [.refused(by: one.id, reason: reason)] && one.refusals == [reason])
         #expect(one.events == ["up 2"])
         // The clone takes the link while the member restarts, and has to give it back.
@@ -356,7 +356,7 @@ import Testing
         let two = try Peer(loop, 2)
         two.links.setPeers([PeerAddress(id: NodeID(1), host: "127.0.0.1", port: 1)])
         let version = try answer(loop, two, hello(1, 2, version: 7))
-        let reason = "builds of Holdfast with the protocol versions 7 and 12 cannot form a cluster"
+        let reason = "builds of Holdfast with the protocol versions 7 and 13 cannot form a cluster"
         #expect(version.handshake == .refusal(reason + "; run the same build on all nodes"))
         let malformed = try answer(loop, two, framed(Array(hello(1, 2)[4...20])))
         guard case .refusal(let reason) = malformed.handshake else {
@@ -406,7 +406,7 @@ import Testing
         let loop = try EventLoop()
         let two = try Peer(loop, 2) { $0.handshakeTimeout = .milliseconds(30) }
         #expect(try answer(loop, two, []).raw.isEmpty)
-        #expect(two.refusals == ["no handshake in time"])
+        #expect(two.refusals == ["handshake timed out"])
         shutDown(loop, two)
     }
 
@@ -416,7 +416,7 @@ import Testing
         let one = try Peer(loop, 1) { $0.handshakeTimeout = .milliseconds(20) }
         one.links.setPeers([PeerAddress(id: NodeID(2), host: "127.0.0.1", port: server.port)])
         #expect(turn(loop) { server.recorders.count >= 3 })
-        #expect(one.reports == [.dialFailed(NodeID(2), reason: "no handshake in time")])
+        #expect(one.reports == [.dialFailed(NodeID(2), reason: "handshake timed out")])
         shutDown(loop, one)
         server.close()
     }
@@ -429,7 +429,7 @@ import Testing
         let one = try Peer(loop, 1)
         one.links.setPeers([PeerAddress(id: NodeID(2), host: "127.0.0.1", port: server.port)])
         #expect(turn(loop) { !one.reports.isEmpty })
-        #expect(one.reports == [.dialFailed(NodeID(2), reason: "an HTTP server answers at the peer address")])
+        #expect(one.reports == [.dialFailed(NodeID(2), reason: "an HTTP server responded at the peer address")])
         shutDown(loop, one)
         server.close()
     }
@@ -510,7 +510,7 @@ import Testing
         shutDown(loop, two)
     }
 
-    @Test(.slow) func aSecondProcessIsRefusedUntilTheFirstIsSilent() throws {
+    @Test(.slow) func aSecondProcessIsRefusedUntilTheFirstIsUnreachable() throws {
         let loop = try EventLoop()
         let (second, two) = (try Peer(loop, 1), try Peer(loop, 2))
         let first = try RawClient(port: two.links.port)

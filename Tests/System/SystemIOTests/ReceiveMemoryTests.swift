@@ -105,7 +105,7 @@ import Testing
         #expect(turn(loop) { second.recorder.frames.count == 1 })
     }
 
-    private final class OneFrame: ReceiveShare {
+    private final class OneFrame: ReceiveQuota {
         var bytes = 0
 
         func hasRoom(for bytes: Int) -> Bool { self.bytes == 0 }
@@ -114,10 +114,10 @@ import Testing
 
     @Test func aFrameBeyondItsShareDoesNotHoldUpOthers() throws {
         defer { server.close() }
-        let share = OneFrame()
-        server.onAccept = { [memory] in ($0.receiveMemory, $0.receiveShare) = (memory, share) }
+        let quota = OneFrame()
+        server.onAccept = { [memory] in ($0.receiveMemory, $0.receiveQuota) = (memory, quota) }
         let first = try begin(server, loop)
-        #expect(turn(loop) { share.bytes == 30_000 })
+        #expect(turn(loop) { quota.bytes == 30_000 })
         let second = try begin(server, loop)
         #expect(turn(loop) { memory.waitingCount == 1 })
         server.onAccept = { [memory] in $0.receiveMemory = memory }
@@ -128,7 +128,7 @@ import Testing
         end(first.client)
         end(second.client)
         #expect(turn(loop) { second.recorder.frames.count == 1 })
-        #expect(share.bytes == 0)
+        #expect(quota.bytes == 0)
     }
 
     @Test func aSlowConnectionIsClosedWhileOthersWait() throws {

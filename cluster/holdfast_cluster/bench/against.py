@@ -147,9 +147,7 @@ def measure_backlog(bench: Bench) -> None:
         bench.keep(f"{broker}, resident MB", sizes)
         added[broker] = [sizes[0], *(after - before for before, after in zip(sizes, sizes[1:]))]
     add_row(bench, "memory of the largest node at its start, MB", {name: mb[0] for name, mb in added.items()})
-    add_row(
-        bench, f"    more with {count:,} waiting messages, MB", {name: mb[1] for name, mb in added.items()}, most=50
-    )
+    add_row(bench, f"    more with a backlog of {count:,}, MB", {name: mb[1] for name, mb in added.items()}, most=50)
     add_row(bench, f"    more with another {count:,}, MB", {OURS: added[OURS][2]}, most=50)
 
 

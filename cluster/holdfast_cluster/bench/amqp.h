@@ -86,7 +86,7 @@ static inline int has_frame(const struct client *client) {
     return count >= 8 && count >= 8 + number_at(client->input + client->read_at + 3, 4);
 }
 
-/// Decodes a whole frame. A refusal of the broker ends the program.
+/// Decodes a whole frame. A refusal of the broker terminates the program.
 static inline struct frame decode_frame(const uint8_t *start) {
     struct frame frame = {start[0], 0, start + 7, number_at(start + 3, 4)};
     if (frame.type != METHOD_FRAME) return frame;

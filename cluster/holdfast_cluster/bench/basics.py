@@ -13,22 +13,22 @@ def measure_latency(bench: Bench) -> None:
     with bench.new_topic() as target:
         for _ in range(bench.arguments.runs):
             bench.record("latency", "kafka-load", *target, 1024, f"count={bench.scaled(20000, 2000)}")
-            ours, floor = bench.raw["latency"][-1], bench.measure_floor("ack", bench.scaled(3000, 700))
-            ours["times_floor"] = ours["median_us"] / floor["median_us"]
+            ours, baseline = bench.raw["latency"][-1], bench.measure_baseline("ack", bench.scaled(3000, 700))
+            ours["times_baseline"] = ours["median_us"] / baseline["median_us"]
 
 
 def report_latency(bench: Bench) -> None:
-    seen, floor = (bench.median(series, "median_us") for series in ("latency", "floor-ack"))
-    ratio = bench.median("latency", "times_floor")["times_floor"]
+    seen, baseline = (bench.median(series, "median_us") for series in ("latency", "baseline-ack"))
+    ratio = bench.median("latency", "times_baseline")["times_baseline"]
     bench.row(
         "1 KB, one in flight: median",
         f"{seen['median_us']:.0f} µs",
-        "≤ 1.5 × floor",
+        "≤ 1.5 × baseline",
         ratio <= 1.5,
-        f"{floor['median_us']:.0f} µs",
+        f"{baseline['median_us']:.0f} µs",
         ratio,
     )
-    bench.row("    99th percentile", f"{seen['p99_us']:.0f} µs", "", None, f"{floor['p99_us']:.0f} µs")
+    bench.row("    99th percentile", f"{seen['p99_us']:.0f} µs", "", None, f"{baseline['p99_us']:.0f} µs")
 
 
 def measure_throughput(bench: Bench) -> None:
@@ -46,14 +46,22 @@ def measure_throughput(bench: Bench) -> None:
                     *bench.login_settings,
                 )
             if size == 1024 and not bench.arguments.beside:
-                bench.measure_floor("bulk", bench.scaled(3000, 700))
+                bench.measure_baseline("bulk", bench.scaled(3000, 700))
 
 
 def report_throughput(bench: Bench) -> None:
-    floor, seen = bench.median("floor-bulk", "mb_per_s")["mb_per_s"], bench.median("throughput-1024", "records_per_s")
+    baseline, seen = (
+        bench.median("baseline-bulk", "mb_per_s")["mb_per_s"],
+        bench.median("throughput-1024", "records_per_s"),
+    )
     large, small = seen["mb_per_s"], bench.median("throughput-100", "records_per_s")["records_per_s"]
     bench.row(
-        "librdkafka producer, 1 KB", f"{large:.0f} MB/s", "≥ 180 MB/s", large >= 180, f"{floor:.0f} MB/s", large / floor
+        "librdkafka producer, 1 KB",
+        f"{large:.0f} MB/s",
+        "≥ 180 MB/s",
+        large >= 180,
+        f"{baseline:.0f} MB/s",
+        large / baseline,
     )
     report_written(bench, "throughput-1024")
     bench.row(
@@ -61,8 +69,8 @@ def report_throughput(bench: Bench) -> None:
         f"{small:,.0f} records/s",
         "≥ 1,000,000 records/s",
         small >= 1_000_000,
-        f"{floor:.0f} MB/s",
-        small * 100 / 1e6 / floor,
+        f"{baseline:.0f} MB/s",
+        small * 100 / 1e6 / baseline,
     )
 
 

@@ -1,4 +1,4 @@
-"""Section of cluster/bench about the continuous backup: its price for the leader, and the time of a restore.
+"""Section of cluster/bench about the continuous backup: its cost for the leader, and the time of a restore.
 
 The bucket is a SeaweedFS on the same machine. So the server, the restore and the plain download share cores and disk.
 """
@@ -103,7 +103,9 @@ def await_upload(cluster: Cluster) -> None:
     # The entries of the backup itself cause no upload, so a change must follow them.
     create_topic([leader.kafka_port], "last", 1)
     wait_until(
-        lambda: (backup := leader.status()["continuousBackup"])["bases"] and backup["mark"] >= index, 1800, "the upload"
+        lambda: (backup := leader.status()["continuousBackup"])["baseBackups"] and backup["mark"] >= index,
+        1800,
+        "the upload",
     )
 
 

@@ -40,7 +40,7 @@ static inline uint64_t get_big_endian(const uint8_t *at, int bytes) {
     return value;
 }
 
-/// Parses a positive whole number. If it is none, ends the program with an error that names the argument.
+/// Parses a positive whole number. If it is none, terminates the program with an error that names the argument.
 static inline uint64_t number_argument(const char *name, const char *text) {
     char *end = NULL;
     errno = 0;

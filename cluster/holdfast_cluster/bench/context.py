@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
-from holdfast_cluster.bench import logins
+from holdfast_cluster.bench import authentication
 from holdfast_cluster.certificates import SASL
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.nodes import Cluster, Node, ephemeral_cluster
@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 # Options of each program. PROTOCOL-load is compiled from load.c.
 PROGRAMS = {
-    "floor.c": [],
+    "baseline.c": [],
     "transaction.c": [],
     "crowd.c": [],
     "share.c": [],
@@ -41,14 +41,14 @@ TOPIC = "bench"
 
 @dataclass
 class Row:
-    """One line of the table. `met` is None without a target; `ratio` is ours divided by the floor."""
+    """One line of the table. `met` is None without a target; `ratio` is ours divided by the baseline."""
 
     section: str
     figure: str
     ours: str
     target: str = ""
     met: bool | None = None
-    floor: str = ""
+    baseline: str = ""
     ratio: float | None = None
 
 
@@ -92,9 +92,9 @@ class Bench:
         self.section = ""
         self.binary = binary or require_binary()
         # The load clients use the Kafka port that is `kafka_offset` above a node's plain one.
-        self.kafka_offset = SASL if arguments.logins else 0
-        self.login_variables = logins.VARIABLES if arguments.logins else {}
-        self.login_settings = logins.LIBRDKAFKA_SETTINGS if arguments.logins else ()
+        self.kafka_offset = SASL if arguments.authentication else 0
+        self.login_variables = authentication.VARIABLES if arguments.authentication else {}
+        self.login_settings = authentication.LIBRDKAFKA_SETTINGS if arguments.authentication else ()
 
     def row(self, *values: Any) -> None:
         self.rows.append(Row(self.section, *values))
@@ -168,9 +168,9 @@ class Bench:
     @contextmanager
     def new_topic(self, partitions: int = 1) -> Generator[tuple[str, int, str]]:
         """Sets `cluster` to a new cluster that has `TOPIC`. Yields the host and port of its leader, and `TOPIC`."""
-        with self.new_cluster(serve_options=logins.SERVE_OPTIONS if self.arguments.logins else ()):
-            if self.arguments.logins:
-                logins.add_user(self.cluster)
+        with self.new_cluster(serve_options=authentication.SERVE_OPTIONS if self.arguments.authentication else ()):
+            if self.arguments.authentication:
+                authentication.add_user(self.cluster)
             create_topic(self.ports, TOPIC, partitions)
             yield "127.0.0.1", leader_port(self.ports, TOPIC) + self.kafka_offset, TOPIC
 
@@ -178,10 +178,10 @@ class Bench:
         note(f"  writing {count:,} records of 1 KB")
         return self.run("producer", self.bootstrap, TOPIC, count, 1024, *self.login_settings)
 
-    def measure_floor(self, kind: str, milliseconds: int) -> dict[str, Any]:
-        """Runs floor.c, which has the kinds `ack` and `bulk`. Returns its result."""
-        self.keep(f"floor-{kind}", self.run("floor", default_root(), kind, milliseconds))
-        return self.raw[f"floor-{kind}"][-1]
+    def measure_baseline(self, kind: str, milliseconds: int) -> dict[str, Any]:
+        """Runs baseline.c, which has the kinds `ack` and `bulk`. Returns its result."""
+        self.keep(f"baseline-{kind}", self.run("baseline", default_root(), kind, milliseconds))
+        return self.raw[f"baseline-{kind}"][-1]
 
     def keep(self, series: str, result: T) -> T:
         self.raw.setdefault(series, []).append(result)
@@ -193,6 +193,6 @@ class Bench:
         return [node for node in self.cluster.nodes if node is not leader]
 
     def row_of_pairs(self, words: str, pairs: Sequence[Sequence[float]], unit: str) -> None:
-        """Adds a row for one (ours, floor) of each run. Its ratio is the median of the ratios within each run."""
-        ours, floor = (f"{statistics.median(values):,.0f} {unit}" for values in zip(*pairs))
-        self.row(words, ours, "", None, floor, statistics.median(one / other for one, other in pairs))
+        """Adds a row for one (ours, baseline) of each run. Its ratio is the median of the ratios within each run."""
+        ours, baseline = (f"{statistics.median(values):,.0f} {unit}" for values in zip(*pairs))
+        self.row(words, ours, "", None, baseline, statistics.median(one / other for one, other in pairs))

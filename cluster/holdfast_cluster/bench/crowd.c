@@ -1,4 +1,4 @@
-// Many connections that do next to nothing. Prints an empty line when all are open, and ends with its standard input.
+// Many connections that do next to nothing. Prints an empty line when all are open, and exits when stdin closes.
 // Usage: crowd HOST PORT CONNECTIONS [TOPIC PARTITIONS]
 //
 // Without a topic the connections are silent; one that the broker closes is opened again. With a topic, each is a

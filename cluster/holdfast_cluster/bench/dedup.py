@@ -1,4 +1,4 @@
-"""Section of cluster/bench with the price of deduplication. Each message has a new id, with and without it."""
+"""Section of cluster/bench with the cost of deduplication. Each message has a new id, with and without it."""
 
 import subprocess
 

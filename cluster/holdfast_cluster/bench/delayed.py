@@ -22,7 +22,7 @@ def measure_delayed(bench: Bench) -> None:
             raise ClusterError("the first messages were nearly due before the restart had ended; raise --seconds")
         memory = resident_megabytes(bench.cluster)
         arrived = bench.run("queues", "await", bench.cluster.leader().amqp_port, queue, count)
-    bench.raw["delayed"] = arrived | {"sent_per_s": sent["per_s"], "waiting_mb": memory}
+    bench.raw["delayed"] = arrived | {"sent_per_s": sent["per_s"], "pending_mb": memory}
 
 
 def report_delayed(bench: Bench) -> None:
@@ -35,4 +35,4 @@ def report_delayed(bench: Bench) -> None:
     )
     bench.row("    after their time by", f"{seen['earliest_us'] / 1000:,.0f} to {seen['latest_us'] / 1000:,.0f} ms")
     bench.row("    published, with confirms", f"{seen['sent_per_s']:,.0f} messages/s")
-    bench.row("    resident after the restart, largest node", f"{seen['waiting_mb']:.0f} MB")
+    bench.row("    resident after the restart, largest node", f"{seen['pending_mb']:.0f} MB")

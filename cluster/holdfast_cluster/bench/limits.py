@@ -104,7 +104,7 @@ class Client:
                 raise Refused(payload[7:-5].decode())
             if head[0] == 1:
                 return payload[4:-1]
-        raise Refused("the connection has ended")
+        raise Refused("the connection was closed")
 
     def call(self, requests):
         """Sends requests that have one answer each. Returns the last answer."""

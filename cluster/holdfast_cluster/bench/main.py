@@ -1,4 +1,4 @@
-"""cluster/bench: measures the speed of a three-node cluster and, in the same run, of its floor."""
+"""cluster/bench: measures the speed of a three-node cluster and, in the same run, of its baseline."""
 
 import argparse
 import json
@@ -13,7 +13,7 @@ from holdfast_cluster.bench.comparison import HEADING, compare
 from holdfast_cluster.bench.context import Bench, compile_programs, note
 from holdfast_cluster.bench.link_order import write_link_order
 from holdfast_cluster.bench.options import parse
-from holdfast_cluster.bench.readme import print_main_figures
+from holdfast_cluster.bench.readme import print_speed_table
 from holdfast_cluster.bench.sections import SECTIONS, needed_gigabytes
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.paths import default_root
@@ -26,10 +26,10 @@ def print_table(bench: Bench) -> None:
         f"\n{os.cpu_count()} cores, {platform.system()} {platform.release()}, three nodes on this machine, "
         f"quorum fsync; median of {bench.arguments.runs} runs"
         + (", --quick: short runs" if bench.quick else "")
-        + (", with logins" if bench.arguments.logins else "")
+        + (", with authentication" if bench.arguments.authentication else "")
     )
     print_aligned(
-        [("section", "figure", "ours", "target", "met", "floor", "ratio")]
+        [("section", "figure", "ours", "target", "met", "baseline", "ratio")]
         + [
             (
                 row.section,
@@ -37,7 +37,7 @@ def print_table(bench: Bench) -> None:
                 row.ours,
                 row.target,
                 {True: "yes", False: "NO", None: ""}[row.met],
-                row.floor,
+                row.baseline,
                 "" if row.ratio is None else f"{row.ratio:.2f}",
             )
             for row in bench.rows
@@ -105,7 +105,7 @@ def main() -> int:
             print_beside(arguments, bench.binary)
             return 0
         if arguments.readme:
-            print_main_figures(bench)
+            print_speed_table(bench)
         elif arguments.link_order:
             write_link_order(bench)
         else:

@@ -226,7 +226,7 @@ def measure_sustained(bench: Bench) -> None:
 def report_sustained(bench: Bench) -> None:
     (seen,) = bench.raw["sustained"]
     bench.row(
-        f"{seen['seconds']:.0f} s at {seen['mb_per_s']:.0f} MB/s: changes of leader",
+        f"{seen['seconds']:.0f} s at {seen['mb_per_s']:.0f} MB/s: leader changes",
         str(seen["elections"]),
         "0",
         seen["elections"] == 0,

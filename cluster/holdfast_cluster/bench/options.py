@@ -9,7 +9,7 @@ from holdfast_cluster.arguments import positive as at_least_one
 from holdfast_cluster.arguments import positive_number as positive
 from holdfast_cluster.arguments import whole
 from holdfast_cluster.bench.peers.brokers import CHOICES, parse_brokers
-from holdfast_cluster.bench.sections import AGAINST, ANY_BROKER, BESIDE, LOGINS, PLAIN, SECTIONS
+from holdfast_cluster.bench.sections import AGAINST, ANY_BROKER, AUTHENTICATED, BESIDE, PLAIN, SECTIONS
 
 
 def program(text):
@@ -33,10 +33,10 @@ def chosen_sections(parser, parsed):
     )
     if parsed.against and not any(broker.protocol == "amqp" for broker in parsed.against):
         possible, when = ANY_BROKER, "against these brokers"
-    if parsed.logins:
+    if parsed.authentication:
         if parsed.against:
-            parser.error("--logins cannot be used with --against")
-        possible, when = [name for name in possible if name in LOGINS], "with --logins"
+            parser.error("--authentication cannot be used with --against")
+        possible, when = [name for name in possible if name in AUTHENTICATED], "with --authentication"
     names = possible if parsed.sections is None else parsed.sections.split(",")
     for name in names:
         if name not in possible:
@@ -50,15 +50,17 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         prog="cluster/bench",
         allow_abbrev=False,
         formatter_class=argparse.RawDescriptionHelpFormatter,
-        description="Measures a new three-node cluster and its floor. CLUSTER_HOLDFAST may name a built program."
+        description="Measures a new three-node cluster and its baseline. CLUSTER_HOLDFAST may name a built program."
         "\nSections:"
         + listed(PLAIN)
         + "\nSections with --against (all but the first two need rabbitmq or nothing):"
         + listed(AGAINST),
     )
     parser.add_argument("--quick", action="store_true", help="short runs, only to check that everything works")
-    parser.add_argument("--sections", metavar="NAME,…", help="sections to measure, with commas (default all)")
-    parser.add_argument("--runs", type=at_least_one, help="runs per figure; their median counts (default 3, quick 1)")
+    parser.add_argument("--sections", metavar="NAME,…", help="sections to measure, comma-separated (default all)")
+    parser.add_argument(
+        "--runs", type=at_least_one, help="runs per figure; the median is reported (default 3, quick 1)"
+    )
     other = parser.add_mutually_exclusive_group()
     other.add_argument(
         "--beside",
@@ -70,27 +72,27 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         "--against",
         type=parse_brokers,
         metavar="BROKER,…",
-        help=f"compare with other brokers: {CHOICES}; or 'nothing'. Those with an address must run "
-        "already; the others are installed into .build/ and started",
+        help=f"compare with other brokers: {CHOICES}; or 'nothing'. Those with an address must "
+        "already be running; the others are installed into .build/ and started",
     )
     other.add_argument(
         "--readme",
         action="store_true",
-        help="measure Holdfast under the main loads of README's table in 5 runs, and print the medians",
+        help="compare with rabbitmq, nats-sync and nats under three loads, and print README's table as Markdown",
     )
     other.add_argument(
         "--link-order", action="store_true", help="rewrite the list of functions that the linker stores side by side"
     )
     parser.add_argument(
-        "--logins",
+        "--authentication",
         action="store_true",
         help="turn authorization on; the clients log in as a user with access rules. Also with "
-        "--beside. Only in the sections " + ", ".join(LOGINS),
+        "--beside. Only in the sections " + ", ".join(AUTHENTICATED),
     )
     parser.add_argument(
         "--load-seconds",
         type=positive,
-        help="time for each load of the sections loads and curve (default 3, quick 0.3)",
+        help="time for each load of the sections loads and curve (default 3, with --readme 1.5, quick 0.3)",
     )
     parser.add_argument(
         "--producers", type=at_least_one, default=4, help="connections of the section curve (default 4)"
@@ -104,7 +106,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument(
         "--messages",
         type=at_least_one,
-        help="messages of the sections backlog, delayed and rocketmq-waiting (default 1000000, quick 50000)",
+        help="messages of the sections backlog, delayed and rocketmq-pending (default 1000000, quick 50000)",
     )
     parser.add_argument("--queues", type=at_least_one, help="queues of the section queues (default 100000, quick 1000)")
     parser.add_argument(
@@ -137,15 +139,17 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         help="keep the data and logs of each section's last cluster in .cluster/bench-SECTION.run",
     )
     parsed = parser.parse_args(arguments)
-    if parsed.readme and (parsed.sections or parsed.logins):
-        parser.error("--readme cannot be used with --sections or --logins")
+    if parsed.readme and (parsed.sections or parsed.authentication):
+        parser.error("--readme cannot be used with --sections or --authentication")
+    if parsed.readme:
+        parsed.against, parsed.sections = parse_brokers("rabbitmq,nats-sync,nats"), "loads"
     parsed.sections = chosen_sections(parser, parsed)
     if parsed.picture and ("curve" not in parsed.sections or not parsed.picture.parent.is_dir()):
         parser.error("--picture needs the section curve of --against, and a folder that exists")
-    parsed.load_seconds = parsed.load_seconds or (0.3 if parsed.quick else 3)
+    parsed.load_seconds = parsed.load_seconds or (0.3 if parsed.quick else 1.5 if parsed.readme else 3)
     parsed.messages = parsed.messages or (50_000 if parsed.quick else 1_000_000)
     parsed.queues = parsed.queues or (1000 if parsed.quick else 100_000)
-    parsed.runs = parsed.runs or (1 if parsed.quick else 5 if parsed.readme else 3)
+    parsed.runs = parsed.runs or (1 if parsed.quick else 3)
     parsed.gigabytes = parsed.gigabytes or (0.2 if parsed.quick else 2.0)
     parsed.entries = parsed.entries or (1_000_000 if parsed.quick else 20_000_000)
     return parsed

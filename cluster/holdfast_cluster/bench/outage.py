@@ -109,9 +109,9 @@ def report_spool(bench: Bench) -> None:
     plain = statistics.mean(result["seconds"] for result in bench.raw["spool-plain"])
     spool = bench.raw["spool-emptying"][0]
     bench.row(
-        f"emptying a spool of {bench.arguments.gigabytes:g} GB; floor: plain producer",
+        f"emptying a spool of {bench.arguments.gigabytes:g} GB; baseline: plain producer",
         f"{spool['seconds']:.1f} s",
-        "≤ 1.5 × floor",
+        "≤ 1.5 × baseline",
         spool["seconds"] <= 1.5 * plain,
         f"{plain:.1f} s",
         spool["seconds"] / plain,
@@ -134,11 +134,11 @@ def report_spool(bench: Bench) -> None:
             f"{bench.median(f'spool-{kind}', 'per_s')['per_s']:,.0f}/s",
         )
     for name, key, words in (
-        ("spool", "median_us", "1 KB, one in flight, to a spool; floor: to the cluster"),
+        ("spool", "median_us", "1 KB, one in flight, to a spool; baseline: to the cluster"),
         ("spool", "p99_us", "    99th percentile"),
         ("through", "median_us", "    median with --through"),
     ):
-        ours, floor = (
+        ours, baseline = (
             statistics.median(result[key] for result in bench.raw["spool-latency"][series])
             for series in (name, "cluster")
         )
@@ -146,8 +146,8 @@ def report_spool(bench: Bench) -> None:
         bench.row(
             words,
             f"{ours:.0f} µs",
-            "≤ floor" if is_target else "",
-            ours <= floor if is_target else None,
-            f"{floor:.0f} µs",
-            ours / floor,
+            "≤ baseline" if is_target else "",
+            ours <= baseline if is_target else None,
+            f"{baseline:.0f} µs",
+            ours / baseline,
         )

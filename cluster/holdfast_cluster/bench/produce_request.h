@@ -107,7 +107,7 @@ static inline void set_correlation(uint8_t *request, uint32_t correlation) {
     put_big_endian(request + 8, correlation, 4);
 }
 
-/// Ends the program unless `response` acknowledges the request with this correlation id.
+/// Terminates the program unless `response` acknowledges the request with this correlation id.
 static inline void check_response(const struct produce_request *request, const uint8_t *response,
                                   uint32_t correlation) {
     size_t count = get_big_endian(response, 4) + 4;
@@ -120,7 +120,7 @@ static inline void check_response(const struct produce_request *request, const u
     if (error) fail("request %u was answered with Kafka error code %d", correlation, error);
 }
 
-/// Sends a request of version 1 whose response begins with an error code. An error ends the program.
+/// Sends a request of version 1 whose response begins with an error code. An error terminates the program.
 static inline void call_sasl(int connection, uint16_t key, const uint8_t *body, const uint8_t *end) {
     uint8_t bytes[2 * PLAIN_BYTES], *at = put_big_endian(put_big_endian(bytes + 4, key, 2), 1, 2);
     at = put_string(put_big_endian(at, 0, 4), "bench");  // correlation id, client id

@@ -1,84 +1,51 @@
-"""cluster/bench --readme: measures Holdfast under the main loads of README's table, and prints the figures.
-
-It does not edit README. That table compares systems from one run, and a machine's speed changes from day to day.
-"""
+"""cluster/bench --readme: measures Holdfast and other brokers in turn, and prints README's speed table as Markdown."""
 
 import datetime
 import os
 import statistics
 import subprocess
+import textwrap
 
 from holdfast_cluster.bench.context import Bench
-from holdfast_cluster.bench.end_to_end import RackedNode, end_to_end
-from holdfast_cluster.bench.leader_cost import load_target
-from holdfast_cluster.bench.peers.brokers import PROTOCOLS
+from holdfast_cluster.bench.peers.loads import LOADS, figure, in_turn, load, new_topic
 from holdfast_cluster.paths import REPOSITORY
 
-TITLES = ("", "one in flight: median", "200 connections", "bulk write", "bulk read", "to a consumer: median")
+# Rows of the table: label, series in `LOADS`, key of its result
+ROWS = (
+    ("One message in flight: median latency, µs", "one", "median_us"),
+    ("One message in flight: p99 latency, µs", "one", "p99_us"),
+    ("200 connections, messages/s", "connections", "records_per_s"),
+    ("1,000 in flight, messages/s", "large", "records_per_s"),
+)
 
 
-def table_rows(median):
-    """Rows below `TITLES`. `median(series, key)` is a figure."""
-    for protocol, title in PROTOCOLS.items():
-        bulk = [
-            f"{median(series, 'mb_per_s'):,.0f} MB/s" if protocol == "kafka" else ""
-            for series in ("producer", "consumer")
-        ]
-        yield (
-            f"Holdfast, {title} port",
-            f"{median(f'one-{protocol}', 'median_us'):,.0f} µs",
-            f"{round(median(f'connections-{protocol}', 'records_per_s'), -2):,.0f}/s",
-            *bulk,
-            f"{median(f'end-to-end-{protocol}', 'median_us'):,.0f} µs",
-        )
-    yield (
-        "baseline",
-        f"{median('floor-ack', 'median_us'):,.0f} µs",
-        "",
-        f"{median('floor-bulk', 'mb_per_s'):,.0f} MB/s",
-        "",
-        "",
-    )
+def measure_broker(bench: Bench, broker, create):
+    return {
+        series: bench.keep(f"{broker.name}, {series}", load(bench, broker, new_topic(create), *LOADS[series]))
+        for series in dict.fromkeys(series for _, series, _ in ROWS)
+    }
 
 
-def measure_for_readme(bench: Bench):
-    milliseconds, records = bench.scaled(1500, 300), bench.scaled(400_000, 20_000)
-    for kind in ("bulk", "ack"):
-        bench.measure_floor(kind, milliseconds)
-    with bench.new_topic():
-        for series, connections in (("one", 1), ("connections", 200)):
-            for protocol in PROTOCOLS:
-                bench.record(
-                    f"{series}-{protocol}",
-                    f"{protocol}-load",
-                    *load_target(bench, protocol, bench.cluster.wait_ready()),
-                    1024,
-                    f"ms={milliseconds}",
-                    f"connections={connections}",
-                )
-    with bench.new_cluster(node_type=RackedNode):
-        for protocol in PROTOCOLS:
-            bench.keep(f"end-to-end-{protocol}", end_to_end(bench, protocol, "leader", 1000, milliseconds))
-    with bench.new_topic() as (_, _, topic):
-        bench.keep("producer", bench.fill_topic(records))
-        bench.record("consumer", "consumer", bench.bootstrap, topic, records)
+def table_rows(brokers, runs):
+    """Rows with a column for each broker. A figure is the median of `runs[broker.name]`, to three digits."""
+    yield "Load", *(broker.title for broker in brokers)
+    yield ("---",) * (1 + len(brokers))
+    yield "fsync before the ack", *("yes" if broker.syncs else "no" for broker in brokers)
+    for label, series, key in ROWS:
+        medians = (statistics.median(run[series][key] for run in runs[broker.name]) for broker in brokers)
+        yield label, *(figure(float(f"{median:.3g}")) for median in medians)
 
 
-def print_main_figures(bench: Bench) -> None:
-    commit = (
-        subprocess.run(
-            ["git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*"],
-            cwd=REPOSITORY,
-            capture_output=True,
-            text=True,
-        ).stdout.strip()
-        or "no commit"
-    )
+def print_speed_table(bench: Bench) -> None:
+    describe = ["git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*"]
+    commit = subprocess.run(describe, cwd=REPOSITORY, capture_output=True, text=True).stdout.strip() or "unknown"
+    options = bench.arguments
     bench.section = "readme"
-    for _ in range(bench.arguments.runs):
-        os.sync()
-        measure_for_readme(bench)
-    rows = [TITLES, *table_rows(lambda series, key: statistics.median(result[key] for result in bench.raw[series]))]
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    print("", *("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows), sep="\n")
-    print(f"\nMeasured on {datetime.date.today()} at {commit}. To compare brokers in one run, use --against.")
+    runs = in_turn(bench, measure_broker)
+    caption = (
+        f"Measured on {datetime.date.today()} at commit `{commit}`, with 1 KB messages. Each broker's three nodes "
+        f"and the client share {os.cpu_count()} cores and one disk. Figures are medians of {options.runs} "
+        f"run{'s' * (options.runs != 1)} of {options.load_seconds:g} s."
+    )
+    lines = (f"| {' | '.join(row)} |" for row in table_rows(options.against, runs))
+    print("", *lines, "", textwrap.fill(caption, 120), sep="\n")

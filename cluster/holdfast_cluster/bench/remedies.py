@@ -1,6 +1,6 @@
-"""Sections of cluster/bench with the prices of the page "Where messages get lost".
+"""Sections of cluster/bench with the costs of the page "Where messages get lost".
 
-Each price is a pair of measurements, one directly after the other. So a change of the disk's speed affects both.
+Each cost is a pair of measurements, one directly after the other. So a change of the disk's speed affects both.
 """
 
 import subprocess
@@ -77,12 +77,12 @@ def report_ack_levels(bench: Bench) -> None:
 
 
 def measure_remedies(bench: Bench) -> None:
-    prices = bench.raw["remedies"] = {}
+    costs = bench.raw["remedies"] = {}
     with bench.new_topic():
         for run in range(bench.arguments.runs):
-            for measure in (kafka_prices, amqp_prices, rocketmq_prices):
+            for measure in (kafka_costs, amqp_costs, rocketmq_costs):
                 for words, *pair in measure(bench, bench.cluster.wait_ready(), f"{measure.__name__}-{run}"):
-                    prices.setdefault(words, []).append(pair)
+                    costs.setdefault(words, []).append(pair)
                     note(f"  {words}: {pair[0]:,.0f} and {pair[1]:,.0f}")
 
 
@@ -91,7 +91,7 @@ def report_remedies(bench: Bench) -> None:
         bench.row_of_pairs(words, pairs, "messages/s")
 
 
-def kafka_prices(bench: Bench, leader, topic):
+def kafka_costs(bench: Bench, leader, topic):
     create_topic(bench.ports, topic, 1)
     produce_to_leader(bench.ports, topic, 0, batch([bytes(SIZE)] * BATCH))
     with Connection(leader.kafka_port) as connection:
@@ -106,11 +106,11 @@ def kafka_prices(bench: Bench, leader, topic):
             commit(connection, topic, topic, 1, next(offsets))
 
         yield (
-            f"Kafka, a commit after each fetch of {BATCH}; floor: no commits",
+            f"Kafka, a commit after each fetch of {BATCH}; baseline: no commits",
             *(BATCH * per_second(bench.scaled(1000, 100), step) for step in (fetch_and_commit, fetch)),
         )
     yield (
-        "Kafka, librdkafka with acks=all; floor: acks=0",
+        "Kafka, librdkafka with acks=all; baseline: acks=0",
         *(
             bench.run(
                 "producer", bench.cluster.bootstrap, topic, bench.scaled(1_000_000, 50_000), SIZE, f"acks={acks}"
@@ -120,27 +120,27 @@ def kafka_prices(bench: Bench, leader, topic):
     )
 
 
-def amqp_prices(bench: Bench, leader, prefix):
+def amqp_costs(bench: Bench, leader, prefix):
     def rate(command, queue, *numbers):
         return bench.run("queues", command, leader.amqp_port, f"{prefix}-{queue}", *numbers)["per_s"]
 
     bench.run("queues", "declare", leader.amqp_port, prefix, 3, UNLIMITED)
     count, rounds = bench.scaled(200_000, 10_000), bench.scaled(1000, 100)
     yield (
-        "AMQP, confirms with 1,000 in flight; floor: no confirms",
+        "AMQP, confirms with 1,000 in flight; baseline: no confirms",
         rate("publish", 1, count, UNLIMITED, SIZE, UNCONFIRMED),
         rate("send", 2, count, SIZE),
     )
-    yield "AMQP, an ack for each message; floor: no-ack", rate("consume", 1, count, 1), rate("take", 2, count)
+    yield "AMQP, an ack for each message; baseline: no-ack", rate("consume", 1, count, 1), rate("take", 2, count)
     for size in (1, BATCH):
         yield (
-            f"AMQP, transactions of {size}; floor: confirms with {size} in flight",
+            f"AMQP, transactions of {size}; baseline: confirms with {size} in flight",
             rate("transact", 3, rounds * size, SIZE, size),
             rate("publish", 3, rounds * size, UNLIMITED, SIZE, size),
         )
 
 
-def rocketmq_prices(bench: Bench, leader, topic):
+def rocketmq_costs(bench: Bench, leader, topic):
     create_topic(bench.ports, topic, 1)
     rounds, body = bench.scaled(2000, 100), bytes(SIZE)
     with remoting.Connection(leader.rocketmq_port) as link:
@@ -153,7 +153,7 @@ def rocketmq_prices(bench: Bench, leader, topic):
         rate = per_second(rounds, transact)
         wait_until(lambda: link.end_offset(topic) == rounds, 30, "the committed messages")
         yield (
-            "RocketMQ, one transaction after the other; floor: plain sends",
+            "RocketMQ, one transaction after the other; baseline: plain sends",
             rate,
             per_second(rounds, lambda: link.send(topic, body).ok()),
         )

@@ -85,7 +85,7 @@ def measure_rocketmq(bench: Bench) -> None:
 
 
 def report_beside_kafka(bench: Bench, words, load, place, key, unit, least=None, most=None):
-    """Adds a row whose floor is the Kafka port. Its ratio is the median of the ratios within each run."""
+    """Adds a row whose baseline is the Kafka port. Its ratio is the median of the ratios within each run."""
     ours, kafka = ([result[key] for result in bench.raw[f"rocketmq-{load}-{one}"]] for one in (place, "kafka"))
     ratio = statistics.median(one / other for one, other in zip(ours, kafka))
     target, met = (
@@ -180,8 +180,8 @@ def send_many(bench: Bench, topic, count, **properties):
     )["sent"]
 
 
-def measure_rocketmq_waiting(bench: Bench) -> None:
-    count, seen = bench.arguments.messages, bench.raw.setdefault("rocketmq-waiting", {})
+def measure_rocketmq_pending(bench: Bench) -> None:
+    count, seen = bench.arguments.messages, bench.raw.setdefault("rocketmq-pending", {})
     with bench.new_topic() as (_, _, topic):
         idle, began = resident_megabytes(bench.cluster), time.monotonic()
         send_many(bench, topic, count + count // 10)
@@ -199,7 +199,7 @@ def measure_rocketmq_waiting(bench: Bench) -> None:
         while time.time() < due - 1:
             time.sleep(0.1)
             sizes.append(resident_megabytes(bench.cluster))
-        seen["waiting_mb"] = max(sizes) - idle
+        seen["pending_mb"] = max(sizes) - idle
         seen |= watch_release(bench, topic, seen["delayed"], due)
         seen["released_mb"] = resident_megabytes(bench.cluster) - idle
     note(f"  {json.dumps(seen)}")
@@ -218,13 +218,13 @@ def watch_release(bench: Bench, topic, count, due):
     return {"release_s": time.time() - due, "pause_ms": longest_gap([*times, time.monotonic()]) * 1000}
 
 
-def report_rocketmq_waiting(bench: Bench) -> None:
-    seen = bench.raw["rocketmq-waiting"]
+def report_rocketmq_pending(bench: Bench) -> None:
+    seen = bench.raw["rocketmq-pending"]
     bench.row(
-        f"more memory with {seen['delayed']:,} delayed and {seen['half']:,} half messages; floor: plain ones",
-        f"{seen['waiting_mb']:.0f} MB",
+        f"more memory with {seen['delayed']:,} delayed and {seen['half']:,} half messages; baseline: plain ones",
+        f"{seen['pending_mb']:.0f} MB",
         "≤ 100 MB",
-        seen["waiting_mb"] <= 100,
+        seen["pending_mb"] <= 100,
         f"{seen['plain_mb']:.0f} MB",
     )
     bench.row("    all delayed ones are due at once: the last arrives after", f"{seen['release_s']:.1f} s")

@@ -56,7 +56,6 @@ from holdfast_cluster.bench.mixed import (
     report_sustained,
 )
 from holdfast_cluster.bench.neighbours import measure_neighbours, report_neighbours
-from holdfast_cluster.bench.open_pages import measure_pages, report_pages
 from holdfast_cluster.bench.outage import measure_spool, report_spool
 from holdfast_cluster.bench.peers.brokers import PROTOCOLS
 from holdfast_cluster.bench.peers.loads import measure_curve, measure_loads
@@ -67,15 +66,16 @@ from holdfast_cluster.bench.remedies import measure_ack_levels, measure_remedies
 from holdfast_cluster.bench.rocketmq import (
     measure_rocketmq,
     measure_rocketmq_kill,
-    measure_rocketmq_waiting,
+    measure_rocketmq_pending,
     report_rocketmq,
     report_rocketmq_kill,
-    report_rocketmq_waiting,
+    report_rocketmq_pending,
 )
 from holdfast_cluster.bench.share_groups import measure_share_groups, report_share_groups
 from holdfast_cluster.bench.slowed_disks import measure_shards, report_shards
 from holdfast_cluster.bench.tiering import measure_tiering, report_tiering
 from holdfast_cluster.bench.tls import measure_tls, report_tls
+from holdfast_cluster.bench.web_ui import measure_web_ui, report_web_ui
 
 # Disk space in GB for one node besides its records: the active segment, the spare one, snapshots and index files.
 NODE_GIGABYTES = 0.3
@@ -108,8 +108,8 @@ class Section:
     beside: tuple[Figure, ...] = ()
     # Whether the section runs with --against, and only then.
     against: bool = False
-    # Whether the clients of the section can log in. --logins refuses other sections.
-    logins: bool = False
+    # Whether the clients of the section can log in. --authentication refuses other sections.
+    authentication: bool = False
 
 
 def stored(gigabytes=0, nodes=3):
@@ -135,13 +135,13 @@ SECTIONS = {
     "latency": Section(
         measure_latency,
         report_latency,
-        "one record of 1 KB in flight, in turn with the floor",
+        "one record of 1 KB in flight, in turn with the baseline",
         lambda arguments: stored(all_runs(arguments, 0.03)),
         beside=(
             Figure("1 KB, one in flight: median, µs", "latency", "median_us", more_is_better=False),
-            Figure("    times the floor", "latency", "times_floor", more_is_better=False),
+            Figure("    times the baseline", "latency", "times_baseline", more_is_better=False),
         ),
-        logins=True,
+        authentication=True,
     ),
     "throughput": Section(
         measure_throughput,
@@ -152,14 +152,14 @@ SECTIONS = {
             Figure("librdkafka producer, 1 KB: MB/s", "throughput-1024", "mb_per_s"),
             Figure("librdkafka producer, 100 bytes: records/s", "throughput-100", "records_per_s"),
         ),
-        logins=True,
+        authentication=True,
     ),
     "pipeline": Section(
         measure_pipeline,
         report_pipeline,
         "one record of 100 bytes or 1 KB per request, 1,000 requests in flight on one connection",
         lambda arguments: stored(all_runs(arguments, 0.62)),
-        logins=True,
+        authentication=True,
         beside=(
             Figure("100 bytes, 1,000 in flight: acks/s", "pipeline-100", "records_per_s"),
             Figure("1 KB, 1,000 in flight: acks/s", "pipeline-1024", "records_per_s"),
@@ -170,7 +170,7 @@ SECTIONS = {
         report_connections,
         "200 connections, each with one record of 1 KB in flight: rate and time of the leader's loop, by protocol",
         lambda arguments: stored(all_runs(arguments, 0.45)),
-        logins=True,
+        authentication=True,
         beside=tuple(
             figure
             for protocol, title in PROTOCOLS.items()
@@ -242,7 +242,7 @@ SECTIONS = {
     "sustained": Section(
         measure_sustained,
         report_sustained,
-        "changes of leader under a bulk producer: with equal disks, and with a slow one",
+        "leader changes under a bulk producer: with equal disks, and with a slow one",
         lambda _: stored(2),
     ),
     "tls": Section(
@@ -290,7 +290,7 @@ SECTIONS = {
         report_fan_out,
         "AMQP messages of 10 KB to 1, 10 and 100 queues: rate, and bytes written",
         lambda arguments: stored(one_run(arguments, 2 if arguments.beside else 0.45)),
-        logins=True,
+        authentication=True,
         beside=tuple(
             Figure(f"10 KB, fan-out to {queues}: publishes/s", f"fan-out-{queues}", "per_s") for queues in (1, 10, 100)
         ),
@@ -313,7 +313,7 @@ SECTIONS = {
         "librdkafka consumer: throughput from the start of a topic",
         lambda arguments: stored(one_run(arguments, 2.05)),
         beside=(Figure("librdkafka consumer, 1 KB: MB/s", "consumer", "mb_per_s"),),
-        logins=True,
+        authentication=True,
     ),
     "fetch-sessions": Section(
         measure_fetch_sessions,
@@ -378,10 +378,10 @@ SECTIONS = {
         "a producer beside 1,000 silent connections, 1,000 idle consumers, a slow leader disk",
         lambda arguments: stored(one_run(arguments, 0.7)),
     ),
-    "pages": Section(
-        measure_pages,
-        report_pages,
-        "open pages of the browser: processor time of one, and a producer's latency beside 50",
+    "web-ui": Section(
+        measure_web_ui,
+        report_web_ui,
+        "open tabs of the web UI: processor time of one, and a producer's latency beside 50",
         lambda arguments: stored(all_runs(arguments, 0.6)) + stored(),
     ),
     "backup": Section(
@@ -399,7 +399,7 @@ SECTIONS = {
     "tiering": Section(
         measure_tiering,
         report_tiering,
-        "old records in the bucket: read rate beside a plain download, memory, and a producer beside a waiting reader",
+        "tiered storage: read rate beside a plain download, memory, and a producer beside a waiting reader",
         lambda arguments: stored(4 * max(arguments.gigabytes, 0.2) + 0.2, nodes=1),
     ),
     "long-log": Section(
@@ -427,7 +427,7 @@ SECTIONS = {
         report_rocketmq,
         "RocketMQ's protocol beside the Kafka port: one message per request, with 1 and 1,000 in flight",
         lambda arguments: stored(all_runs(arguments, 0.75)),
-        logins=True,
+        authentication=True,
         beside=tuple(
             Figure(f"at the {place}, {label}", f"rocketmq-{load}-{place}", key, key == "records_per_s")
             for place in ("leader", "follower")
@@ -444,9 +444,9 @@ SECTIONS = {
         "RocketMQ clients at the followers after kill -9 of the leader: pause, errors, duplicates",
         lambda _: stored(),
     ),
-    "rocketmq-waiting": Section(
-        measure_rocketmq_waiting,
-        report_rocketmq_waiting,
+    "rocketmq-pending": Section(
+        measure_rocketmq_pending,
+        report_rocketmq_pending,
         "a million delayed and 100,000 half messages: memory, and the time when the million is due",
         lambda arguments: stored(arguments.messages * 1500 / 1e9),
     ),
@@ -486,7 +486,7 @@ SECTIONS = {
     "backlog": Section(
         measure_backlog,
         None,
-        "memory with a million waiting messages",
+        "memory with a million pending messages",
         lambda arguments: stored(arguments.messages * 600 / 1e9),
         against=True,
     ),
@@ -510,12 +510,12 @@ AGAINST = [name for name, section in SECTIONS.items() if section.against]
 # Sections of --against that need no queues
 ANY_BROKER = ["loads", "curve"]
 BESIDE = [name for name, section in SECTIONS.items() if section.beside]
-LOGINS = [name for name, section in SECTIONS.items() if section.logins]
+AUTHENTICATED = [name for name, section in SECTIONS.items() if section.authentication]
 
 
 def needed_gigabytes(arguments: Namespace) -> float:
     """Free disk space that the chosen sections need. Each deletes its data when it ends, except with --keep."""
-    if arguments.readme or arguments.link_order:
+    if arguments.link_order:
         return stored(0.6) + RESERVE_GIGABYTES
     sizes = [SECTIONS[name].disk(arguments) for name in arguments.sections]
     return (sum if arguments.keep else max)(sizes) + RESERVE_GIGABYTES

@@ -1,7 +1,7 @@
 // Share consumers of partition 0, each with its own connection. They ask for 500 records, as Kafka's clients do.
 // Usage: share HOST PORT GROUP TOPIC_ID CONSUMERS COUNT
 //
-// Each record gets an acknowledgement of its own, which travels with the next fetch. The program ends when the broker
+// Each record gets an acknowledgement of its own, which travels with the next fetch. The program exits when the broker
 // has confirmed at least COUNT of them. TOPIC_ID has 32 hex digits.
 #include <sys/epoll.h>
 

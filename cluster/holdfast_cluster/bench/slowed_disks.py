@@ -97,7 +97,7 @@ def report_shards(bench: Bench) -> None:
     runs = bench.raw["shards"]
     ratio = statistics.median(run["mb_per_s"] / run["one_mb_per_s"] for run in runs)
     bench.row(
-        f"with slowed disks: bytes that {SHARDS} shards acknowledge; floor: one shard",
+        f"with slowed disks: bytes that {SHARDS} shards acknowledge; baseline: one shard",
         f"{ratio:.2f} ×",
         "≥ 2.7 × one shard",
         ratio >= 2.7,

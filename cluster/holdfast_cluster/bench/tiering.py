@@ -1,4 +1,4 @@
-"""Section of cluster/bench about old records in the bucket: how fast they are read, and what a reader costs others.
+"""Section of cluster/bench about tiered storage: how fast it is read, and what a reader costs others.
 
 The bucket is a SeaweedFS on the same machine. The one node starts again before each measurement, with an empty cache.
 """
@@ -31,7 +31,7 @@ BLOCKS, BLOCK_BYTES = 4, 8 << 20
 
 
 class SlowBucket:
-    """Relays TCP connections to the bucket at `url`. `delayed` counts the requests for packs, which it holds.
+    """Relays TCP connections to the bucket at `url`. `delayed` counts the requests for remote segments, which it holds.
 
     It holds them for `DELAY`, and then for as long as `is_open` is not set.
     """
@@ -74,7 +74,7 @@ class SlowBucket:
 
 @contextmanager
 def downloading(url):
-    """Downloads blocks of packs as a node does for one consumer, and drops them."""
+    """Downloads blocks of remote segments as a node does for one consumer, and drops them."""
 
     def fetch():
         while not is_over.is_set():
@@ -114,7 +114,7 @@ def measure_tiering(bench: Bench) -> None:
                 plain = download(url, folder / "plain", having="/packs/")
                 seen = {"plain_mb_per_s": plain["bytes"] / plain["written_s"] / 1e6}
                 cluster.serve_options = [*options, endpoint]
-                seen |= read_old_records(bench, cluster, count)
+                seen |= read_remote_records(bench, cluster, count)
                 cluster.serve_options = [*options, f"--object-store-endpoint={slow.url}"]
                 runs.append(seen | produce_beside_reader(bench, cluster, count, slow, urlsplit(url).path))
                 note(f"  run {len(runs)} of {bench.arguments.runs}: {json.dumps(runs[-1])}")
@@ -124,7 +124,7 @@ def fill_bucket(bench: Bench, cluster):
     """Writes the topic old, and returns the number of its records that are only in the bucket."""
     (node,) = cluster.nodes
     create_topic([node.kafka_port], "small", 1)
-    wait_until(lambda: node.status()["continuousBackup"]["history"], 60, "the history of the backup")
+    wait_until(lambda: node.status()["continuousBackup"]["timeline"], 60, "the timeline of the backup")
     holdfast(
         cluster,
         "topic",
@@ -145,14 +145,14 @@ def fill_bucket(bench: Bench, cluster):
         "enable.idempotence=true",
         "queue.buffering.max.kbytes=65536",
     )
-    # Less than one pack of 16 MiB stays on the disk.
-    wait_until(lambda: (count - local_start(node)) * RECORD_BYTES < 18 << 20, 1800, "the packs")
+    # Less than one remote segment of 16 MiB stays on the disk.
+    wait_until(lambda: (count - local_start(node)) * RECORD_BYTES < 18 << 20, 1800, "the remote segments")
     holdfast(cluster, "topic", "configure", "old", "remote.log.copy.disable=true", "--bootstrap", cluster.bootstrap)
     await_upload(cluster)
     return local_start(node)
 
 
-def read_old_records(bench: Bench, cluster, count):
+def read_remote_records(bench: Bench, cluster, count):
     restart_seconds(cluster)
     (node,) = cluster.nodes
     before = node.resident_kilobytes()
@@ -183,7 +183,7 @@ def produce_beside_reader(bench: Bench, cluster, count, slow, bucket_path):
         slow.is_open.clear()
         waiting = percentile()
         if reader.poll() is not None:
-            raise ClusterError(f"the reader of old records has ended too early (exit {reader.returncode})")
+            raise ClusterError(f"the reader of tiered storage has ended too early (exit {reader.returncode})")
     finally:
         slow.is_open.set()
         reader.kill()
@@ -194,7 +194,7 @@ def produce_beside_reader(bench: Bench, cluster, count, slow, bucket_path):
 def report_tiering(bench: Bench) -> None:
     runs = bench.raw["tiering"]
     if not runs:
-        bench.row("old records in the bucket", "not measured: SeaweedFS is missing")
+        bench.row("tiered storage", "not measured: SeaweedFS is missing")
         return
 
     def median(key, divisor=None):
@@ -202,7 +202,7 @@ def report_tiering(bench: Bench) -> None:
 
     ratio, memory = median("mb_per_s", "plain_mb_per_s"), median("extra_mb")
     bench.row(
-        "librdkafka consumer of old records, 10 KB",
+        "librdkafka consumer of tiered storage, 10 KB",
         f"{median('mb_per_s'):.0f} MB/s",
         "≥ 0.5 × plain download",
         ratio >= 0.5,
@@ -220,7 +220,7 @@ def report_tiering(bench: Bench) -> None:
         ratio,
     )
     bench.row(
-        "    the same; floor: beside such downloads without the node",
+        "    the same; baseline: beside such downloads without the node",
         f"{median('beside_p99_us'):.0f} µs",
         "",
         None,

@@ -37,7 +37,7 @@ class Check:
         text = (REPOSITORY / path).read_text()
         self.edited[path] = change(text)
         if self.edited[path] == text:
-            raise ClusterError(f"{path} has changed, so that the edit in {__file__} does not fit")
+            raise ClusterError(f"{path} has changed, so the edit in {__file__} no longer applies")
 
     def compile(self, what, is_clean=False):
         """Builds the edited copy. Returns the Swift modules that were compiled."""
@@ -92,11 +92,11 @@ class Check:
             cluster.delete()
         return outputs[1] == "hello\n"
 
-    def check_page_and_document(self):
+    def check_web_ui_and_document(self):
         self.edit("Sources/Handbook/Changelog.md", lambda text: f"{text}\n{MARK}\n")
-        self.edit("Sources/Programs/WebPage/files/base.css", lambda text: f"{text}/* {MARK} */\n")
-        self.expect(not self.compile("a changed page and changelog"), "no Swift is compiled")
-        self.expect(MARK.encode() in (self.build.products / "holdfast").read_bytes(), "the program has the new page")
+        self.edit("Sources/Programs/WebUI/files/base.css", lambda text: f"{text}/* {MARK} */\n")
+        self.expect(not self.compile("a changed web UI and changelog"), "no Swift is compiled")
+        self.expect(MARK.encode() in (self.build.products / "holdfast").read_bytes(), "the program has the new web UI")
 
     def check_library_header(self):
         self.edit("Sources/System/CPcre2/shim.h", lambda text: f"{text}// {MARK}\n")
@@ -128,7 +128,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         prog="cluster/dev/check-incremental",
         allow_abbrev=False,
         description="Edits a copy of the sources, and builds it incrementally after each edit. A new stored property "
-        "must give a program that works, with the same object files as a clean build. A changed page must "
+        "must give a program that works, with the same object files as a clean build. A changed web UI must "
         "compile no Swift. Takes about 20 minutes on two cores. Run it after a change of the toolchain or "
         "of the build options. Exit code 1 if a check fails.",
     )
@@ -154,7 +154,7 @@ def main() -> int:
         events = check.event_hash()
         if events is None:
             raise ClusterError("the unedited simulator fails; see: cluster/dev/simulate --seeds 1000001..1000020")
-        check.check_page_and_document()
+        check.check_web_ui_and_document()
         for module, struct in STRUCTS.items():
             if arguments.module in (None, module):
                 check.check_stored_property(module, struct, events)

@@ -46,5 +46,5 @@ def run_go_suite(port: int, only: str | None) -> list[Result]:
     # connection open if the broker is not called RabbitMQ, and the suite's check for leaks then fails.
     if not re.search(r"^(PASS|FAIL)\n(goleak|ok|FAIL\t)", text, re.MULTILINE):
         tail = "\n".join(text.splitlines()[-15:])
-        raise ClusterError(f"amqp091-go's suite ended with exit code {code}; {log} ends:\n{tail}")
+        raise ClusterError(f"amqp091-go's suite exited with code {code}; {log} ends:\n{tail}")
     return results

@@ -26,7 +26,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="cluster/dev/client-suites",
         allow_abbrev=False,
-        description="Runs the own integration suites of Kafka and AMQP clients against a cluster of three "
+        description="Runs the Kafka and AMQP clients' own integration suites against a cluster of three "
         "nodes; tests that need a single broker run against one node. Prints the result of every test with "
         "its reason. Exit code 1 if a test fails that cluster/holdfast_cluster/client_suites/known.txt does not "
         "name, or if one passes that should not.",
@@ -107,7 +107,7 @@ def play_amqp(suite, arguments):
     folder = certificates(suite)
     options = (
         *suite.serve_options,
-        "--amqp-login",
+        "--amqp-authentication",
         "true",
         "--tls-certificate",
         str(folder / "server.crt"),

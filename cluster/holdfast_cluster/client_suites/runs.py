@@ -110,7 +110,9 @@ def pytest(suite, folder, variables, tests, options):
             try:
                 code = process.wait(SUITE_SECONDS)
             except subprocess.TimeoutExpired:
-                raise ClusterError(f"{suite.client}'s suite was not done within {SUITE_SECONDS} s; see {log}") from None
+                raise ClusterError(
+                    f"{suite.client}'s suite did not finish within {SUITE_SECONDS} s; see {log}"
+                ) from None
             finally:
                 if process.poll() is None:
                     process.kill()
@@ -118,5 +120,5 @@ def pytest(suite, folder, variables, tests, options):
         # Exit codes: 0 all passed, 1 some failed, 5 no test matches.
         if code not in (0, 1, 5):
             tail = "\n".join(log.read_text(errors="replace").splitlines()[-15:])
-            raise ClusterError(f"{suite.client}'s suite ended with exit code {code}; {log} ends:\n{tail}")
+            raise ClusterError(f"{suite.client}'s suite exited with code {code}; {log} ends:\n{tail}")
         return [json.loads(line) for line in lines]

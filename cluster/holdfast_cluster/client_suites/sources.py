@@ -49,7 +49,7 @@ class Suite:
 # Both suites set these for their own brokers.
 QUICK_GROUPS = ("--group-rebalance-delay-ms", "0", "--group-min-session-ms", "1000")
 # Other properties of the brokers that the suites set up: broker ids start at 0, committed offsets are in a topic, and
-# ACLs restrict only resources that have some. The suites create ACLs through the plain port, without a login.
+# ACLs restrict only resources that have some. The suites create ACLs through the plain port, without authentication.
 LIKE_KAFKA = (
     *QUICK_GROUPS,
     "--first-broker-id",
@@ -208,7 +208,7 @@ def run(command, seconds=600):
     try:
         done = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=seconds)
     except subprocess.TimeoutExpired:
-        raise ClusterError(f"{' '.join(map(str, command))} did not end within {seconds} s") from None
+        raise ClusterError(f"{' '.join(map(str, command))} did not finish within {seconds} s") from None
     if done.returncode != 0:
         last = (done.stderr or done.stdout).strip().splitlines()[-5:]
         raise ClusterError(f"{' '.join(map(str, command))} failed:\n" + "\n".join(last))

@@ -6,7 +6,7 @@ from typing import Any
 
 # Each entry has a pattern for the end of a field's path, and the reason.
 NOT_COMPARED = {
-    r"header\.(server|date|vary|content-security-policy)": "they describe RabbitMQ's web server and its page",
+    r"header\.(server|date|vary|content-security-policy)": "they describe RabbitMQ's web server and its UI",
     r"header\.(cache-control|expires|pragma|x-content-type-options)": "Holdfast forbids caching and guessing of types",
     r"header\.(connection|content-length|transfer-encoding)": "they frame the body",
     r"body\.reason": "Holdfast has its own texts",
@@ -62,7 +62,7 @@ BY_REQUEST = [
     (r"GET channels/", r"body\.consumer_details\..*", "the list of consumers has them"),
     (r"GET queues/v/no/bindings", r"body.*", "RabbitMQ lists a binding of a queue that does not exist"),
     (r"(management|policymaker|monitoring): GET user-limits", "status", "only administrators learn who is a user"),
-    (r"policymaker: PUT policies", "status", "a policy can take any queue's messages, and so needs rights on all"),
+    (r"policymaker: PUT policies", "status", "a policy can take any queue's messages, and so needs permissions on all"),
     (r"GET queues/v\?page=|(PUT|POST) .*/no\b", r"body\.error", "Holdfast names an error by its status"),
     (
         r"(management|policymaker): GET overview",

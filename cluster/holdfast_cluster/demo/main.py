@@ -97,7 +97,7 @@ class Story:
         # No more than one chunk a second, so that records are still being written when the leader dies.
         rate = min(arguments.rate, int(chunk))
         writer = Writer(cluster.bootstrap, TOPIC, PARTITIONS, rate=rate)
-        self.say(f"A Kafka producer writes {records:,} records, acks=all, idempotent, {rate:,} a second.")
+        self.say(f"A Kafka producer writes {records:,} records, acks=all, idempotent, {rate:,} per second.")
         writer.start()
         for round_number in range(kills):
             already = writer.allowed
@@ -129,10 +129,12 @@ class Story:
         outage = writer.writable_at - killed_at
         self.outages.append(outage)
         new = wait_until(cluster.leader, 20, "the new leader to answer")
-        self.say(f"Writable again {outage * 1000:.0f} ms after the kill, all partitions; node {new.number} leads.")
+        self.say(
+            f"Writable again {outage * 1000:.0f} ms after the kill, all partitions; node {new.number} is the leader."
+        )
         leader.start()
         cluster.wait_ready(60)
-        self.say(f"Node {leader.number} was started again, has caught up and is ready.")
+        self.say(f"Node {leader.number} was restarted, has caught up and is ready.")
 
     def conclude(self, verdict):
         missing_writes = self.arguments.records - verdict.acknowledged
@@ -141,7 +143,7 @@ class Story:
         for protocol, (acknowledged, lost, doubled) in counts.items():
             print(f"{protocol:<24}{acknowledged:>14,}{acknowledged - lost:>12,}{lost:>8,}{doubled:>8,}")
         print(
-            f"\nKafka's records: {verdict.order_violations:,} out of order, {verdict.foreign:,} never sent, "
+            f"\nKafka records: {verdict.order_violations:,} out of order, {verdict.foreign:,} never sent, "
             f"{missing_writes:,} never acknowledged."
         )
         if self.outages:
@@ -172,13 +174,13 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         prog="cluster/demo",
         allow_abbrev=False,
         description="Starts a three-node cluster of its own. First the leader is cut off while one producer has "
-        "leader-only acks and another quorum acks. Then the leader is killed again and again while a "
+        "leader-only acks and another quorum acks. Then the leader is killed repeatedly while a "
         "Kafka, an AMQP and a RocketMQ client write. Everything is read back and counted. Exit code 0 if "
-        "nothing with a quorum ack is lost, doubled or out of order.",
+        "nothing with a quorum ack is lost, duplicated or out of order.",
     )
     parser.add_argument("--records", type=positive, default=200_000, help="Kafka records in part 2 (default 200000)")
-    parser.add_argument("--kills", type=whole, default=3, help="how often the leader is killed (default 3)")
-    parser.add_argument("--rate", type=positive, default=25_000, help="records a second (default 25000)")
+    parser.add_argument("--kills", type=whole, default=3, help="how many times the leader is killed (default 3)")
+    parser.add_argument("--rate", type=positive, default=25_000, help="records per second (default 25000)")
     parser.add_argument("--port-offset", type=whole, default=2000, help="first port offset to try (default 2000)")
     parser.add_argument("--keep", action="store_true", help="keep the cluster's data and logs in .cluster/demo.run")
     parser.add_argument("--release", action="store_true", help="use the optimised build, which takes longer to compile")

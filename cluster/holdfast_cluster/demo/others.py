@@ -64,7 +64,7 @@ class Publisher(Sender):
                         channel.basic_publish("", self.queue, body := next(self.bodies), mandatory=True)
                         self.acknowledged.append(body)
             except pika.exceptions.AMQPConnectionError:
-                # A change of leader closes every AMQP connection. The client connects to the next node.
+                # A failover closes every AMQP connection. The client connects to the next node.
                 continue
 
     def read(self):

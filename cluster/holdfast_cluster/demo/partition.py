@@ -74,10 +74,10 @@ class Partition:
     def tell(self) -> None:
         for level in self.levels:
             level.start(self.cluster)
-        self.say(f"Two Kafka producers write {RATE:,} records a second: one with acks=1, one with acks=all.")
+        self.say(f"Two Kafka producers write {RATE:,} records per second: one with acks=1, one with acks=all.")
         for attempt in range(MOST_CUTS):
             if attempt:
-                self.say("The leader acknowledged nothing while it was cut off, so this cut shows nothing. Once more.")
+                self.say("The leader acknowledged nothing while it was cut off, so this cut shows nothing. Retrying.")
             self.cut_and_heal()
             for level in self.levels:
                 level.read_back(self.cluster)
@@ -115,4 +115,4 @@ class Partition:
         self.say(f"Both producers now write to node {new.number}.")
         set_cuts(cluster, set())
         cluster.wait_ready(60)
-        self.say(f"The links are healed, and node {old.number} follows. Reading both topics back.")
+        self.say(f"The links are healed, and node {old.number} is a follower. Reading both topics back.")

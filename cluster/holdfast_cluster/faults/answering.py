@@ -3,9 +3,11 @@
 import json
 import os
 import sys
+from collections.abc import Callable
+from typing import Any, NoReturn
 
 
-def answer_requests(site_type, *errors):
+def answer_requests(site_type: Callable[[dict[str, Any]], object], *errors: type[Exception]) -> NoReturn:
     """The request "begin" makes a `site_type`; every other one names its method. `errors` become replies."""
     site = None
     # Standard output has only the replies. Clients log to standard error.

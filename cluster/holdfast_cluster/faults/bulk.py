@@ -5,16 +5,19 @@ They have the default timeouts of ordinary clients.
 """
 
 import os
-import struct
 import threading
 import time
+from abc import ABC, abstractmethod
+from collections.abc import Generator
 from contextlib import contextmanager
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
+from pamqp.commands import Basic, Confirm
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults import amqp_link as amqp
 from holdfast_cluster.history import QUIET
+from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 
 # Bytes that a writer sends ahead of its acknowledgements. A larger message is sent alone.
@@ -22,24 +25,27 @@ WINDOW_BYTES = 16 << 20
 # Room for the headers of a batch that has one record
 HEADER_BYTES = 1024
 POLL_SECONDS = 0.05
-# Seconds that an AMQP client waits for a silent node, and its heartbeat interval
+# Seconds that an AMQP client waits for an unreachable node, and its heartbeat interval
 PATIENCE, HEARTBEAT_SECONDS = 120, 60
 
 
-class BulkClient(threading.Thread):
+class BulkClient(threading.Thread, ABC):
     """Runs `work` until `is_over` is set, or until its first error. `bytes` counts acknowledged or received bodies."""
 
-    def __init__(self, name):
+    def __init__(self, name: str) -> None:
         super().__init__(name=name, daemon=True)
         self.bytes, self.problem, self.is_over = 0, None, threading.Event()
 
-    def run(self):
+    @abstractmethod
+    def work(self) -> None: ...
+
+    def run(self) -> None:
         try:
             self.work()
         except (OSError, KafkaException, amqp.Refusal) as error:
             self.problem = f"{self.name}: {error}"
 
-    def wait_for(self, count, seconds):
+    def wait_for(self, count: int, seconds: float) -> None:
         """Waits until the client has moved `count` bytes. Raises ClusterError if it fails."""
         wait_until(lambda: self.bytes >= count or self.problem, seconds, f"{count:,} bytes of the {self.name}")
         if self.problem:
@@ -47,7 +53,7 @@ class BulkClient(threading.Thread):
 
 
 @contextmanager
-def running(*clients):
+def running(*clients: BulkClient) -> Generator[None]:
     """Runs the clients during the block. Messages that are under way at its end may or may not be stored."""
     for client in clients:
         client.start()
@@ -64,7 +70,7 @@ def running(*clients):
 class KafkaWriter(BulkClient):
     """A producer with acks=all for partition 0. It sends at most `count` records of `size` bytes."""
 
-    def __init__(self, bootstrap, topic, size, count=float("inf")):
+    def __init__(self, bootstrap: str, topic: str, size: int, count: float = float("inf")) -> None:
         super().__init__(f"Kafka producer of {topic}")
         self.topic, self.body, self.left = topic, os.urandom(size), count
         self.window = max(1, WINDOW_BYTES // size)
@@ -79,7 +85,7 @@ class KafkaWriter(BulkClient):
             }
         )
 
-    def work(self):
+    def work(self) -> None:
         while not self.is_over.is_set() and self.problem is None:
             while self.left > 0 and len(self.producer) < self.window:
                 self.producer.produce(self.topic, self.body, partition=0, on_delivery=self.on_answer)
@@ -89,7 +95,7 @@ class KafkaWriter(BulkClient):
         self.producer.purge()
         self.producer.poll(0)
 
-    def on_answer(self, error, _):
+    def on_answer(self, error: KafkaError | None, message: Message) -> None:
         if error is None:
             self.bytes += len(self.body)
         elif not self.is_over.is_set():
@@ -99,22 +105,22 @@ class KafkaWriter(BulkClient):
 class SteadyWriter(KafkaWriter):
     """A producer that has one small record under way at a time, and notes when each is acknowledged."""
 
-    def __init__(self, bootstrap, topic):
+    def __init__(self, bootstrap: str, topic: str) -> None:
         super().__init__(bootstrap, topic, 100)
         self.window, self.times = 1, []
 
-    def on_answer(self, error, message):
+    def on_answer(self, error: KafkaError | None, message: Message) -> None:
         super().on_answer(error, message)
         if error is None:
             self.times.append(time.monotonic())
 
-    def longest_pause(self, since):
+    def longest_pause(self, since: float) -> float:
         """Longest time without an acknowledgement from `since` until now, in seconds."""
         times = [since, *(at for at in list(self.times) if at > since), time.monotonic()]
         return max(later - earlier for earlier, later in zip(times, times[1:]))
 
 
-def write_records(bootstrap, topic, total):
+def write_records(bootstrap: str, topic: str, total: float) -> None:
     """Writes at least `total` bytes in records of 100 KB, and waits until all are acknowledged."""
     size = 100_000
     count = -(-int(total) // size)
@@ -124,14 +130,14 @@ def write_records(bootstrap, topic, total):
 
 
 class KafkaReader(BulkClient):
-    def __init__(self, bootstrap, topic):
+    def __init__(self, bootstrap: str, topic: str) -> None:
         super().__init__(f"Kafka consumer of {topic}")
         self.consumer = Consumer(
             {"bootstrap.servers": bootstrap, "group.id": topic, "enable.auto.commit": False, **QUIET}
         )
         self.consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
 
-    def work(self):
+    def work(self) -> None:
         try:
             while not self.is_over.is_set():
                 for message in self.consumer.consume(1000, POLL_SECONDS):
@@ -143,7 +149,7 @@ class KafkaReader(BulkClient):
 
 
 @contextmanager
-def patient_link(node):
+def patient_link(node: Node) -> Generator[amqp.Link]:
     with amqp.Link(node.amqp, PATIENCE) as link:
         link.log_in(HEARTBEAT_SECONDS)
         yield link
@@ -152,15 +158,15 @@ def patient_link(node):
 class QueueWriter(BulkClient):
     """An AMQP publisher with confirms, which stays at one node."""
 
-    def __init__(self, node, queue, size):
+    def __init__(self, node: Node, queue: str, size: int) -> None:
         super().__init__(f"AMQP publisher of {queue}")
         self.node, self.queue, self.body = node, queue, os.urandom(size)
         self.window = max(1, WINDOW_BYTES // size)
 
-    def work(self):
+    def work(self) -> None:
         with patient_link(self.node) as link:
             link.declare(self.queue, is_passive=False)
-            link.call(amqp.CONFIRM_SELECT, bytes(1))
+            link.call(Confirm.Select())
             sent = confirmed = 0
             while not self.is_over.is_set():
                 has_room = sent - confirmed < self.window
@@ -169,28 +175,27 @@ class QueueWriter(BulkClient):
                     sent += 1
                 until = time.monotonic() + (0 if has_room else POLL_SECONDS)
                 # The confirms of one queue come in order.
-                while found := link.receive(until):
-                    if found[0] == amqp.ACK:
-                        confirmed = struct.unpack_from(">Q", found[1])[0]
+                for confirm in link.confirms(until):
+                    confirmed = confirm.delivery_tag
                 self.bytes = confirmed * len(self.body)
 
 
 class QueueReader(BulkClient):
     """An AMQP consumer that acks each message, and stays at one node."""
 
-    def __init__(self, node, queue):
+    def __init__(self, node: Node, queue: str) -> None:
         super().__init__(f"AMQP consumer of {queue}")
         self.node, self.queue = node, queue
 
-    def work(self):
+    def work(self) -> None:
         with patient_link(self.node) as link:
-            link.on_delivery = lambda arguments, body: self.take(link, arguments, body)
+            link.on_delivery = lambda deliver, body: self.take(link, deliver, body)
             link.declare(self.queue, is_passive=False)
-            link.call(amqp.QOS, struct.pack(">IHB", 0, 100, 0))
-            link.call(amqp.CONSUME, bytes(2) + amqp.short(self.queue) + amqp.short(self.queue) + bytes(5))
+            link.call(Basic.Qos(prefetch_count=100))
+            link.consume(self.queue)
             while not self.is_over.is_set():
                 link.receive(time.monotonic() + POLL_SECONDS)
 
-    def take(self, link, arguments, body):
+    def take(self, link: amqp.Link, deliver: Basic.Deliver, body: bytes) -> None:
         self.bytes += len(body)
-        link.send(amqp.ACK, arguments[1 + arguments[0] :][:8] + bytes(1))
+        link.ack(deliver)

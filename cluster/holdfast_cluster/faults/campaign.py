@@ -1,17 +1,22 @@
 """All rounds of a run of cluster/faults, grouped by stage."""
 
+import argparse
 import os
 import random
 import subprocess
 import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults import links, report, storage
-from holdfast_cluster.faults.catalogue import FAULTS, classes_of
+from holdfast_cluster.faults.catalogue import FAULTS, Fault, classes_of
 from holdfast_cluster.faults.checkers import Checkers
 from holdfast_cluster.faults.machines import ClockNode, MovingNode, why_no_compiler
-from holdfast_cluster.faults.outcomes import READ_AGAIN, RunFolder
-from holdfast_cluster.faults.placed import PlacedNode
+from holdfast_cluster.faults.narrowing import narrow
+from holdfast_cluster.faults.outcomes import READ_AGAIN, Outcome, RunFolder
+from holdfast_cluster.faults.placed import Network, PlacedNode
 from holdfast_cluster.faults.proxied import ProxyNetwork
 from holdfast_cluster.faults.rounds import Round, read_again
 from holdfast_cluster.faults.stage import GrownStage, Stage
@@ -25,13 +30,13 @@ NODE_TYPES = {"clocks": ClockNode, "moving": MovingNode}
 CONTROL_ATTEMPTS = 3
 
 
-def default_rate(program):
+def default_rate(program: Path) -> int:
     """Records per second of a full-speed client. A development build could not keep up with the usual rate."""
     version = subprocess.run([program, "version"], capture_output=True, text=True).stdout
     return 250 if "development build" in version else 2000
 
 
-def conclude(folder, outcomes):
+def conclude(folder: RunFolder, outcomes: Sequence[Outcome]) -> int:
     """Prints the results of a run, writes its report, and returns the exit code."""
     run = folder.description()
     print(f"\n{report.summary(outcomes, run)}", flush=True)
@@ -43,7 +48,7 @@ def conclude(folder, outcomes):
     return 1 if report.objections(outcomes, run) else 0
 
 
-def explain_failure(folder, number, outcome):
+def explain_failure(folder: RunFolder, number: int, outcome: Outcome) -> None:
     counts = ", ".join(f"{count:,} {kind} ({name})" for (name, kind), count in outcome.errors.items())
     for words in filter(None, [counts, *outcome.examples[:5]]):
         print(report.wrapped(words, 10, 10))
@@ -53,7 +58,7 @@ def explain_failure(folder, number, outcome):
     )
 
 
-def check_again(path):
+def check_again(path: Path) -> int:
     """Judges the saved history in the folder `path`, without a cluster. Returns the exit code."""
     folder, checkers, outcomes = RunFolder(path), Checkers(), []
     print(report.wrapped(f"Checking the history of: {folder.description()['command']}", 0), flush=True)
@@ -69,7 +74,7 @@ def check_again(path):
     return conclude(folder, outcomes)
 
 
-def forget_history(outcome):
+def forget_history(outcome: Outcome) -> Outcome:
     """Frees the memory that only the checkers have needed."""
     outcome.histories = {}
     for verdict in outcome.verdicts.values():
@@ -78,7 +83,7 @@ def forget_history(outcome):
 
 
 class Campaign:
-    def __init__(self, arguments, defaults):
+    def __init__(self, arguments: argparse.Namespace, defaults: argparse.Namespace) -> None:
         self.arguments, self.defaults = arguments, defaults
         self.outcomes, self.checkers = [], Checkers()
         self.networks = {}
@@ -94,7 +99,7 @@ class Campaign:
             "bandwidth": self.no_namespaces if self.kernel_problem else links.why_no_limits(),
         }
 
-    def run(self):
+    def run(self) -> int:
         if self.arguments.list:
             return self.print_list()
         plan, skipped = {}, {}
@@ -109,7 +114,7 @@ class Campaign:
         self.total, self.number = sum(map(len, plan.values())), 0
         self.folder = RunFolder.create(self.description(skipped))
         print(
-            f"Each round breaks something while clients write, heals it, and checks all they were told.\n"
+            f"Each round breaks something while clients write, heals it, and checks everything they were told.\n"
             f"Rounds: {self.total}, most of about 10 s. History: {report.shown(self.folder.path)}\n",
             flush=True,
         )
@@ -123,7 +128,7 @@ class Campaign:
                 network.close()
         return conclude(self.folder, self.outcomes)
 
-    def description(self, skipped):
+    def description(self, skipped: dict[str, str]) -> dict[str, Any]:
         network = "a proxy" if self.kernel_problem else "network namespaces and nftables"
         one_round = {name: getattr(self.defaults, name) for name in ("only", "rounds", "seed")}
         return {
@@ -135,21 +140,21 @@ class Campaign:
             "network": f"connected through {network}",
         }
 
-    def let_control_lose(self):
+    def let_control_lose(self) -> None:
         for attempt in range(CONTROL_ATTEMPTS):
             if report.control_proves_nothing(self.outcomes):
                 print("The control has lost nothing yet, so the leader is cut off once more.", flush=True)
                 self.total += 1
                 self.play("links", [(FAULTS["isolate-leader"], self.arguments.seed + self.arguments.rounds + attempt)])
 
-    def print_list(self):
-        for fault in sorted(map(FAULTS.get, classes_of(self.arguments.only)), key=lambda fault: fault.family):
+    def print_list(self) -> int:
+        for fault in sorted((FAULTS[name] for name in classes_of(self.arguments.only)), key=lambda fault: fault.family):
             reason = self.why_not(fault)
             remark = f"  [cannot run here: {reason}]" if reason else ""
             print(f"{fault.name:<21}{fault.family:<11}{fault.words}{remark}")
         return 0
 
-    def why_not(self, fault):
+    def why_not(self, fault: Fault) -> str | None:
         network = ProxyNetwork if self.uses_proxy(fault.stage) else links.KernelNetwork
         for need in sorted(fault.needs - network.can):
             if need not in self.machine:
@@ -158,18 +163,18 @@ class Campaign:
                 return self.machine[need]
         return None
 
-    def uses_proxy(self, stage):
+    def uses_proxy(self, stage: str) -> bool:
         """Only the proxy can delay, reorder and reset. All other stages use the network of the kernel if possible."""
         return stage == "proxy" or self.kernel_problem is not None
 
-    def network(self, stage):
+    def network(self, stage: str) -> Network:
         kind = ProxyNetwork if self.uses_proxy(stage) else links.KernelNetwork
         if kind not in self.networks:
             self.networks[kind] = kind(max(NODE_COUNTS.values()), SITES)
         return self.networks[kind]
 
     @staticmethod
-    def storage(stage):
+    def storage_for(stage: str) -> storage.PlainStorage:
         if stage == "small":
             return storage.SmallStorage()
         if stage == "watched":
@@ -179,13 +184,13 @@ class Campaign:
             return kind(storage.build_forgetful(default_root() / "faults-build"))
         return storage.PlainStorage()
 
-    def open_stage(self, name):
+    def open_stage(self, name: str) -> Stage:
         rate = self.arguments.rate or default_rate(require_binary())
         kind = GrownStage if name == "grown" else Stage
         stage = kind(
             name,
             self.network(name),
-            self.storage(name),
+            self.storage_for(name),
             require_binary(),
             self.arguments.port_offset,
             rate,
@@ -195,13 +200,13 @@ class Campaign:
         try:
             stage.open()
             if self.arguments.lying_disks and name == "forgetful":
-                stage.storage.lie()
+                narrow(stage.storage, storage.ForgetfulStorage).lie()
         except BaseException:
             stage.close()
             raise
         return stage
 
-    def play(self, name, rounds):
+    def play(self, name: str, rounds: Sequence[tuple[Fault, int]]) -> None:
         """Plays rounds on one stage. A new one replaces it after a failed round and when its disks are too full."""
         stage = None
         try:
@@ -219,7 +224,7 @@ class Campaign:
             if stage is not None:
                 stage.close()
 
-    def judge(self, stage, outcome):
+    def judge(self, stage: Stage, outcome: Outcome) -> bool:
         """Saves, judges and reports a round. Returns whether it was good. After a bad one, closes the stage."""
         number = len(self.outcomes) + 1
         self.folder.save(number, outcome)

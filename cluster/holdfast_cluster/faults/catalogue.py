@@ -1,7 +1,16 @@
 """The fault classes by name."""
 
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
-from typing import Callable
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from holdfast_cluster.faults.rounds import Round
+
+
+Inject = Callable[["Round"], None]
 
 
 @dataclass(frozen=True)
@@ -15,19 +24,19 @@ class Fault:
 
     name: str
     words: str
-    inject: Callable
+    inject: Inject
     stage: str = "links"
-    needs: frozenset = frozenset()
+    needs: frozenset[str] = frozenset()
     second: bool = True
     control_loses: bool = False
 
     @property
-    def family(self):
+    def family(self) -> str:
         module = self.inject.__module__.rpartition(".")[2]
         return next(family for family, modules in FAMILIES.items() if module in modules)
 
 
-FAULTS = {}
+FAULTS: dict[str, Fault] = {}
 # Each family, with the modules that define its classes
 FAMILIES = {
     "partition": ("cuts",),
@@ -42,16 +51,23 @@ FAMILIES = {
 }
 
 
-def fault(name, words, stage="links", needs=(), second=True, control_loses=False):
+def fault(
+    name: str,
+    words: str,
+    stage: str = "links",
+    needs: Iterable[str] = (),
+    second: bool = True,
+    control_loses: bool = False,
+) -> Callable[[Inject], Inject]:
     """Registers the function below as a fault class."""
 
-    def register(inject):
+    def register(inject: Inject) -> Inject:
         FAULTS[name] = Fault(name, words, inject, stage, frozenset(needs), second, control_loses)
         return inject
 
     return register
 
 
-def classes_of(names):
+def classes_of(names: Collection[str] | None) -> list[str]:
     """Names of the classes that `names` select; each is a class or a family. All classes if there are none."""
     return [one.name for one in FAULTS.values() if not names or one.name in names or one.family in names]

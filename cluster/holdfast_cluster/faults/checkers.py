@@ -1,12 +1,14 @@
 """Judges the histories of rounds. A live run and `cluster/faults --check` both get their verdicts only from here."""
 
 from collections import defaultdict
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, NamedTuple, TypeVar
 
 from holdfast_cluster.faults import rocketmq_history
 from holdfast_cluster.faults.kafka_workloads import kafka_history
 from holdfast_cluster.faults.kafka_workloads.kafka_history import GroupChecker, KeyOrderChecker, TransactionChecker
-from holdfast_cluster.faults.outcomes import CONTROL
+from holdfast_cluster.faults.narrowing import required
+from holdfast_cluster.faults.outcomes import CONTROL, Outcome
 from holdfast_cluster.faults.queue_history import Delivery, EchoConnection, Publish, QueueChecker, judge_echo
 from holdfast_cluster.faults.records import SIZE, unpack
 from holdfast_cluster.faults.shares import share_history
@@ -16,6 +18,9 @@ from holdfast_cluster.history import NOT_YET, RoundVerdict, SiteHistory, judge_r
 ACKNOWLEDGED, UNANSWERED, LOST = "acknowledged", "unanswered", "lost"
 # The report draws one operation of each workload and result for each period of this many seconds: the slowest.
 SAMPLE_SECONDS = 0.02
+
+T = TypeVar("T")
+Write = tuple[str, float, float | None, bool]
 
 
 class Operation(NamedTuple):
@@ -27,23 +32,23 @@ class Operation(NamedTuple):
     latency: float | None
 
 
-def decode(kinds, rows):
+def decode(kinds: Mapping[str, Callable[..., T]], rows: Iterable[list[Any]]) -> list[T]:
     return [kinds[kind](*values) for kind, *values in rows]
 
 
 class Checkers:
     """Judges outcomes in the order of their rounds. Each stage gets new checkers."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.stage = None
 
-    def _begin(self, stage):
+    def _begin(self, stage: int) -> None:
         self.stage, self.queues, self.shares = stage, QueueChecker(), share_history.ShareChecker(share_history.LIMITS)
         self.rocketmq = rocketmq_history.RocketMQChecker((*SITES, rocketmq_history.SUITE))
         self.transactions = TransactionChecker((*SITES, kafka_history.SUITE))
         self.keys, self.groups = KeyOrderChecker(), GroupChecker(kafka_history.GROUPS)
 
-    def judge(self, outcome):
+    def judge(self, outcome: Outcome) -> None:
         """Sets `outcome.verdicts` and `outcome.operations`. An incomplete history is only drawn."""
         if outcome.stage != self.stage:
             self._begin(outcome.stage)
@@ -56,7 +61,7 @@ class Checkers:
         outcome.verdicts = dict(verdicts)
         outcome.operations = sample(operations(outcome))
 
-    def _judge(self, verdicts, name, history):
+    def _judge(self, verdicts: dict[str, RoundVerdict], name: str, history: dict[str, Any]) -> None:
         if name in ("records", CONTROL):
             found = {partition: [unpack(*one) for one in rows] for partition, rows in enumerate(history["found"])}
             sites = [SiteHistory(**site) for site in history["sites"]]
@@ -80,7 +85,7 @@ class Checkers:
         for words in history.get("refusals", ()):
             verdicts[name].note("refused", words)
 
-    def _judge_queues(self, verdict, history):
+    def _judge_queues(self, verdict: RoundVerdict, history: dict[str, Any]) -> None:
         self.queues.judge(
             verdict, [Publish(*row) for row in history["publishes"]], [Delivery(*row) for row in history["deliveries"]]
         )
@@ -88,7 +93,7 @@ class Checkers:
             judge_echo(verdict, EchoConnection(*row), dict(history["healthy_until"]))
 
 
-def operations(outcome):
+def operations(outcome: Outcome) -> Iterator[Write]:
     """Yields (workload, time of sending, time of the acknowledgement or None, whether it is lost) of each write."""
     histories = defaultdict(lambda: defaultdict(list), outcome.histories)
     for name in ("records", CONTROL):
@@ -108,12 +113,12 @@ def operations(outcome):
             yield "rocketmq", event.sent, event.answered if event.is_acknowledged else None, False
 
 
-def sample(writes):
+def sample(writes: Iterable[Write]) -> list[Operation]:
     slowest = {}
     for workload, sent, answered, is_lost in writes:
         latency = None if answered is None else answered - sent
         result = UNANSWERED if answered is None else LOST if is_lost else ACKNOWLEDGED
         key = workload, result, sent // SAMPLE_SECONDS
-        if key not in slowest or latency is not None and latency > slowest[key].latency:
+        if key not in slowest or latency is not None and latency > required(slowest[key].latency):
             slowest[key] = Operation(workload, result, sent, latency)
     return list(slowest.values())

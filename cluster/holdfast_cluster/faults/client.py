@@ -9,10 +9,12 @@ monotonic clock, which all processes of a machine share.
 import threading
 import time
 from array import array
+from typing import Any
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 from holdfast_cluster.faults.answering import answer_requests
+from holdfast_cluster.faults.narrowing import required
 from holdfast_cluster.history import NO_PLACE, NOT_YET, record
 
 # Settings for a quick return after an outage; all others are librdkafka's defaults. With those, a producer notices only
@@ -30,7 +32,7 @@ TIMEOUTS = {"quick": {"request.timeout.ms": 1500, **RECONNECT}, "advised": {"soc
 class Writing(threading.Thread):
     """The producer. For each record it notes when it was sent, and when and where it was acknowledged."""
 
-    def __init__(self, settings):
+    def __init__(self, settings: dict[str, Any]) -> None:
         super().__init__(daemon=True)
         self.writer, self.topic, self.partitions = settings["writer"], settings["topic"], settings["partitions"]
         self.rate, self.size = settings["rate"], settings["size"]
@@ -55,20 +57,20 @@ class Writing(threading.Thread):
         self.is_writing = threading.Event()
         self.is_idle = threading.Event()
 
-    def _on_error(self, error):
+    def _on_error(self, error: KafkaError) -> None:
         if error.fatal() and self.fatal is None:
             self.fatal = str(error)
         self.errors.append(str(error))
         del self.errors[:-20]
 
-    def run(self):
+    def run(self) -> None:
         try:
             self._run()
         except (SystemError, KafkaException) as problem:
             self.fatal = f"{problem!r}; the last errors were {self.errors}"
             raise
 
-    def _run(self):
+    def _run(self) -> None:
         while True:
             self.is_idle.set()
             while not self.is_writing.is_set():
@@ -80,7 +82,7 @@ class Writing(threading.Thread):
                 self._send_up_to(due)
                 self.producer.poll(0.005)
 
-    def _send_up_to(self, due):
+    def _send_up_to(self, due: int) -> None:
         while len(self.sent) < due and self.is_writing.is_set():
             number = len(self.sent)
             key, value = record(self.writer, number, self.size)
@@ -97,24 +99,24 @@ class Writing(threading.Thread):
                 self.producer.poll(0.02)
                 return
 
-    def _on_delivery(self, error, message):
+    def _on_delivery(self, error: KafkaError | None, message: Message) -> None:
         # confluent-kafka turns an exception in a callback into another one that does not say what happened.
         try:
             self._note_delivery(error, message)
         except (LookupError, ValueError, TypeError, AttributeError) as problem:
             self.fatal = f"in the callback: {problem!r}, message {message.key()!r}, error {error}"
 
-    def _note_delivery(self, error, message):
-        number = int(message.key().partition(b":")[2])
+    def _note_delivery(self, error: KafkaError | None, message: Message) -> None:
+        number = int(required(message.key()).partition(b":")[2])
         if error is not None:
             self.refused[number] = str(error)
             return
         self.acknowledged[number] = time.monotonic()
         # The acknowledgement has no offset if the broker had the batch already but does not remember its place.
         offset = message.offset()
-        self.places[number] = NO_PLACE if offset is None else message.partition() << 48 | offset
+        self.places[number] = NO_PLACE if offset is None else required(message.partition()) << 48 | offset
 
-    def pause(self, seconds):
+    def pause(self, seconds: float) -> int:
         """Stops writing and waits up to `seconds` for answers. Returns how many records have none yet.
 
         After a fatal error no answer can come, and the history has that error. The result is then 0.
@@ -130,7 +132,7 @@ class Writing(threading.Thread):
 class Reading(threading.Thread):
     """The consumer. For each partition it notes the record at each offset from `base` on, and all errors."""
 
-    def __init__(self, settings, bases):
+    def __init__(self, settings: dict[str, Any], bases: list[int]) -> None:
         super().__init__(daemon=True)
         self.size = settings["size"]
         self.base = bases
@@ -156,7 +158,7 @@ class Reading(threading.Thread):
         )
         self.consumer.assign([TopicPartition(settings["topic"], p, base) for p, base in enumerate(bases)])
 
-    def run(self):
+    def run(self) -> None:
         while True:
             for message in self.consumer.consume(2000, 0.05):
                 if message.error() is not None:
@@ -164,23 +166,25 @@ class Reading(threading.Thread):
                 else:
                     self._take(message)
 
-    def _take(self, message):
-        partition, offset = message.partition(), message.offset()
+    def _take(self, message: Message) -> None:
+        partition, offset = required(message.partition()), message.offset()
         seen = self.seen[partition]
         expected = self.base[partition] + len(seen)
         if offset != expected:
             self._note(f"partition {partition}: offset {offset} was read instead of {expected}")
             return
-        writer, _, number = message.key().partition(b":")
+        writer, _, number = required(message.key()).partition(b":")
         if record(int(writer), int(number), self.size) != (message.key(), message.value()):
-            self._note(f"partition {partition} offset {offset}: {message.value()[:40]!r} under {message.key()!r}")
+            self._note(
+                f"partition {partition} offset {offset}: {required(message.value())[:40]!r} under {message.key()!r}"
+            )
         seen.append(int(writer) << 40 | int(number))
 
-    def _note(self, words):
+    def _note(self, words: str) -> None:
         if len(self.anomalies) < 20 and words not in self.anomalies:
             self.anomalies.append(words)
 
-    def forget(self):
+    def forget(self) -> None:
         """Drops the records of the last round, which have been judged."""
         for partition, seen in enumerate(self.seen):
             count = len(seen)
@@ -190,7 +194,7 @@ class Reading(threading.Thread):
 
 
 class Site:
-    def __init__(self, settings):
+    def __init__(self, settings: dict[str, Any]) -> None:
         self.settings = settings
         self.writing = Writing(settings)
         self.reading = Reading(settings, settings["bases"])
@@ -198,15 +202,15 @@ class Site:
         self.writing.start()
         self.reading.start()
 
-    def resume(self, _):
+    def resume(self, _: object) -> dict[str, Any]:
         self.writing.is_writing.set()
         return {}
 
-    def pause(self, request):
+    def pause(self, request: dict[str, Any]) -> dict[str, Any]:
         left = self.writing.pause(request["patience"])
         return {"left": left, "fatal": self.writing.fatal}
 
-    def progress(self, request):
+    def progress(self, request: dict[str, Any]) -> dict[str, Any]:
         """Time at which every partition had acknowledged a record sent later than `after`, or null; a fatal error."""
         writing, partitions = self.writing, self.writing.partitions
         number = self._first_after(request["after"])
@@ -216,7 +220,7 @@ class Site:
         done = len(answers) == partitions and NOT_YET not in answers
         return {"at": max(answers) if done else None, "fatal": writing.fatal}
 
-    def _first_after(self, moment):
+    def _first_after(self, moment: float) -> int:
         low, high = self.first, len(self.writing.sent)
         while low < high:
             middle = (low + high) // 2
@@ -226,18 +230,18 @@ class Site:
                 low = middle + 1
         return low
 
-    def seen(self, _):
+    def seen(self, _: object) -> dict[str, Any]:
         """Next offset that the consumer reads in each partition."""
         reading = self.reading
         return {"next": [base + len(seen) for base, seen in zip(reading.base, reading.seen)]}
 
-    def gap(self, request):
+    def gap(self, request: dict[str, Any]) -> dict[str, Any]:
         """Longest time without an acknowledgement between two times, in seconds."""
         times = [t for t in self.writing.acknowledged[self.first :] if request["from"] <= t <= request["to"]]
         times = sorted([request["from"], request["to"], *times])
         return {"gap": max(b - a for a, b in zip(times, times[1:]))}
 
-    def history(self, _):
+    def history(self, _: object) -> dict[str, Any]:
         """Returns the fields of the round's `SiteHistory`, and begins the next round."""
         writing, reading = self.writing, self.reading
         first, until = self.first, len(writing.sent)

@@ -1,14 +1,16 @@
-"""Fault classes that end and pause processes."""
+"""Fault classes that terminate and pause processes."""
 
 import signal
 import time
 
 from holdfast_cluster.faults.catalogue import fault
+from holdfast_cluster.faults.rounds import Round
+from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 
 
 @fault("kill-leader", "kill -9 of the leader")
-def kill_leader(round_):
+def kill_leader(round_: Round) -> None:
     leader = round_.leader()
     round_.hits_only(leader)
     round_.injected(f"kill -9 of node {leader.number}, the leader")
@@ -18,7 +20,7 @@ def kill_leader(round_):
 
 
 @fault("kill-follower", "kill -9 of a follower")
-def kill_follower(round_):
+def kill_follower(round_: Round) -> None:
     follower = round_.pick(round_.followers())
     round_.hits_only(follower)
     round_.injected(f"kill -9 of node {follower.number}, a follower")
@@ -28,7 +30,7 @@ def kill_follower(round_):
 
 
 @fault("kill-two", "kill -9 of two nodes at once: no majority until they are back")
-def kill_two(round_):
+def kill_two(round_: Round) -> None:
     victims = round_.random.sample(round_.cluster.nodes, 2)
     round_.injected("kill -9 of nodes " + " and ".join(str(node.number) for node in victims))
     for node in victims:
@@ -39,14 +41,14 @@ def kill_two(round_):
 
 
 @fault("kill-all", "kill -9 of all nodes at once")
-def kill_all(round_):
+def kill_all(round_: Round) -> None:
     round_.injected("kill -9 of all nodes")
     round_.cluster.kill_all()
     round_.hold(0, 1)
 
 
 @fault("kill-recovering", "kill -9 of all nodes, and of each again while it starts")
-def kill_recovering(round_):
+def kill_recovering(round_: Round) -> None:
     round_.injected("kill -9 of all nodes, and again while they start")
     round_.cluster.kill_all()
     for _ in range(3):
@@ -57,7 +59,7 @@ def kill_recovering(round_):
 
 
 @fault("pause-leader", "SIGSTOP of the leader for 0.1 to 6 s")
-def pause_leader(round_):
+def pause_leader(round_: Round) -> None:
     leader = round_.leader()
     round_.hits_only(leader)
     round_.injected(f"SIGSTOP of node {leader.number}, the leader")
@@ -65,8 +67,8 @@ def pause_leader(round_):
     round_.hold(0.1, 6)
 
 
-@fault("pause-chain", "SIGSTOP of three leaders in turn; each goes on after the next one has stopped")
-def pause_chain(round_):
+@fault("pause-chain", "SIGSTOP of three leaders in turn; each resumes after the next one has stopped")
+def pause_chain(round_: Round) -> None:
     stopped = None
     told = []
     for _ in range(3):
@@ -82,11 +84,11 @@ def pause_chain(round_):
     round_.say("SIGSTOP of leaders " + ", ".join(told))
 
 
-def new_leader(round_, stopped):
+def new_leader(round_: Round, stopped: Node | None) -> Node:
     """Waits for a leader among the nodes other than `stopped`. Two of three nodes can elect one."""
     nodes = [node for node in round_.cluster.nodes if node is not stopped]
 
-    def found():
+    def found() -> Node | None:
         claims = [
             (status["term"], node.number)
             for node in nodes
@@ -97,8 +99,8 @@ def new_leader(round_, stopped):
     return wait_until(found, 30, "a new leader")
 
 
-@fault("pause-and-kill", "SIGSTOP of the leader and kill -9 of a follower; then either the leader dies or both go on")
-def pause_and_kill(round_):
+@fault("pause-and-kill", "SIGSTOP of the leader and kill -9 of a follower; then either the leader dies or both resume")
+def pause_and_kill(round_: Round) -> None:
     leader, follower = round_.leader(), round_.pick(round_.followers())
     round_.injected(f"SIGSTOP of node {leader.number}, kill -9 of node {follower.number}")
     leader.signal(signal.SIGSTOP)
@@ -113,8 +115,8 @@ def pause_and_kill(round_):
         round_.hold(0, 0.5)
 
 
-@fault("transfer", "SIGTERM to the leader, which hands over leadership before it ends", second=False)
-def transfer(round_):
+@fault("transfer", "SIGTERM to the leader, which hands over leadership before it exits", second=False)
+def transfer(round_: Round) -> None:
     leader = round_.leader()
     round_.hits_only(leader)
     round_.injected(f"SIGTERM to node {leader.number}, the leader")
@@ -123,7 +125,7 @@ def transfer(round_):
 
 
 @fault("rolling-restart", "every node is stopped with SIGTERM and started again, one after the other", second=False)
-def rolling_restart(round_):
+def rolling_restart(round_: Round) -> None:
     round_.injected("SIGTERM to one node after the other")
     for node in [*round_.followers(), round_.leader()]:
         node.stop()

@@ -2,29 +2,33 @@
 
 import signal
 import time
+from collections.abc import Iterable
 
-from holdfast_cluster.faults.catalogue import fault
+from holdfast_cluster.faults.catalogue import Inject, fault
+from holdfast_cluster.faults.links import Pair
+from holdfast_cluster.faults.rounds import Round
+from holdfast_cluster.nodes import Node
 
 
-def place(node):
+def place(node: Node) -> str:
     return f"n{node.number}"
 
 
-def both_ways(here, there):
+def both_ways(here: Iterable[str], there: Iterable[str]) -> list[Pair]:
     """Every pair of places, one from each list, in both directions."""
     return [pair for a in here for b in there for pair in ((a, b), (b, a))]
 
 
-def node_pairs(round_):
+def node_pairs(round_: Round) -> list[Pair]:
     return [(place(a), place(b)) for a in round_.cluster.nodes for b in round_.cluster.nodes if a is not b]
 
 
-def cut(round_, words, pairs):
+def cut(round_: Round, words: str, pairs: Iterable[Pair]) -> None:
     round_.network.cut(*pairs)
     round_.injected(words)
 
 
-def fired(round_):
+def fired(round_: Round) -> None:
     """Takes the count of bytes held back or packets dropped as the number of times that the fault took effect."""
     round_.outcome.fired = round_.network.fired()
 
@@ -35,7 +39,7 @@ def fired(round_):
     needs={"cut"},
     control_loses=True,
 )
-def isolate_leader(round_):
+def isolate_leader(round_: Round) -> None:
     leader = round_.leader()
     round_.hits_only(leader)
     cut(
@@ -49,7 +53,7 @@ def isolate_leader(round_):
 
 
 @fault("isolate-follower", "a follower is cut off from the other nodes; clients reach all of them", needs={"cut"})
-def isolate_follower(round_):
+def isolate_follower(round_: Round) -> None:
     follower = round_.pick(round_.followers())
     round_.hits_only(follower)
     cut(
@@ -65,7 +69,7 @@ def isolate_follower(round_):
 @fault(
     "leader-and-clients", "the leader and one client are cut off together from everybody else", needs={"cut", "sites"}
 )
-def leader_and_clients(round_):
+def leader_and_clients(round_: Round) -> None:
     leader = round_.leader()
     site = round_.pick(round_.stage.records.sites)
     others = [other for other in round_.stage.records.sites if other is not site]
@@ -82,7 +86,7 @@ def leader_and_clients(round_):
 
 
 @fault("leader-from-clients", "the leader keeps its followers, but no client reaches it", needs={"cut", "sites"})
-def leader_from_clients(round_):
+def leader_from_clients(round_: Round) -> None:
     leader = round_.leader()
     cut(
         round_,
@@ -93,7 +97,7 @@ def leader_from_clients(round_):
     fired(round_)
 
 
-def stir(round_, first, second):
+def stir(round_: Round, first: int, second: int) -> None:
     """Makes a cut between two followers matter: they exchange messages only in an election.
 
     If neither end of the cut leads, the leader is paused until the others elect a new one.
@@ -108,7 +112,7 @@ def stir(round_, first, second):
         leader.signal(signal.SIGCONT)
 
 
-def chain(first, second):
+def chain(first: int, second: int) -> Inject:
     """Defines a class that cuts the link between two nodes. The third node still reaches both."""
 
     @fault(
@@ -116,7 +120,7 @@ def chain(first, second):
         f"no link between nodes {first} and {second}; the third node reaches both",
         needs={"cut"},
     )
-    def inject(round_):
+    def inject(round_: Round) -> None:
         cut(round_, f"no link between nodes {first} and {second}", both_ways([f"n{first}"], [f"n{second}"]))
         round_.await_failover()
         stir(round_, first, second)
@@ -126,9 +130,9 @@ def chain(first, second):
     return inject
 
 
-def one_way(first, second):
-    @fault(f"one-way-{first}-{second}", f"nothing passes from node {first} to node {second}", needs={"cut"})
-    def inject(round_):
+def one_way(first: int, second: int) -> Inject:
+    @fault(f"one-way-{first}-{second}", f"no traffic passes from node {first} to node {second}", needs={"cut"})
+    def inject(round_: Round) -> None:
         cut(round_, f"nothing from node {first} to node {second}", [(f"n{first}", f"n{second}")])
         round_.await_failover()
         stir(round_, first, second)
@@ -144,13 +148,13 @@ for _first, _second in ((1, 2), (1, 3), (2, 3)):
     one_way(_second, _first)
 
 
-@fault("deaf-leader", "the leader hears nobody, but everybody hears the leader", needs={"cut"})
-def deaf_leader(round_):
+@fault("deaf-leader", "the leader can send to its peers, but receives nothing", needs={"cut"})
+def deaf_leader(round_: Round) -> None:
     leader = round_.leader()
     round_.hits_only(leader)
     cut(
         round_,
-        f"node {leader.number}, the leader, hears nobody",
+        f"node {leader.number}, the leader, receives nothing",
         [(place(other), place(leader)) for other in round_.others(leader)],
     )
     round_.await_failover()
@@ -158,13 +162,13 @@ def deaf_leader(round_):
     fired(round_)
 
 
-@fault("mute-leader", "nobody hears the leader, but the leader hears everybody", needs={"cut"}, control_loses=True)
-def mute_leader(round_):
+@fault("mute-leader", "the leader receives from its peers, but cannot send", needs={"cut"}, control_loses=True)
+def mute_leader(round_: Round) -> None:
     leader = round_.leader()
     round_.hits_only(leader)
     cut(
         round_,
-        f"nobody hears node {leader.number}, the leader",
+        f"node {leader.number}, the leader, cannot send",
         [(place(leader), place(other)) for other in round_.others(leader)],
     )
     round_.await_failover()
@@ -173,7 +177,7 @@ def mute_leader(round_):
 
 
 @fault("flapping", "links of the leader break and heal several times a second", needs={"cut"})
-def flapping(round_):
+def flapping(round_: Round) -> None:
     leader = round_.leader()
     turns = round_.random.randint(5, 10)
     for turn in range(turns):
@@ -190,64 +194,64 @@ def flapping(round_):
 
 
 @fault("loss", "packets between nodes are lost at random, 5 to 30 %", needs={"loss"})
-def loss(round_):
+def loss(round_: Round) -> None:
     percent = round_.random.uniform(5, 30)
-    round_.network.lose(percent, node_pairs(round_))
+    round_.kernel.lose(percent, node_pairs(round_))
     round_.injected(f"{percent:.0f} % of all packets between nodes lost")
     round_.hold(2, 5)
     fired(round_)
 
 
 @fault("loss-clients", "packets between clients and nodes are lost at random, 2 to 15 %", needs={"loss", "sites"})
-def loss_clients(round_):
+def loss_clients(round_: Round) -> None:
     percent = round_.random.uniform(2, 15)
     nodes, sites = map(place, round_.cluster.nodes), [site.name for site in round_.stage.records.sites]
-    round_.network.lose(percent, both_ways(nodes, sites))
+    round_.kernel.lose(percent, both_ways(nodes, sites))
     round_.injected(f"{percent:.0f} % of all packets to and from clients lost")
     round_.hold(2, 4)
     fired(round_)
 
 
 @fault("delay", "messages between nodes are delayed by up to 5 s", stage="proxy", needs={"delay"})
-def delay(round_):
+def delay(round_: Round) -> None:
     high = round_.random.choice((0.02, 0.1, 0.3, 1, 5))
-    round_.network.delay(0, high, node_pairs(round_))
+    round_.proxy.delay(0, high, node_pairs(round_))
     round_.injected(f"up to {high * 1000:.0f} ms between nodes")
     round_.hold(2, 5)
     fired(round_)
 
 
 @fault("delay-leader", "messages from the leader are delayed, those to it are not", stage="proxy", needs={"delay"})
-def delay_leader(round_):
+def delay_leader(round_: Round) -> None:
     leader = round_.leader()
     high = round_.random.choice((0.1, 0.4, 2))
-    round_.network.delay(high / 2, high, [(place(leader), place(other)) for other in round_.others(leader)])
+    round_.proxy.delay(high / 2, high, [(place(leader), place(other)) for other in round_.others(leader)])
     round_.injected(f"node {leader.number}, the leader, delayed by up to {high * 1000:.0f} ms")
     round_.hold(2, 5)
     fired(round_)
 
 
-@fault("reorder", "frames between nodes change places", stage="proxy", needs={"swap"})
-def reorder(round_):
+@fault("reorder", "frames between nodes are reordered", stage="proxy", needs={"swap"})
+def reorder(round_: Round) -> None:
     probability = round_.random.uniform(0.02, 0.4)
-    round_.network.swap_frames(probability)
-    round_.injected(f"{probability * 100:.0f} % of all frames between nodes change places with the next one")
+    round_.proxy.swap_frames(probability)
+    round_.injected(f"{probability * 100:.0f} % of all frames between nodes swapped with the next one")
     round_.hold(2, 4)
     fired(round_)
 
 
 @fault(
     "dropped-connections",
-    "connections between nodes, and of clients, are reset again and again",
+    "connections between nodes, and of clients, are reset repeatedly",
     stage="proxy",
     needs={"reset"},
 )
-def dropped_connections(round_):
+def dropped_connections(round_: Round) -> None:
     turns = round_.random.randint(3, 8)
     clients = both_ways(map(place, round_.cluster.nodes), [site.name for site in round_.stage.records.sites])
     for turn in range(turns):
-        round_.network.reset(round_.random.sample(node_pairs(round_), 2) + round_.random.sample(clients, 4))
-        round_.injected(f"{turns} times some connections reset" if turn == 0 else "")
+        round_.proxy.reset(round_.random.sample(node_pairs(round_), 2) + round_.random.sample(clients, 4))
+        round_.injected(f"some connections reset {turns} times" if turn == 0 else "")
         round_.hold(0.05, 0.6)
     fired(round_)
 
@@ -258,20 +262,20 @@ def dropped_connections(round_):
     stage="proxy",
     needs={"silence"},
 )
-def half_open(round_):
+def half_open(round_: Round) -> None:
     leader = round_.leader()
     round_.hits_only(leader)
     pairs = [(place(leader), place(other)) for other in round_.others(leader)]
     round_.network.cut(*both_ways([place(leader)], map(place, round_.others(leader))))
-    round_.network.silence(pairs)
+    round_.proxy.silence(pairs)
     round_.injected(f"links of node {leader.number}, the leader, half open")
     round_.await_failover()
     round_.hold(0.5, 3)
     fired(round_)
 
 
-@fault("two-cuts", "three times in a row a node is cut off and connected again", needs={"cut"})
-def two_cuts(round_):
+@fault("two-cuts", "three times in a row a node is cut off and reconnected", needs={"cut"})
+def two_cuts(round_: Round) -> None:
     for _ in range(3):
         node = round_.pick(round_.cluster.nodes)
         cut(

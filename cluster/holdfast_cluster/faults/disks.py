@@ -1,25 +1,34 @@
 """Fault classes for disks that fail, fill up, stall, lose unsynced data or are damaged."""
 
 import subprocess
+from collections.abc import Sequence
+from pathlib import Path
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.catalogue import fault
+from holdfast_cluster.faults.narrowing import narrow
+from holdfast_cluster.faults.placed import placed
+from holdfast_cluster.faults.rounds import Round
 from holdfast_cluster.faults.segments import FIRST_POSITION, HEADER, entries_of, segments_of
 from holdfast_cluster.faults.spaces import die_with_parent
+from holdfast_cluster.faults.storage import ForgetfulStorage, SmallStorage
+from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 
 # Speed of a node's background check of its log (ReplicationSettings.scrubBytes)
 CHECKED_BYTES_PER_SECOND = 4 << 20
 
 
-def await_stop(node, reason, seconds=20):
-    """Waits until the node ends by itself. The last line of its log must contain `reason`."""
-    node.may_stop(reason)
-    wait_until(lambda: node.pid is None, seconds, f"node {node.number} to end because of: {reason}")
+def await_stop(node: Node, reason: str, seconds: float = 20) -> None:
+    """Waits until the node exits by itself. The last line of its log must contain `reason`."""
+    placed(node).may_stop(reason)
+    wait_until(lambda: node.pid is None, seconds, f"node {node.number} to exit because of: {reason}")
 
 
-@fault("fsync-error", "fdatasync fails with EIO on one node, which must end while the others go on", needs={"strace"})
-def fsync_error(round_):
+@fault(
+    "fsync-error", "fdatasync fails with EIO on one node, which must exit while the others continue", needs={"strace"}
+)
+def fsync_error(round_: Round) -> None:
     node = round_.leader() if round_.random.random() < 0.7 else round_.pick(round_.followers())
     tracer = subprocess.Popen(
         [
@@ -51,58 +60,58 @@ def fsync_error(round_):
 
 @fault(
     "disk-full",
-    "the disk of one node fills up (a small ext4): the node ends, and goes on once there is room",
+    "the disk of one node fills up (a small ext4): the node exits, and recovers once there is room",
     stage="small",
     needs={"loop"},
 )
-def disk_full(round_):
+def disk_full(round_: Round) -> None:
     node = round_.leader() if round_.random.random() < 0.6 else round_.pick(round_.followers())
-    storage = round_.stage.storage
+    storage = narrow(round_.stage.storage, SmallStorage)
     storage.fill(node, round_.random.randint(0, 2 << 20))
     round_.injected(f"disk of node {node.number} full")
     # The node first uses up the files that it has prepared in advance.
     await_stop(node, "No space left on device", 90)
-    round_.say("it ended")
+    round_.say("it exited")
     node.start()
     round_.hold(0.2, 1)
     round_.await_failover()
     storage.free(node)
-    # A write that has just failed may still end the node. Healing must not take that node for a running one.
+    # A write that has just failed may still terminate the node. Healing must not take that node for a running one.
     known = wait_until(lambda: round_.leader().status(), 30, "the status of the leader")["last"]
     wait_until(
         lambda: node.pid is None or (node.status() or {}).get("flushed", 0) > known,
         30,
-        f"node {node.number} to end or to flush a new entry",
+        f"node {node.number} to exit or to flush a new entry",
     )
 
 
 @fault(
     "disk-low",
-    "two or three disks get low on space: records have to wait, but no node ends",
+    "two or three disks run low on space: records have to wait, but no node exits",
     stage="watched",
     needs={"loop"},
 )
-def disk_low(round_):
+def disk_low(round_: Round) -> None:
     nodes = round_.random.sample(round_.cluster.nodes, round_.random.randint(2, 3))
-    storage = round_.stage.storage
+    storage = narrow(round_.stage.storage, SmallStorage)
     for node in nodes:
         storage.fill(node, round_.random.randint(5 << 20, 7 << 20))
 
-    def is_stopped():
+    def is_stopped() -> bool:
         leader = round_.cluster.leader()
         status = leader.status() if leader else None
         return status is not None and status["intakeStopped"]
 
     wait_until(is_stopped, 20, "writes to be blocked")
-    round_.injected("disks low of node " + ", ".join(str(node.number) for node in nodes))
+    round_.injected("disks low on node " + ", ".join(str(node.number) for node in nodes))
     round_.hold(0.2, 2)
     for node in nodes:
         storage.free(node)
 
 
-def cut_power(round_, nodes, seed):
+def cut_power(round_: Round, nodes: Sequence[Node], seed: int) -> None:
     """Ends nodes with the loss of their unsynced data. It counts as fired only if there was something to lose."""
-    lost = round_.stage.storage.cut_power(nodes, seed)
+    lost = narrow(round_.stage.storage, ForgetfulStorage).cut_power(nodes, seed)
     pages, unsynced, names = (sum(column) for column in zip(*lost))
     who = "node " + ", ".join(str(node.number) for node in nodes)
     round_.injected(
@@ -116,13 +125,13 @@ def cut_power(round_, nodes, seed):
     stage="forgetful",
     needs={"fuse"},
 )
-def power_loss(round_):
+def power_loss(round_: Round) -> None:
     cut_power(round_, round_.cluster.nodes, round_.seed)
     round_.hold(0, 0.3)
 
 
 @fault("power-loss-twice", "all nodes lose power, and again while they recover", stage="forgetful", needs={"fuse"})
-def power_loss_twice(round_):
+def power_loss_twice(round_: Round) -> None:
     for turn in range(3):
         cut_power(round_, round_.cluster.nodes, round_.seed * 10 + turn)
         for node in round_.cluster.nodes:
@@ -131,9 +140,12 @@ def power_loss_twice(round_):
 
 
 @fault(
-    "power-loss-one", "one node loses power and its unsynced data; the others go on", stage="forgetful", needs={"fuse"}
+    "power-loss-one",
+    "one node loses power and its unsynced data; the others continue",
+    stage="forgetful",
+    needs={"fuse"},
 )
-def power_loss_one(round_):
+def power_loss_one(round_: Round) -> None:
     node = round_.pick(round_.cluster.nodes)
     cut_power(round_, [node], round_.seed)
     round_.await_failover()
@@ -146,7 +158,7 @@ def power_loss_one(round_):
     stage="rebooting",
     needs={"fuse"},
 )
-def async_power_one(round_):
+def async_power_one(round_: Round) -> None:
     node = round_.pick(round_.cluster.nodes)
     cut_power(round_, [node], round_.seed)
     round_.await_failover()
@@ -156,29 +168,30 @@ def async_power_one(round_):
 @fault(
     "async-kill-all", "topic acknowledged from memory; kill -9 of all nodes at once", stage="rebooting", needs={"fuse"}
 )
-def async_kill_all(round_):
+def async_kill_all(round_: Round) -> None:
     round_.injected("kill -9 of all nodes")
     round_.cluster.kill_all()
     round_.hold(0, 1)
 
 
-@fault("disk-stall", "the disk of the leader does not answer for 0.5 to 4 s", stage="forgetful", needs={"fuse"})
-def disk_stall(round_):
+@fault("disk-stall", "the disk of the leader does not respond for 0.5 to 4 s", stage="forgetful", needs={"fuse"})
+def disk_stall(round_: Round) -> None:
     leader = round_.leader()
-    round_.injected(f"disk of node {leader.number}, the leader, stands still")
-    round_.stage.storage.stall(leader, True)
+    round_.injected(f"disk of node {leader.number}, the leader, stalls")
+    storage = narrow(round_.stage.storage, ForgetfulStorage)
+    storage.stall(leader, True)
     round_.hold(0.5, 4)
-    round_.stage.storage.stall(leader, False)
+    storage.stall(leader, False)
 
 
-def flip(round_, path, start, end):
+def flip(round_: Round, path: Path, start: int, end: int) -> int:
     """Flips one bit of a file between two positions and returns its position."""
     at = round_.random.randrange(start, end)
     turn_bit(round_, path, at)
     return at
 
 
-def turn_bit(round_, path, at):
+def turn_bit(round_: Round, path: Path, at: int) -> bytes:
     """Returns the new byte."""
     with open(path, "r+b") as handle:
         handle.seek(at)
@@ -188,11 +201,11 @@ def turn_bit(round_, path, at):
     return byte
 
 
-def group_files(node, pattern):
+def group_files(node: Node, pattern: str) -> list[Path]:
     return sorted(path for path in node.data.rglob(pattern) if path.is_file())
 
 
-def start_and_notice(node, path):
+def start_and_notice(node: Node, path: Path) -> None:
     """Starts a node with a damaged file and waits until its log names that file."""
     known = len(node.log.read_bytes())
     node.start()
@@ -204,7 +217,7 @@ def start_and_notice(node, path):
 
 
 @fault("flip-vote", "one bit is flipped in one of the two copies of term and vote of a stopped node")
-def flip_vote(round_):
+def flip_vote(round_: Round) -> None:
     node = round_.pick(round_.cluster.nodes)
     node.kill()
     path = group_files(node, "term-and-vote")[0]
@@ -215,11 +228,11 @@ def flip_vote(round_):
     start_and_notice(node, path)
 
 
-def await_sealed_segment(node):
+def await_sealed_segment(node: Node) -> None:
     wait_until(lambda: len(segments_of(node)) > 1, 120, f"a sealed segment of {node}")
 
 
-def flip_data(round_, node, path, start, end):
+def flip_data(round_: Round, node: Node, path: Path, start: int, end: int) -> tuple[int, bytes]:
     """Flips a bit between two positions. Returns its position, and the content of the file afterwards."""
     content = path.read_bytes()
     # Only bytes other than zero: where zeros fill the space between entries, a flipped bit damages nothing.
@@ -229,7 +242,7 @@ def flip_data(round_, node, path, start, end):
     return at, content[:at] + damaged + content[at + 1 :]
 
 
-def flip_segment(round_, node, start):
+def flip_segment(round_: Round, node: Node, start: int) -> tuple[Path, int, bytes]:
     """Flips a bit in any segment, between `start` and the end of its entries. Returns the path, and as `flip_data`."""
     paths = segments_of(node)
     last = next(filter(None, map(entries_of, round_.random.sample(paths, len(paths)))))[-1]
@@ -237,7 +250,7 @@ def flip_segment(round_, node, start):
 
 
 @fault("flip-log", "one bit is flipped in any segment of a stopped node, which repairs it", second=False)
-def flip_log(round_):
+def flip_log(round_: Round) -> None:
     node = round_.pick(round_.cluster.nodes)
     await_sealed_segment(node)
     node.kill()
@@ -249,8 +262,8 @@ def flip_log(round_):
 
 
 @fault("flip-snapshot", "one bit is flipped in a snapshot of a stopped node, which recovers without it")
-def flip_snapshot(round_):
-    def candidates():
+def flip_snapshot(round_: Round) -> None:
+    def candidates() -> list[Node]:
         return [node for node in round_.cluster.nodes if group_files(node, "*.snapshot")]
 
     node = round_.pick(wait_until(candidates, 60, "a snapshot"))
@@ -261,12 +274,12 @@ def flip_snapshot(round_):
     round_.await_failover()
 
 
-def repaired_entries(node):
+def repaired_entries(node: Node) -> int:
     """Number of entries that the node has repaired since it was started."""
-    return node.metric("holdfast_repaired_entries_total")
+    return placed(node).metric("holdfast_repaired_entries_total")
 
 
-def await_repair(round_, node, path, at, damaged, before):
+def await_repair(round_: Round, node: Node, path: Path, at: int, damaged: bytes, before: int) -> None:
     """Waits until a running node has repaired a damaged segment, which its background check reads at the latest.
 
     at: position of the damaged byte; damaged: the content with the damage; before: entries repaired until then.
@@ -276,7 +289,7 @@ def await_repair(round_, node, path, at, damaged, before):
     check = sum(other.stat().st_size for other in group_files(node, "*.log")) / CHECKED_BYTES_PER_SECOND
     near = slice(max(at - HEADER.size, 0), at + 1)
 
-    def is_whole():
+    def is_whole() -> bool:
         return not path.exists() or path.read_bytes()[near] != damaged[near] or repaired_entries(node) > before
 
     wait_until(is_whole, 90 + 2 * check, f"byte {at} of {path} to be repaired")
@@ -284,7 +297,7 @@ def await_repair(round_, node, path, at, damaged, before):
 
 
 @fault("flip-running", "one bit is flipped in any segment of a running node, which repairs it and never serves it")
-def flip_running(round_):
+def flip_running(round_: Round) -> None:
     node = round_.pick(round_.cluster.nodes)
     await_sealed_segment(node)
     before = repaired_entries(node)
@@ -297,17 +310,17 @@ def flip_running(round_):
 
 
 @fault("flip-index", "one bit is flipped in an index file of a stopped node, which reads the segment instead")
-def flip_index(round_):
+def flip_index(round_: Round) -> None:
     flip_one(round_, "*.idx")
 
 
-def flip_one(round_, pattern):
+def flip_one(round_: Round, pattern: str) -> None:
     """Flips a bit in the newest file that matches `pattern`, in a stopped node. The node must notice it when it starts.
 
     A start reads only a part of old index files. The background check finds damage in the rest.
     """
 
-    def candidates():
+    def candidates() -> list[tuple[Node, Path]]:
         return [(node, path) for node in round_.cluster.nodes for path in group_files(node, pattern)[-1:]]
 
     node, path = round_.pick(wait_until(candidates, 60, f"a file {pattern}"))

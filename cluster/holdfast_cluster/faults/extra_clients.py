@@ -3,8 +3,12 @@
 Classes reach them through the stage, because `cluster/faults --help` loads the classes without the client libraries.
 """
 
+from __future__ import annotations
+
 import time
+from collections.abc import Generator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
 from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME, Producer
 
@@ -14,23 +18,26 @@ from holdfast_cluster.faults.records import RecordTraffic
 from holdfast_cluster.faults.rounds import LIVENESS_SECONDS
 from holdfast_cluster.history import QUIET
 
+if TYPE_CHECKING:
+    from holdfast_cluster.faults.stage import Stage
+
 
 class ExtraClients:
-    def __init__(self, stage):
+    def __init__(self, stage: Stage) -> None:
         self.stage = stage
 
     @contextmanager
-    def filling(self, topic, size):
+    def filling(self, topic: str, size: int) -> Generator[KafkaWriter]:
         """Writes records of `size` bytes at full speed. Yields the producer when the first one is acknowledged."""
         with running(writer := KafkaWriter(self.stage.cluster.bootstrap, topic, size)):
             writer.wait_for(size, LIVENESS_SECONDS)
             yield writer
 
-    def burst(self, topic, total):
+    def burst(self, topic: str, total: float) -> None:
         write_records(self.stage.cluster.bootstrap, topic, total)
 
     @contextmanager
-    def advised_producer(self):
+    def advised_producer(self) -> Generator[RecordTraffic]:
         """Yields the traffic of a producer at the first site that has only the timeout that the handbook advises."""
         traffic = RecordTraffic(self.stage, self.stage.replace_topic(), [("all", True, 0.025)], "advised")
         try:
@@ -42,7 +49,7 @@ class ExtraClients:
             for site in traffic.sites:
                 site.close()
 
-    def append_time_error(self, topic):
+    def append_time_error(self, topic: str) -> float:
         """Writes a record. Returns the seconds by which its append time is after the answer, or before the request."""
         answers, sent = [], time.time()
         producer = Producer(

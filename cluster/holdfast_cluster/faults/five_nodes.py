@@ -4,18 +4,20 @@ import signal
 
 from holdfast_cluster.faults.catalogue import fault
 from holdfast_cluster.faults.cuts import both_ways, cut, fired, place
+from holdfast_cluster.faults.rounds import Round
 from holdfast_cluster.faults.storms import storm
+from holdfast_cluster.nodes import Node
 
 
-def leader_and_follower(round_):
+def leader_and_follower(round_: Round) -> tuple[Node, Node]:
     """Picks the two nodes that the fault hits."""
     pair = round_.leader(), round_.pick(round_.followers())
     round_.hits_only(*pair)
     return pair
 
 
-@fault("five-kill-two", "kill -9 of the leader and a follower of five nodes; the other three go on", stage="five")
-def five_kill_two(round_):
+@fault("five-kill-two", "kill -9 of the leader and a follower of five nodes; the other three continue", stage="five")
+def five_kill_two(round_: Round) -> None:
     leader, follower = leader_and_follower(round_)
     round_.injected(f"kill -9 of node {leader.number}, the leader, and of node {follower.number}")
     for node in (leader, follower):
@@ -28,12 +30,12 @@ def five_kill_two(round_):
 
 @fault(
     "five-split",
-    "the leader and a follower of five nodes are cut off together; the other three go on",
+    "the leader and a follower of five nodes are cut off together; the other three continue",
     stage="five",
     needs={"cut"},
     control_loses=True,
 )
-def five_split(round_):
+def five_split(round_: Round) -> None:
     leader, follower = leader_and_follower(round_)
     cut(
         round_,
@@ -51,5 +53,5 @@ def five_split(round_):
     stage="five",
     needs={"cut"},
 )
-def five_storm(round_):
+def five_storm(round_: Round) -> None:
     storm(round_, 10, 0.8)

@@ -7,7 +7,7 @@
 // is synced.
 //
 // SIGUSR1 cuts the power. A part of the unsynced data still reaches the platter: any of the dirty pages, some of them
-// torn at a sector, and the first few changes of names. All the rest is lost, and the process ends. A seed on standard
+// torn at a sector, and the first few changes of names. All the rest is lost, and the process exits. A seed on standard
 // input determines that part.
 //
 // A sync takes SYNC-MILLISECONDS, as on a real disk, so that a power cut finds unsynced data. After SIGUSR2, syncs of

@@ -1,12 +1,15 @@
 """The report of a run: one HTML file that needs no other file and no network."""
 
 from base64 import b64encode
+from collections.abc import Container, Iterator, Sequence
 from html import escape
 from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.faults import report, timeline
-from holdfast_cluster.faults.outcomes import CONTROL
+from holdfast_cluster.faults.outcomes import CONTROL, Outcome, RunFolder
 from holdfast_cluster.faults.properties import WORKLOADS, checked, violations
+from holdfast_cluster.faults.report import Row
 
 # A picture has at most this many rounds, so that their names fit. A failed round has a picture of its own.
 ROUNDS_PER_PICTURE = 5
@@ -25,7 +28,7 @@ code, pre { background: #f3f4f6; padding: .15em .4em; overflow-wrap: anywhere } 
 """
 
 
-def write_report(folder, outcomes):
+def write_report(folder: RunFolder, outcomes: Sequence[Outcome]) -> None:
     run = folder.description()
     failures = [failure(number, outcome, run) for number, outcome in enumerate(outcomes, 1) if not outcome.good]
     sizes = " or ".join(map(str, sorted({outcome.nodes for outcome in report.played(outcomes)}))) or "No"
@@ -66,7 +69,7 @@ def write_page(path: Path, title: str, sections: list[str]) -> None:
     path.write_text("\n".join([head, *sections, ""]), encoding="utf-8")
 
 
-def failure(number, outcome, run):
+def failure(number: int, outcome: Outcome, run: dict[str, Any]) -> str:
     counts = ", ".join(f"{count:,} {kind} ({name})" for (name, kind), count in outcome.errors.items())
     examples = "\n".join(words[:1500] for words in outcome.examples[:8])
     return (
@@ -77,7 +80,7 @@ def failure(number, outcome, run):
     )
 
 
-def pictures(outcomes):
+def pictures(outcomes: Sequence[Outcome]) -> Iterator[str]:
     groups, leaders = [], timeline.leaderships(outcomes)
     for outcome in report.played(outcomes):
         last = groups[-1] if groups else []
@@ -97,7 +100,7 @@ def pictures(outcomes):
         )
 
 
-def properties(outcomes):
+def properties(outcomes: Sequence[Outcome]) -> str:
     rows = []
     for name, workload in WORKLOADS.items():
         amount = f"{checked(outcomes, name):,} {workload.unit}" if workload.unit else ""
@@ -118,10 +121,10 @@ def properties(outcomes):
     )
 
 
-def table(rows, bad=()):
+def table(rows: Sequence[Row], bad: Container[str] = ()) -> str:
     """`bad` has the first cells of the rows to highlight."""
 
-    def line(tag, row):
+    def line(tag: str, row: Row) -> str:
         start = "<tr class=bad>" if row[0] in bad else "<tr>"
         return start + "".join(f"<{tag}>{escape(cell)}</{tag}>" for cell in row) + "</tr>"
 

@@ -9,14 +9,19 @@ import itertools
 import json
 import re
 import subprocess
+from collections.abc import Iterable
 from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.faults.spaces import NetworkSpace
+from holdfast_cluster.ports import Ports
 
 TABLE = "faults"
+# Source place and destination place
+Pair = tuple[str, str]
 
 
-def token_bucket(megabits):
+def token_bucket(megabits: int) -> list[str]:
     """Arguments of `tc qdisc` for a link of this speed, with a queue of 20 ms. A burst holds the largest packet."""
     return ["root", "tbf", "rate", f"{megabits}mbit", "burst", str(max(100_000, megabits * 500)), "latency", "20ms"]
 
@@ -32,7 +37,7 @@ class KernelNetwork:
     can = {"cut", "loss", "sites", "join", "vanish", "move"}
     name = "namespaces"
 
-    def __init__(self, nodes, sites):
+    def __init__(self, nodes: int, sites: int) -> None:
         self.places = [f"n{n}" for n in range(1, nodes + 1)] + [f"c{n}" for n in range(1, sites + 1)]
         self.spaces = {}
         self.cuts, self.losses, self.largest = set(), {}, {}
@@ -45,7 +50,7 @@ class KernelNetwork:
             self._attach(number, place)
         self._nft(f"table ip {TABLE} {{ chain links {{ type filter hook forward priority 0; policy accept; }}\n}}\n")
 
-    def _attach(self, number, place):
+    def _attach(self, number: int, place: str) -> None:
         space = self.spaces[place] = NetworkSpace()
         inner, outer = f"{place}in", f"{place}out"
         self._ip("link", "add", outer, "type", "veth", "peer", "name", inner)
@@ -58,71 +63,71 @@ class KernelNetwork:
         space.run("ip", "route", "add", "default", "via", f"10.77.{number}.1")
 
     @staticmethod
-    def _ip(*arguments):
+    def _ip(*arguments: str) -> None:
         subprocess.run(["ip", *arguments], check=True, capture_output=True)
 
     @staticmethod
-    def _nft(script):
+    def _nft(script: str) -> None:
         done = subprocess.run(["nft", "-f", "-"], input=script, text=True, capture_output=True)
         if done.returncode != 0:
             raise OSError(f"nft refused its rules: {done.stderr.strip()}")
 
     # Interface that every network has for `Stage`
 
-    def bind(self, ports):
+    def bind(self, ports: Ports) -> None:
         """Does nothing: each place has a namespace of its own, in which all ports are free."""
 
-    def host(self, place):
+    def host(self, place: str) -> str:
         return f"10.77.{self.places.index(place) + 1}.2"
 
-    def prefix(self, place):
+    def prefix(self, place: str) -> list[str]:
         return self.spaces[place].prefix
 
-    def peer_address(self, source, destination, port):
+    def peer_address(self, source: int, destination: int, port: int) -> str:
         """Address at which `source` reaches the peer port of `destination`."""
         return f"{self.host(f'n{destination}')}:{port}"
 
-    def kafka_address(self, node, port):
+    def kafka_address(self, node: int, port: int) -> str:
         return f"{self.host(f'n{node}')}:{port}"
 
-    def site_address(self, site, node, port):
+    def site_address(self, site: str, node: int, port: int) -> str:
         """Address at which the clients of `site` reach the AMQP or RocketMQ port of `node`."""
         return self.kafka_address(node, port)
 
     # Faults.
 
-    def seed(self, _):
+    def seed(self, _: object) -> None:
         """Does nothing: the kernel chooses the lost packets and takes no seed."""
 
-    def cut(self, *pairs):
+    def cut(self, *pairs: Pair) -> None:
         """Drops all packets from the first to the second place of each pair."""
         self.cuts.update(pairs)
         self._apply()
 
-    def lose(self, percent, pairs):
+    def lose(self, percent: float, pairs: Iterable[Pair]) -> None:
         self.losses.update({pair: percent for pair in pairs})
         self._apply()
 
-    def drop_large(self, largest, pairs):
+    def drop_large(self, largest: int, pairs: Iterable[Pair]) -> None:
         """Drops the packets that have more than `largest` bytes."""
         self.largest.update({pair: largest for pair in pairs})
         self._apply()
 
-    def limit(self, megabits, places):
+    def limit(self, megabits: int, places: Iterable[str]) -> None:
         """Gives the links of `places` this speed in each direction. The suite's own connections share it."""
         for place in places:
             self.limited.add(place)
             self._change_queues("replace", place, *token_bucket(megabits))
 
-    def _ends(self, place):
+    def _ends(self, place: str) -> tuple[tuple[list[str], str], ...]:
         """The command `tc` and the device for each end of a link: first the end that sends for `place`."""
         return ([*self.prefix(place), "tc"], f"{place}in"), (["tc"], f"{place}out")
 
-    def _change_queues(self, verb, place, *arguments):
+    def _change_queues(self, verb: str, place: str, *arguments: str) -> None:
         for tc, device in self._ends(place):
             subprocess.run([*tc, "qdisc", verb, "dev", device, *arguments], check=True, capture_output=True)
 
-    def queue_counts(self):
+    def queue_counts(self) -> list[dict[str, Any]]:
         """Counts of each direction of each limited link: "bytes" that it has sent, "overlimits" for each wait."""
         return [
             json.loads(
@@ -134,7 +139,7 @@ class KernelNetwork:
             for tc, device in self._ends(place)
         ]
 
-    def move(self, place):
+    def move(self, place: str) -> str:
         """Gives a place a new second address, and returns it. The place opens its connections from that address."""
         space, device, subnet = self.spaces[place], f"{place}in", self.host(place).rpartition(".")[0]
         old, new = self.second_hosts.get(place), f"{subnet}.{next(self.host_numbers)}"
@@ -145,7 +150,7 @@ class KernelNetwork:
         self.second_hosts[place] = new
         return new
 
-    def heal(self):
+    def heal(self) -> None:
         self.cuts.clear()
         self.losses.clear()
         self.largest.clear()
@@ -153,7 +158,7 @@ class KernelNetwork:
             self._change_queues("delete", self.limited.pop(), "root")
         self._apply()
 
-    def _apply(self):
+    def _apply(self) -> None:
         self.dropped += self._count()
         lines = [f"flush chain ip {TABLE} links"]
         for pair in sorted(self.cuts):
@@ -165,17 +170,17 @@ class KernelNetwork:
         self._nft("\n".join(lines) + "\n")
 
     @staticmethod
-    def _rule(pair, action):
+    def _rule(pair: Pair, action: str) -> str:
         return f'add rule ip {TABLE} links iifname "{pair[0]}out" oifname "{pair[1]}out" {action}'
 
-    def _count(self):
+    def _count(self) -> int:
         """Packets that the present rules have dropped."""
         done = subprocess.run(
             ["nft", "-j", "list", "chain", "ip", TABLE, "links"], text=True, capture_output=True, check=True
         )
         return sum(json.loads(number) for number in re.findall(r'"packets": (\d+)', done.stdout))
 
-    def fired(self):
+    def fired(self) -> int:
         """Packets dropped since the last call."""
         count, self.dropped = self.dropped + self._count(), 0
         # New rules begin to count at 0, so that no packet is reported twice.
@@ -183,13 +188,13 @@ class KernelNetwork:
         self.dropped = 0
         return count
 
-    def close(self):
+    def close(self) -> None:
         self.heal()
         for space in self.spaces.values():
             space.close()
 
 
-def why_not():
+def why_not() -> str | None:
     """Reason why this network cannot be used on this machine, or None if it can."""
     return _why_it_fails(
         "veth or nftables",
@@ -199,12 +204,12 @@ def why_not():
     )
 
 
-def why_no_limits():
+def why_no_limits() -> str | None:
     """Reason why the bandwidth of a link cannot be limited on this machine, or None if it can."""
     return _why_it_fails("veth or tc tbf", "tc", "qdisc", "add", "dev", "probe-a", *token_bucket(1))
 
 
-def _why_it_fails(what, *command):
+def _why_it_fails(what: str, *command: str) -> str | None:
     """Runs `command` in a new namespace that has the link probe-a."""
     try:
         space = NetworkSpace()

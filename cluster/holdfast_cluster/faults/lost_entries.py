@@ -1,36 +1,48 @@
 """Fault classes in which a node loses acknowledged entries, and the nodes that have them return last."""
 
+from __future__ import annotations
+
 import os
 import shutil
 import time
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from typing import TYPE_CHECKING, cast
 
 from holdfast_cluster.copies import copy_data, restart_and_meet, restore_data
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.catalogue import fault
 from holdfast_cluster.faults.cuts import both_ways, cut, place
 from holdfast_cluster.faults.disks import await_sealed_segment, flip
-from holdfast_cluster.faults.rounds import LIVENESS_SECONDS
-from holdfast_cluster.faults.segments import HEADER, newest_entries
+from holdfast_cluster.faults.placed import placed
+from holdfast_cluster.faults.rounds import LIVENESS_SECONDS, Round
+from holdfast_cluster.faults.segments import HEADER, Entry, newest_entries
+from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
+
+if TYPE_CHECKING:
+    from holdfast_cluster.faults.stage import GrownStage
+
 
 # Time for an election that must fail. --brief does not shorten it.
 ELECTION_SECONDS = 5
 PROMOTION_ATTEMPTS = 5
 
+Damage = Callable[[Round, list[Entry]], str]
 
-def await_records(round_):
+
+def await_records(round_: Round) -> None:
     round_.stage.records.wait_served(time.monotonic(), LIVENESS_SECONDS)
 
 
-def require_no_service(round_, nodes, reason):
+def require_no_service(round_: Round, nodes: Sequence[Node], reason: str) -> None:
     """Fails the round if one of `nodes` gets ready. The histories show a loss only if the timing is unlucky, too."""
     with suppress(ClusterError):
         ready = wait_until(lambda: [node for node in nodes if node.ready()], ELECTION_SECONDS, "a ready node")
         round_.outcome.fail(ClusterError(f"{ready[0]} serves, although {reason}"))
 
 
-def start_intact_node_last(round_, intact):
+def start_intact_node_last(round_: Round, intact: Node) -> None:
     """Gives the other nodes time to elect a leader, which would truncate the log of `intact`."""
     for node in round_.others(intact):
         node.start()
@@ -38,16 +50,16 @@ def start_intact_node_last(round_, intact):
     round_.heal()
 
 
-def await_rejoining(node):
+def await_rejoining(node: Node) -> None:
     wait_until(lambda: (node.status() or {}).get("rejoining") is False, LIVENESS_SECONDS, f"{node} to rejoin")
 
 
-def tail_fault(name, words):
+def tail_fault(name: str, words: str) -> Callable[[Damage], Damage]:
     """Registers a class. The function below damages `entries`, which only two nodes have, and returns a description."""
 
-    def register(damage):
+    def register(damage: Damage) -> Damage:
         @fault(name, f"a follower is behind, the others crash, and {words}; the intact node starts last")
-        def inject(round_):
+        def inject(round_: Round) -> None:
             behind = round_.pick(round_.followers())
             damaged, intact = round_.random.sample(round_.others(behind), 2)
             await_sealed_segment(damaged)
@@ -69,14 +81,14 @@ def tail_fault(name, words):
 
 
 @tail_fault("flip-newest", "one has a flipped bit in its last entry")
-def flip_newest(round_, entries):
+def flip_newest(round_: Round, entries: list[Entry]) -> str:
     last = entries[-1]
     flip(round_, last.path, last.start, last.end)
     return f"bit flipped in the last entry, {last.index},"
 
 
 @tail_fault("torn-newest", "the newest entries of one turn into zeros")
-def torn_newest(round_, entries):
+def torn_newest(round_: Round, entries: list[Entry]) -> str:
     first = round_.pick(entries)
     # Half a header stays. Without any trace of the lost entries, no node could detect the loss.
     start = first.start + HEADER.size // 2
@@ -87,19 +99,19 @@ def torn_newest(round_, entries):
 
 
 @tail_fault("short-newest", "the newest log file of one is truncated")
-def short_newest(round_, entries):
+def short_newest(round_: Round, entries: list[Entry]) -> str:
     first = round_.pick(entries)
     os.truncate(first.path, round_.pick((first.start, round_.random.randrange(first.start, first.end))))
     return f"file truncated at entry {first.index}"
 
 
 @tail_fault("lost-newest", "one loses its newest log file")
-def lost_newest(_, entries):
+def lost_newest(_: Round, entries: list[Entry]) -> str:
     entries[0].path.unlink()
     return f"loss of {entries[0].path.name}"
 
 
-def promote_without(round_, behind, leader, learner):
+def promote_without(round_: Round, behind: Node, leader: Node, learner: Node) -> None:
     """Kills one of two voters, and promotes the learner before the leader steps down."""
     cluster = round_.cluster
     for _ in range(PROMOTION_ATTEMPTS):
@@ -119,11 +131,11 @@ def promote_without(round_, behind, leader, learner):
     "a node is rolled back to before a promotion that another has missed; the new voter starts last",
     needs={"join"},
 )
-def rollback_members(round_):
+def rollback_members(round_: Round) -> None:
     behind, restored, intact = round_.random.sample(round_.cluster.nodes, 3)
     as_image = round_.random.random() < 0.5
     round_.injected(f"{intact} becomes a learner", 0)
-    intact.leaves()
+    placed(intact).leaves()
     round_.cluster.reseed(intact, as_learner=True)
     known = wait_until(round_.leader().status, LIVENESS_SECONDS, "the status of the leader")["last"]
     wait_until(lambda: (intact.status() or {}).get("flushed", 0) > known, 120, f"{intact} to catch up")
@@ -147,10 +159,11 @@ def rollback_members(round_):
     stage="grown",
     needs={"cut", "join"},
 )
-def rollback_grown(round_):
+def rollback_grown(round_: Round) -> None:
     first = round_.cluster.node(1)
     first.kill()
-    restore_data(first, shutil.copytree(round_.stage.first_copy, first.directory / "image"), as_image=True)
+    copy = cast("GrownStage", round_.stage).first_copy
+    restore_data(first, shutil.copytree(copy, first.directory / "image"), as_image=True)
     cut(
         round_,
         f"{first} restored from an image of the only voter, and cut off from its peers",

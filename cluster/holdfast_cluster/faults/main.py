@@ -1,10 +1,13 @@
 """cluster/faults: parses the arguments and tests an application or the broker."""
 
+from __future__ import annotations
+
 import argparse
 import os
 import shlex
 import sys
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from holdfast_cluster.arguments import positive, positive_number, whole
 from holdfast_cluster.errors import ClusterError
@@ -23,6 +26,10 @@ from holdfast_cluster.faults.catalogue import FAMILIES, FAULTS
 from holdfast_cluster.faults.outcomes import RunFolder
 from holdfast_cluster.paths import default_root
 from holdfast_cluster.processes import lock, running_as
+
+if TYPE_CHECKING:
+    from holdfast_cluster.faults.campaign import Campaign
+
 
 USAGE = """
   cluster/faults --producer CMD --consumer CMD   does my application lose messages? (5 minutes)
@@ -44,10 +51,10 @@ APPLICATION_OPTIONS = {"producer", "consumer", "scene", "spool", "no_duplicates"
 EXAMPLE_OPTIONS = {"example", *TIMES}
 
 
-def fault_name(text):
+def fault_name(text: str) -> str:
     if text not in FAULTS and text not in FAMILIES:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is none of the families {', '.join(FAMILIES)}, and no class; "
+            f"{text!r} is neither one of the families {', '.join(FAMILIES)} nor a class; "
             "for the classes, run: cluster/faults --list"
         )
     return text
@@ -67,7 +74,7 @@ def add_application_options(parser: argparse.ArgumentParser) -> None:
         )
     group.add_argument("--example", choices=EXAMPLES, metavar="NAME", help="run a pair from cluster/examples")
     group.add_argument(
-        "--scene", action="append", choices=SCENES, metavar="NAME", help="play only this scene; may be repeated"
+        "--scene", action="append", choices=SCENES, metavar="NAME", help="run only this scene; may be repeated"
     )
     for name, text in (
         ("hold", "length of each cut or outage"),
@@ -132,7 +139,7 @@ def parse(arguments: list[str]) -> argparse.Namespace:
         "--check",
         type=Path,
         metavar="FOLDER",
-        help="judge the saved history of a run again, and write its report; starts no cluster",
+        help="check the saved history of a run again, and write its report; starts no cluster",
     )
     parser.add_argument("--release", action="store_true", help="use the optimised build, which takes longer to compile")
     parser.add_argument("--port-offset", type=whole, default=4000, help="first port offset to try (default 4000)")
@@ -142,9 +149,9 @@ def parse(arguments: list[str]) -> argparse.Namespace:
         parser.error("--check takes no other option")
     given -= {"release", "port_offset"}
     if parsed.example:
-        wrong, problem = given - EXAMPLE_OPTIONS, "does not go with --example"
+        wrong, problem = given - EXAMPLE_OPTIONS, "cannot be used with --example"
     elif parsed.producer or parsed.consumer:
-        wrong, problem = given - APPLICATION_OPTIONS, "does not go with --producer or --consumer"
+        wrong, problem = given - APPLICATION_OPTIONS, "cannot be used with --producer or --consumer"
     else:
         wrong, problem = given & APPLICATION_OPTIONS, "needs --producer or --consumer"
     if wrong:
@@ -173,12 +180,12 @@ def main() -> int:
             try:
                 return spaces.run_inside(lambda: run(Campaign, arguments))
             except PermissionError as error:
-                print(f"cluster/faults: runs as with --proxy, without namespaces: {error}", file=sys.stderr)
+                print(f"cluster/faults: running as with --proxy, without namespaces: {error}", file=sys.stderr)
                 arguments.proxy = True
         return run(Campaign, arguments)
 
 
-def run(campaign, arguments):
+def run(campaign: type[Campaign], arguments: argparse.Namespace) -> int:
     try:
         return campaign(arguments, parse([])).run()
     except ClusterError as error:

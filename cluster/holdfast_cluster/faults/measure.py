@@ -29,7 +29,7 @@ MEASUREMENTS = {
 
 def order_class(text: str) -> str:
     if text not in order_suite.CLASSES:
-        raise argparse.ArgumentTypeError(f"{text!r} is none of {', '.join(order_suite.CLASSES)}")
+        raise argparse.ArgumentTypeError(f"{text!r} is not one of {', '.join(order_suite.CLASSES)}")
     return text
 
 
@@ -60,7 +60,7 @@ def parse(words: list[str]) -> argparse.Namespace:
         default=60,
         help="live data, in percent of the space above min-free-bytes (default 60)",
     )
-    order.add_argument("order", nargs="*", type=order_class, metavar="CLASS", help="classes to play (default: all)")
+    order.add_argument("order", nargs="*", type=order_class, metavar="CLASS", help="classes to run (default: all)")
     order.add_argument("--list", action="store_true", help="list the classes")
     order.add_argument(
         "--address",

@@ -1,8 +1,10 @@
 """cluster/dev/measure: long measurements on links with limited bandwidth. The nodes have default settings."""
 
+import argparse
 import json
 import shutil
 import time
+from collections.abc import Collection, Generator, Sequence
 from contextlib import contextmanager, suppress
 from operator import gt, sub
 
@@ -25,8 +27,9 @@ from holdfast_cluster.faults.bulk import (
 from holdfast_cluster.faults.cuts import place
 from holdfast_cluster.faults.links import KernelNetwork
 from holdfast_cluster.faults.placed import PlacedNode, highest_term
+from holdfast_cluster.faults.report import Row
 from holdfast_cluster.history import QUIET
-from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.nodes import Cluster, Node, ephemeral_cluster
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.waiting import wait_until
 
@@ -40,7 +43,9 @@ SEGMENT_MEBIBYTES, REQUEST_BYTES = 128, 100 << 20
 
 
 @contextmanager
-def linked_cluster(offset, serve_options=(), format_options=()):
+def linked_cluster(
+    offset: int, serve_options: Sequence[str] = (), format_options: Sequence[str] = ()
+) -> Generator[tuple[Cluster, KernelNetwork]]:
     """Yields three running nodes in network namespaces, and their network. It has room for a fourth node.
 
     After an error, the folder of the cluster stays with the logs of its nodes.
@@ -48,7 +53,7 @@ def linked_cluster(offset, serve_options=(), format_options=()):
     network = KernelNetwork(4, 0)
     try:
         cluster = ephemeral_cluster(
-            "thin-links",
+            "slow-links",
             offset,
             require_binary(),
             serve_options=("--amqp-remote-guests", "true", *serve_options),
@@ -69,7 +74,7 @@ def linked_cluster(offset, serve_options=(), format_options=()):
         network.close()
 
 
-def change_topics(cluster, create=(), delete=()):
+def change_topics(cluster: Cluster, create: Collection[str] = (), delete: Collection[str] = ()) -> None:
     """Each new topic has one partition, and takes the largest messages."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap, **QUIET})
     settings = {"max.message.bytes": str(SIZES["largest"] + HEADER_BYTES)}
@@ -82,16 +87,16 @@ def change_topics(cluster, create=(), delete=()):
             raise ClusterError(f"changing topic '{topic}' failed: {error}") from error
 
 
-def leader_and_followers(cluster, seconds=60):
+def leader_and_followers(cluster: Cluster, seconds: float = 60) -> tuple[Node, ...]:
     leader = cluster.wait_ready(seconds)
     return leader, *(node for node in cluster.nodes if node is not leader)
 
 
-def figure(node, name, seconds=30):
+def figure(node: Node, name: str, seconds: float = 30) -> int:
     return wait_until(node.status, seconds, f"the status of {node}")[name]
 
 
-def conclude(rows, objections):
+def conclude(rows: Sequence[Row], objections: Sequence[str]) -> None:
     """Prints the results. Raises ClusterError if there are objections."""
     print(f"\n{report.table(rows)}\n", flush=True)
     if objections:
@@ -99,13 +104,15 @@ def conclude(rows, objections):
     print("Passed.")
 
 
-def fill(cluster, network, arguments, name, clients):
+def fill(
+    cluster: Cluster, network: KernelNetwork, arguments: argparse.Namespace, name: str, clients: list[BulkClient]
+) -> tuple[Row, list[str]]:
     """Lets the running `clients` fill the links for half of the time. Returns a row of the table, and objections."""
 
-    def moved():
+    def moved() -> list[int]:
         return [client.bytes for client in clients]
 
-    def carried():
+    def carried() -> list[int]:
         return [counts["bytes"] for counts in network.queue_counts()]
 
     print(f"Messages of {name} for {arguments.seconds / 2:g} s", flush=True)
@@ -137,13 +144,13 @@ def fill(cluster, network, arguments, name, clients):
     return (name, f"{seconds:.0f}", *(f"{rate:.1f}" for rate in rates), f"{share:.0%}", str(elections)), objections
 
 
-def full_links(arguments):
+def full_links(arguments: argparse.Namespace) -> None:
     """The first half has small messages. In the second, the largest ones come on top."""
     with linked_cluster(arguments.port_offset) as (cluster, network):
         change_topics(cluster, create=SIZES)
         leader, first, second = leader_and_followers(cluster)
 
-        def clients(name, publishing_node, consuming_node):
+        def clients(name: str, publishing_node: Node, consuming_node: Node) -> list[BulkClient]:
             return [
                 KafkaWriter(cluster.bootstrap, name, SIZES[name]),
                 KafkaReader(cluster.bootstrap, name),
@@ -173,7 +180,7 @@ def full_links(arguments):
         )
 
 
-def store(cluster, total, deleted):
+def store(cluster: Cluster, total: float, deleted: int) -> None:
     """Stores `total` bytes of records. If `deleted` bytes come before them, waits until no log has its beginning."""
     print(f"Writing {total / 1e6:,.0f} MB", flush=True)
     change_topics(cluster, create=["deleted", "kept", "steady"])
@@ -190,20 +197,20 @@ def store(cluster, total, deleted):
 
 
 class CopyWatcher(BulkClient):
-    """Reads the data of the page's overview twice a second. `percents` has each progress of a copy that it shows."""
+    """Reads the data of the web UI's overview twice a second. `percents` has each progress of a copy that it shows."""
 
-    def __init__(self, node):
+    def __init__(self, node: Node) -> None:
         super().__init__("reader of the overview")
         self.node, self.percents = node, set()
 
-    def work(self):
+    def work(self) -> None:
         while not self.is_over.wait(0.5):
-            status, body = self.node.get("/api/v1/overview", 10) or (None, None)
+            status, body = self.node.get("/api/v1/overview", 10) or (0, b"")
             copies = [row["copy"] for row in json.loads(body)["nodes"] if row.get("copy")] if status == 200 else []
             self.percents |= {100 * copy["done"] // max(copy["total"], 1) for copy in copies}
 
 
-def replace(arguments, wanted):
+def replace(arguments: argparse.Namespace, wanted: str) -> None:
     """Follows the handbook: adds a new node, then removes the dead one. `wanted` is "log" or "snapshot"."""
     total = arguments.gigabytes * 1e9
     # Below 1 GB, files are smaller than by default. Otherwise the nodes would take no snapshot.
@@ -217,7 +224,7 @@ def replace(arguments, wanted):
         network.limit(arguments.megabits, network.places)
         least = total * 8 / (arguments.megabits * 1e6)
         print(f"Replacing {dead}; the link needs {least:.0f} s for the records", flush=True)
-        with running(writer := SteadyWriter(cluster.bootstrap, "steady"), page := CopyWatcher(leader)):
+        with running(writer := SteadyWriter(cluster.bootstrap, "steady"), watcher := CopyWatcher(leader)):
             writer.wait_for(1, 30)
             began = time.monotonic()
             dead.kill()
@@ -231,8 +238,8 @@ def replace(arguments, wanted):
         way = "snapshot" if "snapshot received" in new.log.read_text() else "log"
         objections = [f"The producer paused for {pause:.2f} s."] if pause >= LONGEST_PAUSE else []
         objections += [f"The new node copied by {way}, not by {wanted}."] if way != wanted else []
-        objections += ["The page showed no progress of the copy."] if len(page.percents) < 2 else []
-        print("The page showed these percentages:", *sorted(page.percents))
+        objections += ["The web UI showed no progress of the copy."] if len(watcher.percents) < 2 else []
+        print("The web UI showed these percentages:", *sorted(watcher.percents))
         conclude(
             [
                 ("copy", "MB", "seconds", "share of the link", "elections", "longest pause", "target"),
@@ -250,7 +257,7 @@ def replace(arguments, wanted):
         )
 
 
-def run(arguments):
+def run(arguments: argparse.Namespace) -> int:
     """Runs one measurement. Raises ClusterError if its condition does not hold."""
     if arguments.measure == "full-links":
         full_links(arguments)

@@ -3,11 +3,15 @@
 import shutil
 import threading
 import time
+from collections.abc import Sequence
 
 from holdfast_cluster.copies import copy_data, restart_and_meet, restore_data
 from holdfast_cluster.faults.catalogue import fault
 from holdfast_cluster.faults.cuts import both_ways, place
+from holdfast_cluster.faults.links import Pair
 from holdfast_cluster.faults.lost_entries import await_rejoining, start_intact_node_last
+from holdfast_cluster.faults.placed import placed
+from holdfast_cluster.faults.rounds import Round
 from holdfast_cluster.waiting import wait_until
 
 
@@ -16,13 +20,13 @@ from holdfast_cluster.waiting import wait_until
     "one node loses its data: it refuses to start, then gets the data again from the other nodes",
     needs={"join"},
 )
-def lost_disk(round_):
+def lost_disk(round_: Round) -> None:
     node = round_.pick(round_.cluster.nodes)
     round_.hits_only(node)
     node.kill()
     shutil.rmtree(node.data)
     round_.injected(f"data of node {node.number} deleted")
-    node.may_stop(f"{node.data} does not exist")
+    placed(node).may_stop(f"{node.data} does not exist")
     node.start()
     wait_until(lambda: node.pid is None, 20, f"node {node.number} to refuse to start without its data")
     round_.await_failover()
@@ -31,13 +35,13 @@ def lost_disk(round_):
 
 
 @fault("old-copy", "one node is restored from an older copy, while the only other node with the newest records is down")
-def old_copy(round_):
+def old_copy(round_: Round) -> None:
     behind, restored, keeper = round_.random.sample(round_.cluster.nodes, 3)
     # With an image of the disk, only the peers can recognise the copy. They must have seen a later start.
     as_image = round_.random.random() < 0.5
     round_.injected(
         f"node {restored.number} restored from an older {'image' if as_image else 'copy'}, "
-        f"node {behind.number} lacks records, node {keeper.number} is down"
+        f"node {behind.number} is missing records, node {keeper.number} is down"
     )
     copy = copy_data(restored)
     if as_image:
@@ -59,12 +63,12 @@ class Nuisance(threading.Thread):
 
     CUTS = 12
 
-    def __init__(self, round_, pairs):
+    def __init__(self, round_: Round, pairs: Sequence[Pair]) -> None:
         super().__init__(daemon=True)
         self.round, self.pairs, self.count = round_, pairs, 0
         self.is_over = threading.Event()
 
-    def run(self):
+    def run(self) -> None:
         while self.count < self.CUTS and not self.is_over.is_set():
             self.round.network.cut(*self.pairs)
             self.count += 1
@@ -72,7 +76,7 @@ class Nuisance(threading.Thread):
             self.round.network.heal()
             self.is_over.wait(self.round.random.uniform(0.1, 0.5))
 
-    def stop(self):
+    def stop(self) -> None:
         self.is_over.set()
         self.join(10)
 
@@ -82,13 +86,13 @@ class Nuisance(threading.Thread):
     "one node is removed, emptied and added again while links of another break and heal",
     needs={"cut", "join"},
 )
-def members_under_cuts(round_):
+def members_under_cuts(round_: Round) -> None:
     node, other = round_.random.sample(round_.cluster.nodes, 2)
     nuisance = Nuisance(round_, both_ways([place(other)], map(place, round_.others(other))))
     nuisance.start()
     try:
         round_.injected(f"node {node.number} leaves and joins, node {other.number} comes and goes")
-        node.leaves()
+        placed(node).leaves()
         round_.cluster.reseed(node)
     finally:
         nuisance.stop()
@@ -97,7 +101,7 @@ def members_under_cuts(round_):
 
 
 @fault("hand-over", "leadership is handed over by command", second=False)
-def hand_over(round_):
+def hand_over(round_: Round) -> None:
     heir = round_.pick(round_.followers())
     round_.hits_only()
     round_.injected(f"leadership to node {heir.number}")

@@ -7,11 +7,16 @@ report.html
 junit.xml             only for an application; its scenes are the rounds, and each keeps its logs
 """
 
+from __future__ import annotations
+
 import gzip
 import json
 import time
 import zlib
+from collections.abc import Iterator
 from dataclasses import dataclass, field, fields
+from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.paths import default_root
@@ -34,7 +39,7 @@ class Outcome:
     advised_failover: the same for a Kafka producer that has only the timeout that the handbook advises
     unavailable: longest time without an acknowledgement
     histories: what each workload's clients did and saw; complete: the workloads that were read back
-    findings: [workload, kind, words] of errors that the suite saw itself, such as a node that ended
+    findings: [workload, kind, words] of errors that the suite saw itself, such as a node that exited
     verdicts: a `RoundVerdict` for each workload; operations: a sample of them for the report
     """
 
@@ -64,7 +69,7 @@ class Outcome:
     operations: list = field(default_factory=list, repr=False)
 
     @property
-    def errors(self):
+    def errors(self) -> dict[tuple[str, str], int]:
         """Number of broken properties, as {(workload, kind): count}. An election excuses the control's losses."""
         excused = (CONTROL, "lost") if any(time > self.began for time, *_ in self.roles) else None
         return {
@@ -75,12 +80,12 @@ class Outcome:
         }
 
     @property
-    def good(self):
+    def good(self) -> bool:
         return self.problem is None and not self.errors
 
     @property
-    def examples(self):
-        """Texts that explain a failure. Nodes that ended come first, because they may explain all other errors."""
+    def examples(self) -> list[str]:
+        """Texts that explain a failure. Nodes that exited come first, because they may explain all other errors."""
         found = [
             f"{name}: {words}"
             for name in sorted(self.verdicts, key=lambda name: name != "nodes")
@@ -89,25 +94,25 @@ class Outcome:
         ]
         return [*filter(None, [self.problem]), *found]
 
-    def count(self, workload, name):
+    def count(self, workload: str, name: str) -> int:
         """A field of a workload's verdict; 0 if the round has none."""
         return getattr(self.verdicts.get(workload), name, 0)
 
-    def say(self, words):
+    def say(self, words: str) -> None:
         self.told.append(words)
 
-    def fail(self, error):
+    def fail(self, error: Exception | str) -> None:
         self.problem = "; ".join(filter(None, [self.problem, str(error)]))
 
 
 class RunFolder:
-    def __init__(self, path):
+    def __init__(self, path: Path) -> None:
         self.path = path
         self.report = path / "report.html"
         self.junit = path / "junit.xml"
 
     @staticmethod
-    def create(description):
+    def create(description: dict[str, Any]) -> RunFolder:
         """Makes the folder of a new run. `description` is the content of run.json."""
         stamp = time.strftime("%Y%m%d-%H%M%S")
         path = default_root() / "fault-runs" / stamp
@@ -117,7 +122,7 @@ class RunFolder:
         (path / "run.json").write_text(json.dumps(description, indent=2) + "\n")
         return RunFolder(path)
 
-    def description(self):
+    def description(self) -> dict[str, Any]:
         try:
             return json.loads((self.path / "run.json").read_text())
         except (OSError, ValueError) as error:
@@ -125,10 +130,10 @@ class RunFolder:
                 f"{self.path} is not the folder of a run ({error}); runs are saved in {default_root() / 'fault-runs'}"
             ) from error
 
-    def logs(self, number):
+    def logs(self, number: int) -> Path:
         return self.path / f"round-{number:04}"
 
-    def save(self, number, outcome):
+    def save(self, number: int, outcome: Outcome) -> None:
         saved = {
             one.name: getattr(outcome, one.name)
             for one in fields(Outcome)
@@ -138,7 +143,7 @@ class RunFolder:
         draft.write_bytes(gzip.compress(json.dumps(saved, separators=(",", ":")).encode(), 1))
         draft.rename(self.logs(number).with_suffix(".json.gz"))
 
-    def rounds(self):
+    def rounds(self) -> Iterator[Outcome]:
         """Yields the saved outcomes in their order. A checker needs all earlier rounds, so none may be missing."""
         for number in range(1, len(list(self.path.glob("round-*.json.gz"))) + 1):
             path = self.logs(number).with_suffix(".json.gz")

@@ -1,32 +1,38 @@
-"""A node of a stage: its place in the network, its metrics, and whether a fault explains that its process ended."""
+"""A node of a stage: its place in the network, its metrics, and whether a fault explains that its process exited."""
 
 import re
 import signal
 import time
 from datetime import datetime
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
-from holdfast_cluster.nodes import Node
+from holdfast_cluster.faults.links import KernelNetwork
+from holdfast_cluster.faults.narrowing import narrow, required
+from holdfast_cluster.faults.proxied import ProxyNetwork
+from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.waiting import wait_until
 
+Network = KernelNetwork | ProxyNetwork
+
 # Exit code that each signal should cause
-CAUSED = {signal.SIGKILL: -signal.SIGKILL, signal.SIGTERM: 0}
+CAUSED: dict[int, int] = {signal.SIGKILL: -signal.SIGKILL, signal.SIGTERM: 0}
 ROLE_CHANGE = re.compile(r'^(\S+)Z INFO .*?event=(?:serving|"role changed" role=(\w+) term=(\d+))', re.MULTILINE)
 
 
-def end_in_words(code):
+def exit_in_words(code: int) -> str:
     return f"signal {signal.Signals(-code).name}" if code < 0 else f"exit code {code}"
 
 
-def highest_term(cluster):
+def highest_term(cluster: Cluster) -> int:
     """The highest term of the running nodes. Each election raises it."""
     return max(wait_until(node.status, 30, f"the status of {node}")["term"] for node in cluster.running())
 
 
-def compare_nodes(cluster, seconds):
+def compare_nodes(cluster: Cluster, seconds: float) -> None:
     """Waits until all nodes have the same log and the same state. They must agree after healing."""
 
-    def answers():
+    def answers() -> list[dict[str, Any]]:
         return [node.digest() for node in cluster.running()]
 
     try:
@@ -42,7 +48,7 @@ class PlacedNode(Node):
     explained by a signal that was sent here, or by a reason that the fault class has declared with `may_stop`.
     """
 
-    def __init__(self, cluster, number, network):
+    def __init__(self, cluster: Cluster, number: int, network: Network) -> None:
         super().__init__(cluster, number)
         self.network = network
         # Command and arguments that are put in front of the node's own command
@@ -52,30 +58,30 @@ class PlacedNode(Node):
         self._log_position = 0
 
     @property
-    def host(self):
+    def host(self) -> str:
         return self.network.host(f"n{self.number}")
 
     @property
-    def bootstrap(self):
+    def bootstrap(self) -> str:
         return self.network.kafka_address(self.number, self.kafka_port)
 
     @property
-    def listen_host(self):
+    def listen_host(self) -> str:
         """Address on which the Kafka port and the peer port listen."""
         return self.host
 
     @property
-    def advertised(self):
+    def advertised(self) -> str:
         """Address that Kafka clients are told."""
         return self.bootstrap
 
-    def address_of_peer(self, number):
+    def address_of_peer(self, number: int) -> str:
         return self.network.peer_address(self.number, number, self.cluster.shape.ports.of("peer", number))
 
-    def check_ports(self):
+    def check_ports(self) -> None:
         """Does nothing. In its own namespace a node can use any port; on loopback it reports a port in use itself."""
 
-    def serve_command(self):
+    def serve_command(self) -> list[str]:
         peers = ",".join(f"{n}={self.address_of_peer(n)}" for n in self.cluster.shape.ever())
         return [
             *self.network.prefix(f"n{self.number}"),
@@ -102,17 +108,17 @@ class PlacedNode(Node):
             *self.cluster.serve_options,
         ]
 
-    def rocketmq_options(self):
+    def rocketmq_options(self) -> list[str]:
         """Clients in other namespaces are remote guests."""
         listen = super().rocketmq_options()
         return listen and [*listen, "--rocketmq-remote-guests", "true"]
 
-    def metric(self, name):
+    def metric(self, name: str) -> int:
         """Value of a metric without labels, which must be a whole number."""
         page = wait_until(lambda: self.get("/metrics"), 20, f"node {self.number} to answer")[1].decode()
-        return int(re.search(rf"^{name} (\d+)$", page, re.MULTILINE).group(1))
+        return int(required(re.search(rf"^{name} (\d+)$", page, re.MULTILINE)).group(1))
 
-    def take_role_changes(self):
+    def take_role_changes(self) -> list[list[Any]]:
         """[monotonic time, node, role, term] of each change in the log since the last call. A start has the role
         "started"."""
         if not self.log.exists():
@@ -132,32 +138,32 @@ class PlacedNode(Node):
             for stamp, role, term in ROLE_CHANGE.findall(lines.decode(errors="replace"))
         ]
 
-    # Ends of the process
+    # Exits of the process
 
-    def start(self):
+    def start(self) -> None:
         if self.pid is None:
-            self._judge_end()
+            self._judge_exit()
             self._explained_codes, self._explained_now = set(), set()
         super().start()
 
-    def signal(self, number):
+    def signal(self, number: int) -> None:
         if self.pid is not None and number in CAUSED:
             self._explained_codes.add(CAUSED[number])
         super().signal(number)
 
-    def may_stop(self, *reasons):
-        """Lets the node end with exit code 1 during this round if its last log line contains one of `reasons`."""
+    def may_stop(self, *reasons: str) -> None:
+        """Lets the node exit with code 1 during this round if its last log line contains one of `reasons`."""
         self._explained_words.update(reasons)
 
-    def may_stop_now(self, *reasons):
+    def may_stop_now(self, *reasons: str) -> None:
         """Does the same for the present process of the node alone."""
         self._explained_now.update(reasons)
 
-    def leaves(self):
-        """Lets the process end with exit code 0, because the node is about to be removed from the cluster."""
+    def leaves(self) -> None:
+        """Lets the process exit with code 0, because the node is about to be removed from the cluster."""
         self._explained_codes.add(0)
 
-    def _judge_end(self):
+    def _judge_exit(self) -> None:
         if self.child is None:
             return
         code, said = self.child.returncode, self.log_tail(1)
@@ -165,14 +171,19 @@ class PlacedNode(Node):
         if code in self._explained_codes or code == 1 and any(words in said for words in explained):
             return
         self._unexplained.append(
-            f"node {self.number} ended by itself with {end_in_words(code)}; its log ends:\n" + self.log_tail(8)
+            f"node {self.number} exited by itself with {exit_in_words(code)}; its log ends:\n" + self.log_tail(8)
         )
-        # So the same end is reported only once.
+        # So the same exit is reported only once.
         self._explained_codes.add(code)
 
-    def take_unexplained_ends(self):
-        """Describes all unexplained ends since the last call. Forgets the reasons declared with `may_stop`."""
+    def take_unexplained_exits(self) -> list[str]:
+        """Describes all unexplained exits since the last call. Forgets the reasons declared with `may_stop`."""
         if self.pid is None:
-            self._judge_end()
+            self._judge_exit()
         found, self._unexplained, self._explained_words = self._unexplained, [], set()
         return found
+
+
+def placed(node: Node) -> PlacedNode:
+    """A node of a stage with its real type, which `Cluster` does not keep."""
+    return narrow(node, PlacedNode)

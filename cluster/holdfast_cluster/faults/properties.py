@@ -1,9 +1,10 @@
 """The workloads of the fault suite, and the properties that their checkers test."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Callable
 
-from holdfast_cluster.faults.outcomes import CONTROL
+from holdfast_cluster.faults.outcomes import CONTROL, Outcome
 
 
 @dataclass(frozen=True)
@@ -24,9 +25,9 @@ _RECORDS = {
     "inconsistent": "All readers see the same record at each offset.",
     "unseen": "Every consumer gets every record.",
     "anomalies": "No consumer reports a gap, altered bytes or an error.",
-    "refused": "No producer gets a final error.",
+    "refused": "No producer gets a fatal error.",
 }
-_NO_ERROR = {"refused": "No client gets a final error."}
+_NO_ERROR = {"refused": "No client gets a fatal error."}
 
 WORKLOADS = {
     "records": Workload("Kafka, acks=all", "acknowledged records", lambda one: one.acknowledged, _RECORDS),
@@ -82,7 +83,7 @@ WORKLOADS = {
             "phantom": "Every delivered message was sent to that queue, and not rolled back.",
             "returned": "No message is delivered after its ack.",
             "forgotten": "No message leaves its queue without an ack.",
-            "unflagged": "A second delivery has the flag redelivered.",
+            "unflagged": "A second delivery has the redelivered flag.",
             "torn": "All messages of a transaction are delivered, or none.",
             "duplicates": "A connection that publishes to itself gets each message once.",
             "reordered": "That connection gets its messages in order.",
@@ -123,19 +124,19 @@ WORKLOADS = {
         "",
         lambda _: 0,
         {
-            "ended": "No process ends without a cause.",
+            "exited": "No process exits without a cause.",
             "leaks": "No node keeps too many open files, or too much memory.",
-            "elections": "No load on a thin link causes an election.",
+            "elections": "No load on a slow link causes an election.",
             "mistimed": "After one clock has jumped, a new record gets the right append time.",
         },
     ),
 }
 
 
-def checked(outcomes, name):
+def checked(outcomes: Sequence[Outcome], name: str) -> int:
     """Number of operations of one workload that were checked in these rounds."""
     return sum(WORKLOADS[name].checked(outcome.verdicts[name]) for outcome in outcomes if name in outcome.verdicts)
 
 
-def violations(outcomes, name, kind):
+def violations(outcomes: Sequence[Outcome], name: str, kind: str) -> int:
     return sum(outcome.count(name, kind) for outcome in outcomes)

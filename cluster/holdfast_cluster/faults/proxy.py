@@ -8,10 +8,12 @@ id in their first request. AMQP and RocketMQ clients have a listener for each si
 import asyncio
 import json
 import os
-import random
 import struct
 import sys
 import time
+from collections.abc import Iterable
+from random import Random
+from typing import Any
 
 CHUNK = 64 << 10
 QUEUED_CHUNKS = 64
@@ -23,38 +25,38 @@ SWAP_PATIENCE = 0.05
 class Rules:
     """Cuts, delays and the probability of a swap at present. A pair is written "source>destination"."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.cuts, self.delays = set(), {}
         self.swap = 0.0
         self.acted = 0
         self.changed = asyncio.Event()
         self.reseed("")
 
-    def set(self, cuts, delays, swap):
+    def set(self, cuts: Iterable[str], delays: dict[str, list[float]], swap: float) -> None:
         self.cuts, self.delays, self.swap = set(cuts), dict(delays), swap
         self.changed.set()
         self.changed = asyncio.Event()
 
-    def reseed(self, seed):
+    def reseed(self, seed: int | str) -> None:
         self.seed, self.randoms = seed, {}
 
-    def random(self, pair):
+    def random(self, pair: str) -> Random:
         """Random numbers of one pair. They do not depend on the traffic of other pairs, so a round can be repeated."""
         if pair not in self.randoms:
-            self.randoms[pair] = random.Random(f"{self.seed} {pair}")
+            self.randoms[pair] = Random(f"{self.seed} {pair}")
         return self.randoms[pair]
 
-    def delay(self, pair):
+    def delay(self, pair: str) -> float:
         if pair not in self.delays:
             return 0.0
         self.acted += 1
         return self.random(pair).uniform(*self.delays[pair])
 
-    def swaps(self, pair):
+    def swaps(self, pair: str) -> bool:
         """Whether to swap the next frame with the one behind it."""
         return self.random(pair).random() < self.swap
 
-    async def wait_open(self, pair):
+    async def wait_open(self, pair: str) -> None:
         if pair in self.cuts:
             self.acted += 1
         while pair in self.cuts:
@@ -64,17 +66,19 @@ class Rules:
 class Link:
     """One connection: two sockets and a pump in each direction."""
 
-    def __init__(self, rules, near, far):
+    def __init__(self, rules: Rules, near: str, far: str) -> None:
         self.rules, self.near, self.far = rules, near, far
         self.writers = []
         self.silent = False
         self.woken = asyncio.Event()
 
     @property
-    def places(self):
+    def places(self) -> set[str]:
         return {self.near, self.far}
 
-    async def carry(self, near_reader, near_writer, far_port, first):
+    async def carry(
+        self, near_reader: asyncio.StreamReader, near_writer: asyncio.StreamWriter, far_port: int, first: bytes
+    ) -> None:
         """Connects to the far side and forwards until a side closes. `first` was already read from the near side."""
         self.writers = [near_writer]
         try:
@@ -99,7 +103,7 @@ class Link:
         finally:
             self.abort()
 
-    async def _pump(self, reader, writer, pair, first):
+    async def _pump(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, pair: str, first: bytes) -> None:
         """Forwards one direction. Bytes wait in a queue until their delay has passed, so that their order stays."""
         queue = asyncio.Queue(QUEUED_CHUNKS)
         sender = asyncio.ensure_future(self._send(queue, writer, pair))
@@ -119,7 +123,7 @@ class Link:
         finally:
             sender.cancel()
 
-    async def _send(self, queue, writer, pair):
+    async def _send(self, queue: asyncio.Queue[tuple[float, bytes]], writer: asyncio.StreamWriter, pair: str) -> None:
         while True:
             due, chunk = await queue.get()
             if not chunk:
@@ -130,12 +134,12 @@ class Link:
             writer.write(chunk)
             await writer.drain()
 
-    def abort(self):
+    def abort(self) -> None:
         self.woken.set()
         for writer in self.writers:
             writer.transport.abort()
 
-    def fall_silent(self):
+    def fall_silent(self) -> None:
         """Closes the far side only."""
         self.silent = True
         for writer in self.writers[1:]:
@@ -145,14 +149,14 @@ class Link:
 class Frames:
     """Cuts a byte stream into pieces to forward. While frames are swapped, each piece is a whole frame."""
 
-    def __init__(self, reader, first, pair):
+    def __init__(self, reader: asyncio.StreamReader, first: bytes, pair: str) -> None:
         self.reader, self.buffer, self.pair = reader, bytearray(first), pair
         # True for a stream that is never swapped: one without frames, or one of a client, which relies on the order.
         self.broken = not all(place.startswith("n") for place in pair.split(">"))
         # Missing bytes of a frame whose beginning was forwarded.
         self.rest = 0
 
-    async def next(self, rules):
+    async def next(self, rules: Rules) -> list[bytes]:
         """Returns the next pieces to forward; none at the end of the stream."""
         if not self.buffer:
             self.buffer += await self.reader.read(CHUNK)
@@ -178,12 +182,12 @@ class Frames:
         rules.acted += 1
         return [second, first]
 
-    def _take(self, count):
+    def _take(self, count: int) -> bytes:
         piece = bytes(self.buffer[:count])
         del self.buffer[:count]
         return piece
 
-    def _account(self, piece):
+    def _account(self, piece: bytes) -> bytes:
         """Notes how much of the last frame in `piece` is missing, because a swap must begin at the start of a frame."""
         at = 0
         while at < len(piece):
@@ -202,7 +206,7 @@ class Frames:
         self.rest = at - len(piece)
         return piece
 
-    async def _frame(self):
+    async def _frame(self) -> bytes | None:
         """Reads one whole frame. None at the end or if the stream has no frames. Loses nothing if it is cancelled."""
         while True:
             if len(self.buffer) >= 4:
@@ -220,20 +224,22 @@ class Frames:
 
 
 class Proxy:
-    def __init__(self):
+    def __init__(self) -> None:
         self.rules = Rules()
         self.links = set()
 
-    async def listen(self, near, far, port):
+    async def listen(self, near: str | None, far: str, port: int) -> int:
         """Starts a listener for connections from `near`, or from any client if that is None. Returns its port."""
 
-        async def accept(reader, writer):
+        async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             await self._accept(reader, writer, near, far, port)
 
         server = await asyncio.start_server(accept, "127.0.0.1", 0)
         return server.sockets[0].getsockname()[1]
 
-    async def _accept(self, reader, writer, near, far, port):
+    async def _accept(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, near: str | None, far: str, port: int
+    ) -> None:
         link = None
         try:
             first = b"" if near else await client_request(reader)
@@ -245,11 +251,11 @@ class Proxy:
         finally:
             self.links.discard(link)
 
-    def between(self, pairs):
+    def between(self, pairs: Iterable[str]) -> list[Link]:
         wanted = [set(pair.split(">")) for pair in pairs]
         return [link for link in self.links if link.places in wanted]
 
-    async def obey(self, order):
+    async def obey(self, order: dict[str, Any]) -> dict[str, Any]:
         if order["do"] == "listen":
             return {"port": await self.listen(order["near"], order["far"], order["port"])}
         if order["do"] == "rules":
@@ -271,7 +277,7 @@ class Proxy:
         return {"acted": acted}
 
 
-async def client_request(reader):
+async def client_request(reader: asyncio.StreamReader) -> bytes:
     """Reads the first request of a Kafka client, with the length in front of it."""
     head = await reader.readexactly(4)
     length = struct.unpack(">i", head)[0]
@@ -280,7 +286,7 @@ async def client_request(reader):
     return head + await reader.readexactly(length)
 
 
-def client_place(request):
+def client_place(request: bytes) -> str:
     """Client id in a request. The header is length i32, key i16, version i16, correlation id i32, client id string."""
     if len(request) < 14:
         return "?"
@@ -288,7 +294,7 @@ def client_place(request):
     return request[14 : 14 + max(length, 0)].decode(errors="replace") or "?"
 
 
-async def main():
+async def main() -> None:
     proxy = Proxy()
     orders = asyncio.StreamReader()
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(orders), sys.stdin)

@@ -4,8 +4,15 @@ A delivery that a leader decided before it was deposed can arrive after later on
 deliveries by their arrival. It asks what was known when their consumer subscribed. Times are monotonic seconds.
 """
 
+from __future__ import annotations
+
 from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from holdfast_cluster.history import RoundVerdict
 
 
 @dataclass
@@ -58,10 +65,10 @@ class EchoConnection:
     error: str | None = None
 
 
-def judge_echo(verdict, connection, healthy_until):
+def judge_echo(verdict: RoundVerdict, connection: EchoConnection, healthy_until: Mapping[int, float]) -> None:
     """Judges one `EchoConnection`. healthy_until: by node, the time until which its connections must not break."""
 
-    def note(kind, words):
+    def note(kind: str, words: str) -> None:
         verdict.note(kind, f"connection {connection.name} at node {connection.node} {words}")
 
     counts = Counter(connection.received)
@@ -81,13 +88,13 @@ def judge_echo(verdict, connection, healthy_until):
 class QueueChecker:
     """Judges the rounds of one stage. At the end of each round, the queues are empty and have no consumers."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         # Publishes that have neither a confirm nor a delivery, by message. They may still arrive in a later round.
         self.open = {}
         # Messages that were delivered in earlier rounds
         self.gone = set()
 
-    def judge(self, verdict, publishes, deliveries):
+    def judge(self, verdict: RoundVerdict, publishes: Sequence[Publish], deliveries: Sequence[Delivery]) -> None:
         """Adds the counts and errors of one round to a `RoundVerdict`."""
         self.open.update((publish.message, publish) for publish in publishes)
         by_message = defaultdict(list)
@@ -116,29 +123,29 @@ class QueueChecker:
             del self.open[message]
 
 
-def judge_deliveries(verdict, deliveries):
+def judge_deliveries(verdict: RoundVerdict, deliveries: Sequence[Delivery]) -> None:
     """Judges all deliveries of one message."""
 
-    def note(kind, words):
+    def note(kind: str, words: str) -> None:
         verdict.note(kind, f"message {deliveries[0].message} {words}: {deliveries}")
 
     if all(one.acked is None for one in deliveries):
         note("forgotten", "was never acked, but its queue is empty")
     unflagged = [one for one in deliveries if not one.is_redelivered]
     if len(unflagged) > 1 or any(must_know(first, one) for one in unflagged for first in deliveries):
-        note("unflagged", "was delivered again without the flag redelivered")
+        note("unflagged", "was delivered again without the redelivered flag")
     if any(is_after_ack(first, one) for one in deliveries for first in deliveries if first is not one):
         note("returned", "was delivered after its ack")
 
 
-def must_know(first, later):
+def must_know(first: Delivery, later: Delivery) -> bool:
     """Whether the broker had made the delivery `first` when it decided on `later`."""
     if first.connection == later.connection:
         return first.received < later.received
     return first.received < later.subscribed
 
 
-def is_after_ack(first, later):
+def is_after_ack(first: Delivery, later: Delivery) -> bool:
     """Whether the broker had the ack of the delivery `first` when it decided on `later`."""
     if first.connection == later.connection:
         return first.acked is not None and first.received < later.received

@@ -1,13 +1,21 @@
 """The queues of a stage and their AMQP clients, which work beside the Kafka clients in every round."""
 
+from __future__ import annotations
+
 import time
+from collections.abc import Container, Generator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.amqp_link import Link, Refusal
 from holdfast_cluster.faults.sites import ClientSite, ask_all, wait_served
 from holdfast_cluster.waiting import wait_until
+
+if TYPE_CHECKING:
+    from holdfast_cluster.faults.stage import Stage
+
 
 PROGRAM = Path(__file__).with_name("queue_client.py")
 QUEUES = ("jobs-a", "jobs-b")
@@ -22,14 +30,14 @@ RATE_SHARE = 0.1
 
 
 class QueueTraffic:
-    def __init__(self, stage):
+    def __init__(self, stage: Stage) -> None:
         self.stage = stage
         self.sites = []
         # Time until which a node must keep its AMQP connections in this round, by its number
         self.healthy_until = {}
 
     @contextmanager
-    def _link(self):
+    def _link(self) -> Generator[Link]:
         """A connection of the suite itself, which no fault disturbs."""
         try:
             with Link(self.stage.leader().amqp, 20) as link:
@@ -38,7 +46,7 @@ class QueueTraffic:
         except Refusal as error:
             raise ClusterError(f"declaring a queue: {error}") from error
 
-    def _counts(self, is_passive=True):
+    def _counts(self, is_passive: bool = True) -> dict[str, int] | None:
         """Ready messages and consumers of all queues together, or None if the leader has just changed."""
         try:
             with self._link() as link:
@@ -47,7 +55,7 @@ class QueueTraffic:
         except ConnectionError:
             return None
 
-    def open(self):
+    def open(self) -> None:
         stage = self.stage
         wait_until(lambda: self._counts(is_passive=False), 30, "the queues to be declared")
         for number, habits in enumerate(HABITS, 1):
@@ -67,14 +75,20 @@ class QueueTraffic:
                 **habits,
             )
 
-    def resume(self, roles=("publisher", "consumer", "echo")):
+    def resume(self, roles: Sequence[str] = ("publisher", "consumer", "echo")) -> None:
         ask_all(self.sites, "resume", roles=roles)
 
-    def wait_for_echoes(self):
+    def wait_for_echoes(self) -> None:
         """Waits until each node has a working connection of an echo client."""
         ask_all(self.sites, "await_echo")
 
-    def wait_served(self, after, seconds, names=None, roles=("publisher", "consumer")):
+    def wait_served(
+        self,
+        after: float,
+        seconds: float,
+        names: Container[str] | None = None,
+        roles: Sequence[str] = ("publisher", "consumer"),
+    ) -> float:
         """Waits until each site has sent a message later than `after` that was confirmed, and has received one.
 
         names: the sites to wait for, by default all. Returns the seconds from `after` until the last one was served.
@@ -82,14 +96,14 @@ class QueueTraffic:
         sites = [site for site in self.sites if names is None or site.name in names]
         return max(wait_served(sites, after, seconds, "confirm or delivery", roles=roles).values()) - after
 
-    def drain(self, seconds):
+    def drain(self, seconds: float) -> None:
         """Stops the publishers, then the consumers, and makes sure that no message is ready or held.
 
         A broken connection holds its messages until the leader notices. Then the consumers have to go on.
         """
 
-        def wait_for_no(what):
-            def found():
+        def wait_for_no(what: str) -> dict[str, int]:
+            def found() -> dict[str, int] | None:
                 counts = self._counts()
                 return counts if counts and counts[what] == 0 else None
 
@@ -106,7 +120,7 @@ class QueueTraffic:
             self.resume(["consumer"])
         raise ClusterError(f"the queues are not empty {seconds:g} s after publishing ended")
 
-    def take_history(self):
+    def take_history(self) -> dict[str, Any]:
         """Returns the publishes, deliveries, echo connections and refusals of all sites. Their next round begins."""
         replies, healthy_until, self.healthy_until = ask_all(self.sites, "history"), self.healthy_until, {}
         history = {

@@ -1,20 +1,26 @@
 """Text output of cluster/faults: progress, tables, the verdict, and the command that repeats a run or a round."""
 
+import argparse
 import os
 import textwrap
+from collections.abc import Container, Sequence
+from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.faults.catalogue import FAULTS
-from holdfast_cluster.faults.outcomes import CONTROL, READ_AGAIN
+from holdfast_cluster.faults.outcomes import CONTROL, READ_AGAIN, Outcome
 from holdfast_cluster.faults.properties import WORKLOADS, checked, violations
 
 WIDTH = 100
 
+Row = tuple[str, ...]
 
-def seconds(value):
+
+def seconds(value: float | None) -> str:
     return "-" if value is None else f"{value:.2f} s"
 
 
-def wrapped(words, indent=6, most_lines=None):
+def wrapped(words: str, indent: int = 6, most_lines: int | None = None) -> str:
     """Text in lines of at most WIDTH characters. Its own line breaks stay."""
     lines = [
         part
@@ -24,12 +30,12 @@ def wrapped(words, indent=6, most_lines=None):
     return "\n".join(lines[:most_lines])
 
 
-def shown(path):
+def shown(path: Path) -> str:
     """A path as short as possible."""
     return min(str(path), os.path.relpath(path), key=len)
 
 
-def progress_line(number, total, outcome):
+def progress_line(number: int, total: int, outcome: Outcome) -> str:
     """One line with the result of a round, and below it what was done."""
     words = f"{f'{number}/{total}':>7} {outcome.fault:<20} seed {outcome.seed:<5}"
     if outcome.fault == READ_AGAIN:
@@ -42,7 +48,7 @@ def progress_line(number, total, outcome):
     return f"{words}  {'ok' if outcome.good else 'FAILED'}\n{wrapped('; '.join(outcome.told), 10, 3)}".rstrip()
 
 
-def command(arguments, defaults, **changes):
+def command(arguments: argparse.Namespace, defaults: argparse.Namespace, **changes: object) -> str:
     """Command line for these arguments with `changes`. It has every option that differs from `defaults`."""
     words = ["cluster/faults"]
     for name, value in {**vars(arguments), **changes}.items():
@@ -53,14 +59,14 @@ def command(arguments, defaults, **changes):
     return " ".join(words)
 
 
-def repetition(outcome, run):
+def repetition(outcome: Outcome, run: dict[str, Any]) -> str:
     """Command that repeats one round of the run with the description `run`."""
     if outcome.fault == READ_AGAIN:
         return run["command"]
     return f"{run['options']} --only {outcome.fault} --seed {outcome.seed}"
 
 
-def percentile(values, percent):
+def percentile(values: Sequence[float], percent: int) -> float | None:
     """The nearest-rank percentile, or None without values."""
     if not values:
         return None
@@ -68,12 +74,12 @@ def percentile(values, percent):
     return ordered[max(0, -(-len(ordered) * percent // 100) - 1)]
 
 
-def played(outcomes):
+def played(outcomes: Sequence[Outcome]) -> list[Outcome]:
     """The rounds that had a fault."""
     return [outcome for outcome in outcomes if outcome.fault != READ_AGAIN]
 
 
-def acknowledged(outcomes):
+def acknowledged(outcomes: Sequence[Outcome]) -> int:
     """Number of writes that a quorum has acknowledged, in all protocols. A transaction counts once."""
     committed = sum(
         outcome.verdicts["transactions"].totals["committed"]
@@ -83,15 +89,15 @@ def acknowledged(outcomes):
     return committed + sum(checked(outcomes, name) for name in ("records", "keys", "queues", "rocketmq"))
 
 
-def lost(outcomes):
+def lost(outcomes: Sequence[Outcome]) -> int:
     """Number of losses that are errors."""
     return sum(count for outcome in outcomes for (_, kind), count in outcome.errors.items() if kind == "lost")
 
 
-def class_rows(outcomes):
+def class_rows(outcomes: Sequence[Outcome]) -> list[Row]:
     """Table of the fault classes, with its headings first and its totals last."""
 
-    def row(name, rounds):
+    def row(name: str, rounds: Sequence[Outcome]) -> Row:
         other = sum(sum(outcome.errors.values()) for outcome in rounds) - lost(rounds)
         counts = (
             len(played(rounds)),
@@ -112,7 +118,7 @@ def class_rows(outcomes):
     ]
 
 
-def workload_rows(outcomes):
+def workload_rows(outcomes: Sequence[Outcome]) -> list[Row]:
     rows = [("workload", "checked", "", "errors")]
     for name, workload in WORKLOADS.items():
         counts = {kind: violations(outcomes, name, kind) for kind in workload.properties}
@@ -129,7 +135,7 @@ def workload_rows(outcomes):
     return rows
 
 
-def table(rows, left=(0,)):
+def table(rows: Sequence[Row], left: Container[int] = (0,)) -> str:
     """`left`: the columns that are aligned to the left."""
     widths = [max(map(len, column)) for column in zip(*rows)]
     lines = (
@@ -142,26 +148,26 @@ def table(rows, left=(0,)):
     return "\n".join(line if len(line) <= WIDTH else line[: WIDTH - 1] + "…" for line in lines)
 
 
-def goal_rows(outcomes):
+def goal_rows(outcomes: Sequence[Outcome]) -> list[Row]:
     """Table that compares measured times with their targets. The times depend on the machine, too."""
 
-    def p99(name, fault=None):
+    def p99(name: str, fault: str | None = None) -> float | None:
         times = [getattr(outcome, name) for outcome in outcomes if fault in (None, outcome.fault)]
         return percentile([time for time in times if time is not None], 99)
 
     handed = [one.unavailable for one in outcomes if one.fault in ("transfer", "hand-over")]
-    lines = [
+    lines: list[tuple[str, float | None, float]] = [
         (f"{clients} clients {words}", p99(prefix + name, fault), aim)
         for clients, prefix in (("Kafka", ""), ("AMQP", "queue_"), ("RocketMQ", "rocketmq_"))
         for words, name, fault, aim in (
             ("after kill -9 of the leader", "failover", "kill-leader", 2),
             ("after the leader is cut off", "failover", "isolate-leader", 5),
-            ("after the leader falls silent", "failover", "silent-leader", 5),
+            ("after the leader becomes unreachable", "failover", "unreachable-leader", 5),
             ("after the end of a fault", "recovery", None, 3),
         )
     ]
-    lines.append(("Kafka producer with only socket.timeout.ms=5000, silent leader", p99("advised_failover"), 15))
-    lines.append(("Kafka clients around a planned change of leader", max(handed, default=None), 0.2))
+    lines.append(("Kafka producer with only socket.timeout.ms=5000, unreachable leader", p99("advised_failover"), 15))
+    lines.append(("Kafka clients around a planned leader change", max(handed, default=None), 0.2))
     return [
         ("served again, in 99 % of the rounds", "within", "target", ""),
         *(
@@ -172,14 +178,14 @@ def goal_rows(outcomes):
     ]
 
 
-def control_proves_nothing(outcomes):
+def control_proves_nothing(outcomes: Sequence[Outcome]) -> bool:
     """Whether the control has lost nothing, although a leader was cut off that went on acknowledging."""
     return any(
         FAULTS[one.fault].control_loses for one in played(outcomes) if one.good and one.fault in FAULTS
     ) and not violations(outcomes, CONTROL, "lost")
 
 
-def objections(outcomes, run):
+def objections(outcomes: Sequence[Outcome], run: dict[str, Any]) -> list[str]:
     """Reasons why the run with the description `run` does not pass; none if it does."""
     failed = sum(not outcome.good for outcome in outcomes)
     silent = {outcome.fault for outcome in outcomes} - {outcome.fault for outcome in outcomes if outcome.fired}
@@ -190,10 +196,10 @@ def objections(outcomes, run):
     # Unless a round has failed, the last step of each cluster reads all its records again.
     if len(played(outcomes)) < run["rounds"] or outcomes and outcomes[-1].good and outcomes[-1].fault != READ_AGAIN:
         found.append(f"The run was interrupted after {len(played(outcomes))} of {run['rounds']} rounds.")
-    return found if outcomes else ["No round was played."]
+    return found if outcomes else ["No round was run."]
 
 
-def verdict(outcomes, run):
+def verdict(outcomes: Sequence[Outcome], run: dict[str, Any]) -> str:
     """The result of a run, in a few sentences."""
     if found := objections(outcomes, run):
         return "FAILED. " + " ".join(found)
@@ -205,7 +211,7 @@ def verdict(outcomes, run):
     )
 
 
-def summary(outcomes, run):
+def summary(outcomes: Sequence[Outcome], run: dict[str, Any]) -> str:
     tables = [table(class_rows(outcomes)), table(workload_rows(outcomes), left=(0, 2, 3))]
     if len(goals := goal_rows(outcomes)) > 1:
         tables.append(table(goals))

@@ -3,8 +3,14 @@
 Each attempt of a send has a name of its own, so a client's retry is no duplicate. Times are monotonic seconds.
 """
 
+from __future__ import annotations
+
 from collections import Counter, defaultdict
-from typing import NamedTuple
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, NamedTuple, get_args
+
+if TYPE_CHECKING:
+    from holdfast_cluster.history import RoundVerdict
 
 PLAIN, DELAYED, HALF = "plain", "delayed", "half"
 # Seconds that a due time may lose, because the broker counts whole milliseconds of another clock
@@ -71,7 +77,8 @@ class Retry(NamedTuple):
     at: float
 
 
-EVENTS = {kind.__name__: kind for kind in (Send, Commit, Read, SendBack, SentBack, Retry)}
+Event = Send | Commit | Read | SendBack | SentBack | Retry
+EVENTS: dict[str, Callable[..., Event]] = {kind.__name__: kind for kind in get_args(Event)}
 
 
 class RocketMQChecker:
@@ -80,7 +87,7 @@ class RocketMQChecker:
     A send without an acknowledgement may be stored in a later round, so the checker forgets no message.
     """
 
-    def __init__(self, readers):
+    def __init__(self, readers: Sequence[str]) -> None:
         self.readers = readers
         self.sends, self.committed_at = {}, {}
         # The first reading of each message, and of each pair of partition and offset
@@ -90,7 +97,7 @@ class RocketMQChecker:
         self.owed, self.owed_retries = set(), set()
         self.unjudged = []
 
-    def add(self, events):
+    def add(self, events: Sequence[Event]) -> None:
         """Takes events in any order."""
         for event in events:
             self.unjudged.append(event)
@@ -113,11 +120,11 @@ class RocketMQChecker:
         self.owed_retries = {pair for pair in self.owed_retries if pair not in self.retries}
 
     @property
-    def is_complete(self):
+    def is_complete(self) -> bool:
         """Whether everything that was acknowledged has arrived."""
         return not self.owed and not self.owed_retries
 
-    def judge(self, verdict):
+    def judge(self, verdict: RoundVerdict) -> None:
         """Adds the counts and errors of one round to a `RoundVerdict`."""
         events, self.unjudged = self.unjudged, []
         for event in events:
@@ -137,7 +144,7 @@ class RocketMQChecker:
             verdict.note("lost", f"the send-back of {message} was acknowledged, but {reader} got no retry")
         self.owed, self.owed_retries = set(), set()
 
-    def _judge_read(self, verdict, read):
+    def _judge_read(self, verdict: RoundVerdict, read: Read) -> None:
         send = self.sends.get(read.message)
         first = self.by_message.setdefault(read.message, read)
         there = self.by_place.setdefault((read.partition, read.offset), read)
@@ -154,7 +161,7 @@ class RocketMQChecker:
         elif read.at < send.due - ROUNDING:
             verdict.note("early", f"{read}, but its send is {send}")
 
-    def _judge_retry(self, verdict, retry):
+    def _judge_retry(self, verdict: RoundVerdict, retry: Retry) -> None:
         verdict.rocketmq["retried"] += 1
         dues, count = self.retries_due[retry[:2]], self.retries[retry[:2]]
         if count > len(dues):

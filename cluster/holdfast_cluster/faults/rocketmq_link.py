@@ -1,9 +1,11 @@
-"""Connections of a RocketMQ client that follows routes as Java's does, but gives up on a silent node much sooner."""
+"""Connections of a RocketMQ client that follows routes as Java's does, but leaves an unreachable node much sooner."""
 
 import select
 import sys
 import time
 from collections import deque
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, TypeVar
 
 from holdfast_cluster import remoting
 from holdfast_cluster.wire import WireError
@@ -16,17 +18,19 @@ BROKEN = (OSError, WireError)
 # Codes that a fault explains. Java's producer retries after each.
 PASSING_CODES = (remoting.SYSTEM_ERROR, remoting.NOT_AVAILABLE, remoting.NO_TOPIC)
 
+T = TypeVar("T")
 
-def log(words):
+
+def log(words: str) -> None:
     print(f"{time.monotonic():.3f} {words}", file=sys.stderr, flush=True)
 
 
 class Link(remoting.Connection):
-    def __init__(self, address, seconds=PATIENCE):
+    def __init__(self, address: str, seconds: float = PATIENCE) -> None:
         host, port = address.rsplit(":", 1)
         super().__init__(int(port), host, seconds)
 
-    def take_requests(self):
+    def take_requests(self) -> deque[remoting.Command]:
         """Returns the requests of the broker that have arrived."""
         while select.select([self.socket], [], [], 0)[0]:
             self._sort(self.receive())
@@ -42,13 +46,15 @@ class Brokers:
     heartbeat.
     """
 
-    def __init__(self, addresses, topic, report=log, **groups):
+    def __init__(
+        self, addresses: Mapping[str, str], topic: str, report: Callable[[str], object] = log, **groups: Any
+    ) -> None:
         self.addresses, self.topic, self.report, self.groups = addresses, topic, report, groups
         self.name_servers = deque(addresses.values())
         self.route, self.links = {}, {}
         self.routed_at = 0
 
-    def refresh(self):
+    def refresh(self) -> bool:
         """Requests the route if that is due. Returns whether it was."""
         if time.monotonic() < self.routed_at + ROUTE_SECONDS:
             return False
@@ -64,7 +70,7 @@ class Brokers:
         self.route, self.routed_at = route, time.monotonic()
         return True
 
-    def use(self, name, work):
+    def use(self, name: str, work: Callable[[Link], T]) -> T | None:
         """Returns `work(link)` for a broker name, or None if its connection breaks."""
         if name not in self.route:
             return None
@@ -80,10 +86,10 @@ class Brokers:
             self.routed_at = 0
             return None
 
-    def greet(self, link):
+    def greet(self, link: Link) -> None:
         link.heartbeat(topic=self.topic, **self.groups)
 
-    def attempts(self):
+    def attempts(self) -> Iterator[str]:
         """Broker names for the three attempts of a send. After a broken connection, the next one has a new route."""
         for _ in range(3):
             self.refresh()

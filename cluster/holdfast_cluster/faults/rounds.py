@@ -1,14 +1,28 @@
 """One round: normal traffic, a fault, healing, perhaps a second fault during the recovery, and the verdict."""
 
+from __future__ import annotations
+
 import random
 import signal
 import time
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from typing import TYPE_CHECKING, TypeVar
 
 from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.faults.catalogue import Fault
+from holdfast_cluster.faults.links import KernelNetwork
+from holdfast_cluster.faults.narrowing import narrow, required
 from holdfast_cluster.faults.outcomes import CONTROL, READ_AGAIN, Outcome
-from holdfast_cluster.faults.placed import compare_nodes
+from holdfast_cluster.faults.placed import compare_nodes, placed
+from holdfast_cluster.faults.proxied import ProxyNetwork
+from holdfast_cluster.faults.sites import ClientSite
+from holdfast_cluster.nodes import Node
+
+if TYPE_CHECKING:
+    from holdfast_cluster.faults.stage import Stage
+
 
 WARM_UP = 0.5
 LIVENESS_SECONDS = 30
@@ -17,18 +31,20 @@ READ_AGAIN_SECONDS = 600
 # A monotonic time that is never reached. JSON has no infinity.
 NEVER = 1e15
 
+T = TypeVar("T")
 
-def finish(outcome, stage):
+
+def finish(outcome: Outcome, stage: Stage) -> Outcome:
     """Adds what the nodes have done to a round that is over."""
     outcome.findings[:0] = [
-        ["nodes", "ended", words] for node in stage.cluster.nodes for words in node.take_unexplained_ends()
+        ["nodes", "exited", words] for node in stage.cluster.nodes for words in placed(node).take_unexplained_exits()
     ]
-    outcome.roles = [change for node in stage.cluster.nodes for change in node.take_role_changes()]
+    outcome.roles = [change for node in stage.cluster.nodes for change in placed(node).take_role_changes()]
     outcome.ended = time.monotonic()
     return outcome
 
 
-def read_again(stage):
+def read_again(stage: Stage) -> Outcome:
     """Last round of every stage: reads the records of all its rounds again. They are not saved a second time."""
     outcome = Outcome(READ_AGAIN, 0, stage.number, time.monotonic(), fired=1)
     try:
@@ -50,7 +66,7 @@ def read_again(stage):
 class Round:
     """One round on a stage. Its fault class picks nodes and breaks things through this object."""
 
-    def __init__(self, stage, fault, seed, pace=1.0):
+    def __init__(self, stage: Stage, fault: Fault, seed: int, pace: float = 1.0) -> None:
         self.stage, self.fault, self.seed, self.pace = stage, fault, seed, pace
         self.is_brief = pace < 1
         self.network, self.cluster = stage.network, stage.cluster
@@ -63,22 +79,32 @@ class Round:
         # Start of the fault that lasts now; None while there is none
         self.broken_at = None
 
-    def say(self, words):
+    @property
+    def kernel(self) -> KernelNetwork:
+        """The network, for a class with `needs` that only the kernel meets."""
+        return narrow(self.network, KernelNetwork)
+
+    @property
+    def proxy(self) -> ProxyNetwork:
+        """The network, for a class with `needs` that only the proxy meets."""
+        return narrow(self.network, ProxyNetwork)
+
+    def say(self, words: str) -> None:
         self.outcome.say(words)
 
-    def leader(self):
+    def leader(self) -> Node:
         return self.stage.leader()
 
-    def followers(self):
+    def followers(self) -> list[Node]:
         return self.stage.followers()
 
-    def others(self, *nodes):
+    def others(self, *nodes: Node) -> list[Node]:
         return [node for node in self.cluster.nodes if node not in nodes]
 
-    def pick(self, nodes):
+    def pick(self, nodes: Iterable[T]) -> T:
         return self.random.choice(list(nodes))
 
-    def injected(self, words, count=1):
+    def injected(self, words: str, count: int = 1) -> None:
         """Notes that a fault has begun. The failover time is measured from the first call."""
         self.outcome.fired += count
         if words:
@@ -90,53 +116,53 @@ class Round:
                 # The messages that wait now become due during the fault. Later ones would prolong the round.
                 self.stage.rocketmq.send_only_plain()
 
-    def found(self, kind, words):
+    def found(self, kind: str, words: str) -> None:
         """Notes that the nodes have broken the property `kind`. The round goes on, and fails."""
         self.outcome.findings.append(["nodes", kind, words])
 
-    def hits_only(self, *nodes):
+    def hits_only(self, *nodes: Node) -> None:
         """Notes that all other nodes stay up and connected, so they must keep their AMQP connections."""
         self.stage.queues.healthy_until = {node.number: NEVER for node in self.others(*nodes)}
 
-    def hold(self, low, high):
+    def hold(self, low: float, high: float) -> None:
         time.sleep(self.random.uniform(low, high) * self.pace)
 
-    def await_other_clients(self):
+    def await_other_clients(self) -> None:
         """Waits until the AMQP and RocketMQ clients at the sites of `await_failover` are served, too."""
         if self.awaited:
             names, self.awaited = self.awaited, []
-            # Deliveries wait 3 s for the consumers of a silent node. A brief fault is over sooner.
+            # Deliveries wait 3 s for the consumers of an unreachable node. A brief fault is over sooner.
             roles = ["publisher"] if self.is_brief else ["publisher", "consumer"]
             self.outcome.queue_failover = self.stage.queues.wait_served(
-                self.injected_at, LIVENESS_SECONDS, names, roles
+                required(self.injected_at), LIVENESS_SECONDS, names, roles
             )
             # A RocketMQ client stays for 2 s with a node that has no leader. A brief fault is over sooner.
             if not self.is_brief:
                 self.outcome.rocketmq_failover = self.stage.rocketmq.wait_served(
-                    self.injected_at, LIVENESS_SECONDS, names
+                    required(self.injected_at), LIVENESS_SECONDS, names
                 )
 
-    def heal(self):
+    def heal(self) -> None:
         # The queue clients are awaited only here, so that they reconnect while the fault lasts anyway.
         self.await_other_clients()
         self.stage.restore()
         self.healed_at = time.monotonic()
         self._end_fault()
 
-    def _end_fault(self):
+    def _end_fault(self) -> None:
         if self.broken_at is not None:
             self.outcome.faults.append([self.broken_at, time.monotonic()])
         self.broken_at = None
 
-    def await_failover(self, sites=None):
+    def await_failover(self, sites: Sequence[ClientSite] | None = None) -> None:
         """Waits during the fault until `sites`, by default all, are served again."""
-        times = self.stage.records.wait_served(self.injected_at, LIVENESS_SECONDS, sites)
-        self.outcome.failover = max(times.values()) - self.injected_at
+        times = self.stage.records.wait_served(required(self.injected_at), LIVENESS_SECONDS, sites)
+        self.outcome.failover = max(times.values()) - required(self.injected_at)
         self.awaited = list(times)
 
     # Steps of a round
 
-    def play(self):
+    def play(self) -> Outcome:
         """Plays the round, and returns its outcome without verdicts. Heals every fault unless it is interrupted."""
         stage = self.stage
         began = self.outcome.began = time.monotonic()
@@ -162,7 +188,7 @@ class Round:
         self._collect()
         return finish(self.outcome, stage)
 
-    def _second_fault(self):
+    def _second_fault(self) -> None:
         """Kills or pauses a node in some of the rounds while the cluster recovers."""
         if not self.fault.second or self.random.random() > 0.35:
             return
@@ -183,17 +209,18 @@ class Round:
             time.sleep(self.random.uniform(0.2, 1.5))
         self.heal()
 
-    def _await_recovery(self):
-        times = self.stage.records.wait_served(self.healed_at, LIVENESS_SECONDS)
-        self.outcome.recovery = max(times.values()) - self.healed_at
+    def _await_recovery(self) -> None:
+        healed_at = required(self.healed_at)
+        times = self.stage.records.wait_served(healed_at, LIVENESS_SECONDS)
+        self.outcome.recovery = max(times.values()) - healed_at
         self.cluster.wait_ready(LIVENESS_SECONDS)
         time.sleep(WARM_UP * self.pace)
-        self.outcome.queue_recovery = self.stage.queues.wait_served(self.healed_at, LIVENESS_SECONDS)
+        self.outcome.queue_recovery = self.stage.queues.wait_served(healed_at, LIVENESS_SECONDS)
         # After a brief round, reading back waits for the RocketMQ consumers, and the next round for the producers.
         if not self.is_brief:
-            self.outcome.rocketmq_recovery = self.stage.rocketmq.wait_served(self.healed_at, LIVENESS_SECONDS)
+            self.outcome.rocketmq_recovery = self.stage.rocketmq.wait_served(healed_at, LIVENESS_SECONDS)
 
-    def _collect(self):
+    def _collect(self) -> None:
         stage, outcome = self.stage, self.outcome
         try:
             if outcome.problem is not None:
@@ -211,16 +238,16 @@ class Round:
             except ClusterError as error:
                 outcome.fail(error)
 
-    def _read_back(self):
+    def _read_back(self) -> None:
         """Reads all that the round has stored, once the writers are done. Then waits for the consumers."""
         stage = self.stage
 
-        def pause_control():
+        def pause_control() -> None:
             stage.control.pause(LIVENESS_SECONDS)
             # A quorum ack for a later record shows that the control's last records are committed, and can be read.
             stage.records.wait_served(time.monotonic(), LIVENESS_SECONDS)
 
-        def read_records():
+        def read_records() -> None:
             stage.records.pause(LIVENESS_SECONDS)
             self.outcome.unavailable = stage.records.longest_gap(self.outcome.began, WARM_UP)
             stage.records.read_back(READ_SECONDS, LIVENESS_SECONDS)
@@ -228,7 +255,8 @@ class Round:
         work = {
             "records": read_records,
             **{
-                name: partial(stage.workloads[name].drain, LIVENESS_SECONDS) for name in ("queues", "rocketmq", "kafka")
+                name: partial(workload.drain, LIVENESS_SECONDS)
+                for name, workload in (("queues", stage.queues), ("rocketmq", stage.rocketmq), ("kafka", stage.kafka))
             },
         }
         if self._succeeds(pause_control):
@@ -242,7 +270,7 @@ class Round:
             stage.shares.collect(LIVENESS_SECONDS, drains=not self.is_brief)
             self.outcome.complete.append("shares")
 
-    def _succeeds(self, step):
+    def _succeeds(self, step: Callable[[], object]) -> bool:
         """Runs `step`. Its error fails the round."""
         try:
             step()

@@ -4,6 +4,8 @@ import struct
 from pathlib import Path
 from typing import NamedTuple
 
+from holdfast_cluster.nodes import Node
+
 FIRST_POSITION = 8192
 # Magic, salt, index and payload length
 HEADER = struct.Struct(">4s4xQQ32xI36x")
@@ -17,7 +19,7 @@ class Entry(NamedTuple):
     end: int
 
 
-def entries_of(path):
+def entries_of(path: Path) -> list[Entry]:
     """The entries of one segment, in order. Old bytes of a recycled file may follow them."""
     content, entries, start, salts = path.read_bytes(), [], FIRST_POSITION, set()
     while start + HEADER.size <= len(content):
@@ -30,11 +32,11 @@ def entries_of(path):
     return entries
 
 
-def segments_of(node):
+def segments_of(node: Node) -> list[Path]:
     """Paths of the node's segments, oldest first."""
     return sorted(path for path in node.data.rglob("*.log") if path.stem.isdigit())
 
 
-def newest_entries(node):
+def newest_entries(node: Node) -> list[Entry]:
     """The entries of the newest segment that has any."""
     return next(filter(None, map(entries_of, reversed(segments_of(node)))))

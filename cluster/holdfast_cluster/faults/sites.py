@@ -5,10 +5,13 @@ import select
 import subprocess
 import sys
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.faults.narrowing import required
 from holdfast_cluster.faults.spaces import die_with_parent
 
 CLIENT = Path(__file__).with_name("client.py")
@@ -18,7 +21,7 @@ SITES = ("c1", "c2", "c3")
 class ClientSite:
     """Process of `client.py`, or of another `program`, at one place of the network."""
 
-    def __init__(self, name, prefix, log, program=CLIENT):
+    def __init__(self, name: str, prefix: Sequence[str], log: Path, program: Path = CLIENT) -> None:
         self.name = name
         with open(log, "ab") as handle:
             self.process = subprocess.Popen(
@@ -29,40 +32,41 @@ class ClientSite:
                 preexec_fn=die_with_parent,
                 start_new_session=True,
             )
+        self.requests, self.replies = required(self.process.stdin), required(self.process.stdout)
         self.log = log
 
-    def ask(self, do, seconds=30, **arguments):
+    def ask(self, do: str, seconds: float = 30, **arguments: Any) -> dict[str, Any]:
         self.tell(do, **arguments)
         return self.answer(seconds)
 
-    def tell(self, do, **arguments):
-        # If the process has ended, `answer` reports it.
+    def tell(self, do: str, **arguments: Any) -> None:
+        # If the process has exited, `answer` reports it.
         with suppress(BrokenPipeError):
-            self.process.stdin.write(json.dumps({"do": do, **arguments}).encode() + b"\n")
-            self.process.stdin.flush()
+            self.requests.write(json.dumps({"do": do, **arguments}).encode() + b"\n")
+            self.requests.flush()
 
-    def answer(self, seconds=30):
-        if not select.select([self.process.stdout], [], [], seconds)[0]:
+    def answer(self, seconds: float = 30) -> dict[str, Any]:
+        if not select.select([self.replies], [], [], seconds)[0]:
             raise ClusterError(f"client site {self.name} did not answer within {seconds} s; its log: {self.log}")
-        line = self.process.stdout.readline()
+        line = self.replies.readline()
         if not line:
-            raise ClusterError(f"client site {self.name} ended; its log: {self.log}")
+            raise ClusterError(f"client site {self.name} exited; its log: {self.log}")
         reply = json.loads(line)
         if "error" in reply:
             raise ClusterError(f"client site {self.name}: {reply['error']}")
         return reply
 
-    def close(self):
+    def close(self) -> None:
         self.process.kill()
         self.process.wait()
-        # A process that ended earlier may have left requests unread. They cannot be delivered now.
+        # A process that exited earlier may have left requests unread. They cannot be delivered now.
         with suppress(BrokenPipeError):
-            self.process.stdin.close()
-        self.process.stdout.close()
+            self.requests.close()
+        self.replies.close()
 
 
-def ask_all(sites, do, seconds=30, **arguments):
-    """Sends a request to all sites and returns their answers. All of them are heard before an error is raised."""
+def ask_all(sites: Sequence[ClientSite], do: str, seconds: float = 30, **arguments: Any) -> list[dict[str, Any]]:
+    """Sends a request to all sites and returns their answers. All of them are read before an error is raised."""
     for site in sites:
         site.tell(do, **arguments)
     answers, problems = [], []
@@ -76,7 +80,9 @@ def ask_all(sites, do, seconds=30, **arguments):
     return answers
 
 
-def wait_served(sites, after, seconds, what, **arguments):
+def wait_served(
+    sites: Sequence[ClientSite], after: float, seconds: float, what: str, **arguments: Any
+) -> dict[str, float]:
     """Waits until each site has made progress since the time `after`. Returns the time of that progress, by site."""
     times = {}
     deadline = time.monotonic() + seconds

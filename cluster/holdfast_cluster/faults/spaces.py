@@ -10,6 +10,8 @@ import signal
 import subprocess
 import sys
 import traceback
+from collections.abc import Callable
+from typing import NoReturn
 
 CLONE_NEWNS = 0x00020000
 CLONE_NEWPID = 0x20000000
@@ -19,18 +21,18 @@ PR_SET_PDEATHSIG = 1
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def _check(result, what):
+def _check(result: int, what: str) -> None:
     if result != 0:
         number = ctypes.get_errno()
         raise OSError(number, f"{what}: {os.strerror(number)}")
 
 
-def die_with_parent():
+def die_with_parent() -> None:
     """Makes the kernel kill this process when its parent ends."""
     _check(_libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0), "prctl")
 
 
-def run_inside(body):
+def run_inside(body: Callable[[], int]) -> int:
     """Runs `body()` as process 1 of new namespaces and returns its exit code. Forwards SIGINT, SIGTERM and SIGHUP."""
     _check(_libc.unshare(CLONE_NEWNS | CLONE_NEWPID | CLONE_NEWNET), "unshare")
     sys.stdout.flush()
@@ -42,10 +44,10 @@ def run_inside(body):
     return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
 
-def _inside(body):
+def _inside(body: Callable[[], int]) -> int:
     signals = []
 
-    def interrupt(number, _):
+    def interrupt(number: int, _: object) -> NoReturn:
         signals.append(number)
         raise KeyboardInterrupt
 
@@ -76,7 +78,7 @@ def _inside(body):
 class NetworkSpace:
     """A network namespace, held open by a sleeping process. `prefix` starts a command in it."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.holder = subprocess.Popen(
             ["unshare", "--net", "sleep", "infinity"],
             stdin=subprocess.DEVNULL,
@@ -85,7 +87,7 @@ class NetworkSpace:
         )
         self._wait_apart()
 
-    def _wait_apart(self):
+    def _wait_apart(self) -> None:
         """Waits until the sleeping process has left this process's namespace."""
         own = os.readlink("/proc/self/ns/net")
         path = f"/proc/{self.holder.pid}/ns/net"
@@ -98,12 +100,12 @@ class NetworkSpace:
         raise OSError("no network namespace within 2 s")
 
     @property
-    def prefix(self):
+    def prefix(self) -> list[str]:
         return ["nsenter", f"--net=/proc/{self.holder.pid}/ns/net", "--"]
 
-    def run(self, *command):
+    def run(self, *command: str) -> None:
         subprocess.run([*self.prefix, *command], check=True, capture_output=True)
 
-    def close(self):
+    def close(self) -> None:
         self.holder.kill()
         self.holder.wait()

@@ -4,6 +4,8 @@ import itertools
 import os
 import shutil
 import signal
+from collections.abc import Collection
+from pathlib import Path
 
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -14,13 +16,15 @@ from holdfast_cluster.faults import rocketmq_traffic
 from holdfast_cluster.faults.extra_clients import ExtraClients
 from holdfast_cluster.faults.kafka_workloads import kafka_traffic
 from holdfast_cluster.faults.outcomes import CONTROL
-from holdfast_cluster.faults.placed import PlacedNode
+from holdfast_cluster.faults.placed import Network, PlacedNode
 from holdfast_cluster.faults.queues import QUEUES, QueueTraffic
 from holdfast_cluster.faults.records import PARTITIONS, RecordTraffic
 from holdfast_cluster.faults.resources import Resources
 from holdfast_cluster.faults.shares.share_traffic import DEAD_LETTER_TOPICS, ShareTraffic
+from holdfast_cluster.faults.sites import ClientSite
+from holdfast_cluster.faults.storage import PlainStorage
 from holdfast_cluster.history import QUIET
-from holdfast_cluster.nodes import Cluster
+from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.paths import default_root
 from holdfast_cluster.ports import free_ports
 from holdfast_cluster.waiting import wait_until
@@ -51,10 +55,20 @@ _serial_numbers = itertools.count(1)
 
 
 class Stage:
-    def __init__(self, name, network, storage, binary, offset, rate, nodes=3, node_type=PlacedNode):
+    def __init__(
+        self,
+        name: str,
+        network: Network,
+        storage: PlainStorage,
+        binary: Path,
+        offset: int,
+        rate: int,
+        nodes: int = 3,
+        node_type: type[PlacedNode] = PlacedNode,
+    ) -> None:
         self.name, self.network, self.storage, self.rate = name, network, storage, rate
         self.directory = default_root() / "faults" / name
-        # A killed run may have left files. Its processes have ended with it.
+        # A killed run may have left files. Its processes have exited with it.
         shutil.rmtree(self.directory, ignore_errors=True)
         self.number = next(_serial_numbers)
         self.records = RecordTraffic(self, TOPIC, WRITERS)
@@ -89,19 +103,21 @@ class Stage:
             node_type=lambda cluster, n: node_type(cluster, n, network),
         )
 
-    def open(self):
+    def open(self) -> None:
         self._start_cluster()
         for workload in self.workloads.values():
             workload.open()
         self.resources = Resources(self.cluster)
 
-    def _start_cluster(self):
+    def _start_cluster(self) -> None:
         self.storage.prepare(self.cluster)
         self.cluster.format_and_start()
         self.cluster.wait_ready(60)
         self._change_topics(create=TOPICS)
 
-    def _change_topics(self, create, delete=(), settings=None):
+    def _change_topics(
+        self, create: Collection[str], delete: Collection[str] = (), settings: dict[str, str] | None = None
+    ) -> None:
         admin = AdminClient({"bootstrap.servers": self.cluster.bootstrap, **QUIET})
         usual, own = self.storage.topic_settings | (settings or {}), {CONTROL: {"holdfast.acks.leader": "allow"}}
         futures = admin.create_topics([NewTopic(name, PARTITIONS, config=usual | own.get(name, {})) for name in create])
@@ -115,25 +131,25 @@ class Stage:
 
     # Interface for rounds
 
-    def leader(self):
+    def leader(self) -> Node:
         return wait_until(self.cluster.leader, 30, "a leader")
 
-    def followers(self):
+    def followers(self) -> list[Node]:
         leader = self.leader()
         return [node for node in self.cluster.nodes if node is not leader]
 
     @property
-    def sites(self):
+    def sites(self) -> list[ClientSite]:
         """The processes of all clients."""
         return [site for workload in self.workloads.values() for site in workload.sites]
 
-    def begin_round(self, seed):
+    def begin_round(self, seed: int | str) -> None:
         """Clears the logs of the clients: after a failed round, only its own are kept."""
         for site in self.sites:
             os.truncate(site.log, 0)
         self.network.seed(seed)
 
-    def replace_topic(self, settings=None):
+    def replace_topic(self, settings: dict[str, str] | None = None) -> str:
         """Creates an empty topic for this round and deletes the one before. Returns its name."""
         self.round += 1
         topic = f"round-{self.round}"
@@ -141,7 +157,7 @@ class Stage:
         self.round_topics = {topic}
         return topic
 
-    def compare_topics(self, seconds):
+    def compare_topics(self, seconds: float) -> None:
         """Raises ClusterError unless the topics are those that were created and not deleted."""
         try:
             admin = AdminClient({"bootstrap.servers": self.cluster.bootstrap, **QUIET})
@@ -151,7 +167,7 @@ class Stage:
         if found != (expected := {*TOPICS, *self.round_topics, *QUEUES, *rocketmq_traffic.TOPICS}):
             raise ClusterError(f"the topics are {sorted(found)}, not {sorted(expected)}")
 
-    def restore(self):
+    def restore(self) -> None:
         """Undoes every fault: heals links and disks, and continues or starts every process."""
         self.network.heal()
         for node in self.cluster.nodes:
@@ -160,7 +176,7 @@ class Stage:
         for node in self.cluster.nodes:
             node.start()
 
-    def close(self, keep=None):
+    def close(self, keep: Path | None = None) -> None:
         """Ends all processes and deletes the data. First copies the logs to the folder `keep`, if given."""
         for site in self.sites:
             site.close()
@@ -173,7 +189,7 @@ class Stage:
         self.network.heal()
         shutil.rmtree(self.directory)
 
-    def _keep(self, folder):
+    def _keep(self, folder: Path) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         for path in self.directory.glob("*.log"):
             shutil.copy(path, folder / path.name)
@@ -185,7 +201,7 @@ class Stage:
 class GrownStage(Stage):
     """A cluster that has grown from one voter to three. `first_copy` is the data of that voter before."""
 
-    def _start_cluster(self):
+    def _start_cluster(self) -> None:
         super()._start_cluster()
         self.first_copy = copy_data(self.cluster.node(1))
         for _ in range(2):

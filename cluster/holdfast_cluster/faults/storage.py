@@ -5,10 +5,13 @@ import os
 import shutil
 import signal
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 from holdfast_cluster.errors import ClusterError
+from holdfast_cluster.faults.placed import PlacedNode, placed
 from holdfast_cluster.faults.spaces import die_with_parent
+from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.waiting import wait_until
 
 FORGETFUL = Path(__file__).with_name("forgetful.c")
@@ -22,21 +25,21 @@ class PlainStorage:
     serve_settings = ()
     topic_settings = {}
 
-    def prepare(self, cluster):
+    def prepare(self, cluster: Cluster) -> None:
         """Called before the nodes are formatted."""
 
-    def heal(self, cluster):
-        """Called before nodes that ended are started again."""
+    def heal(self, cluster: Cluster) -> None:
+        """Called before nodes that exited are started again."""
 
-    def is_worn(self):
+    def is_worn(self) -> bool:
         """Whether too little space is left for another round."""
         return False
 
-    def close(self):
-        """Called when all processes have ended."""
+    def close(self) -> None:
+        """Called when all processes have exited."""
 
 
-def mount(*arguments):
+def mount(*arguments: str) -> None:
     done = subprocess.run(["mount", *arguments], capture_output=True, text=True)
     if done.returncode != 0:
         raise ClusterError(f"mount {' '.join(arguments)}: {done.stderr.strip()}")
@@ -47,10 +50,10 @@ class SmallStorage(PlainStorage):
 
     serve_settings = ("--min-free-bytes", "0")
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.points = {}
 
-    def prepare(self, cluster):
+    def prepare(self, cluster: Cluster) -> None:
         for node in cluster.nodes:
             node.directory.mkdir(parents=True)
             image, point = node.directory / "image", node.directory / "disk"
@@ -62,10 +65,10 @@ class SmallStorage(PlainStorage):
             self.points[node.number] = point
             node.data = point / "data"
 
-    def ballast(self, node):
+    def ballast(self, node: Node) -> Path:
         return self.points[node.number] / "ballast"
 
-    def fill(self, node, leave):
+    def fill(self, node: Node, leave: int) -> None:
         """Fills the disk of a node until at most `leave` bytes are free."""
         status = os.statvfs(self.points[node.number])
         size = max(status.f_bavail * status.f_frsize - leave, 4096)
@@ -77,17 +80,17 @@ class SmallStorage(PlainStorage):
                 if error.errno != errno.ENOSPC:
                     raise
 
-    def free(self, node):
+    def free(self, node: Node) -> None:
         self.ballast(node).unlink(missing_ok=True)
 
-    def heal(self, cluster):
+    def heal(self, cluster: Cluster) -> None:
         for node in cluster.nodes:
             self.free(node)
 
-    def is_worn(self):
+    def is_worn(self) -> bool:
         return any(shutil.disk_usage(point).free < SMALL_MEGABYTES << 19 for point in self.points.values())
 
-    def close(self):
+    def close(self) -> None:
         for point in self.points.values():
             subprocess.run(["umount", str(point)], check=True)
 
@@ -101,11 +104,11 @@ class WatchedStorage(SmallStorage):
 class ForgetfulStorage(PlainStorage):
     """A file system in user space for each node, which loses unsynced data at a power cut. See forgetful.c."""
 
-    def __init__(self, program):
+    def __init__(self, program: Path) -> None:
         self.program = program
         self.servers, self.points, self.stores = {}, {}, {}
 
-    def prepare(self, cluster):
+    def prepare(self, cluster: Cluster) -> None:
         for node in cluster.nodes:
             self.stores[node.number] = node.directory / "platter"
             self.points[node.number] = node.directory / "disk"
@@ -114,7 +117,7 @@ class ForgetfulStorage(PlainStorage):
             self._mount(node.number)
             node.data = self.points[node.number] / "data"
 
-    def _mount(self, number):
+    def _mount(self, number: int) -> None:
         point = self.points[number]
         command = [self.program, self.stores[number], point, SYNC_MILLISECONDS]
         with open(point.parent.parent / f"disk-{number}.log", "ab") as log:
@@ -129,27 +132,28 @@ class ForgetfulStorage(PlainStorage):
             )
         wait_until(lambda: self.servers[number].poll() is not None or os.path.ismount(point), 10, "the mount")
         if self.servers[number].poll() is not None:
-            raise ClusterError(f"the forgetful file system ended with exit code {self.servers[number].returncode}")
+            raise ClusterError(f"the forgetful file system exited with code {self.servers[number].returncode}")
 
-    def stall(self, node, is_stalled):
+    def stall(self, node: Node, is_stalled: bool) -> None:
         """Stops the disk from answering, or lets it answer again."""
         self.servers[node.number].send_signal(signal.SIGSTOP if is_stalled else signal.SIGCONT)
 
-    def lie(self):
+    def lie(self) -> None:
         """From now on disks ignore syncs, until the next power cut."""
         for server in self.servers.values():
             server.send_signal(signal.SIGUSR2)
 
-    def cut_power(self, nodes, seed):
+    def cut_power(self, nodes: Sequence[Node], seed: int) -> list[list[int]]:
         """Ends the nodes and loses what they have not synced, or a part of it that depends on `seed`.
 
         Returns [pages lost, unsynced pages, changed names lost] for each node.
         """
         for node in nodes:
             # The node may notice the dead disk before it is killed. These are the errors of its calls then.
-            node.may_stop_now(
-                "Software caused connection abort", "Input/output error", "Transport endpoint is not connected"
-            )
+            if isinstance(node, PlacedNode):
+                node.may_stop_now(
+                    "Software caused connection abort", "Input/output error", "Transport endpoint is not connected"
+                )
             self.servers[node.number].stdin.write(f"{seed * 100 + node.number}\n")
             self.servers[node.number].stdin.flush()
             self.servers[node.number].send_signal(signal.SIGUSR1)
@@ -165,11 +169,11 @@ class ForgetfulStorage(PlainStorage):
             self._mount(node.number)
         return lost
 
-    def heal(self, cluster):
+    def heal(self, cluster: Cluster) -> None:
         for node in cluster.nodes:
             self.stall(node, False)
 
-    def close(self):
+    def close(self) -> None:
         for number, server in self.servers.items():
             server.send_signal(signal.SIGCONT)
             subprocess.run(["umount", "-l", str(self.points[number])], check=False)
@@ -189,29 +193,29 @@ class RebootingStorage(ForgetfulStorage):
     topic_settings = {"holdfast.flush": "async"}
     SCRIPT = 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"'
 
-    def prepare(self, cluster):
+    def prepare(self, cluster: Cluster) -> None:
         super().prepare(cluster)
         self.boots = 0
         for node in cluster.nodes:
             self._boot(node)
-            node.wrapper = ["unshare", "--mount", "sh", "-c", self.SCRIPT, str(self._identity(node))]
+            placed(node).wrapper = ["unshare", "--mount", "sh", "-c", self.SCRIPT, str(self._identity(node))]
 
     @staticmethod
-    def _identity(node):
+    def _identity(node: Node) -> Path:
         return node.directory / "boot"
 
-    def _boot(self, node):
+    def _boot(self, node: Node) -> None:
         self.boots += 1
         self._identity(node).write_text(f"00000000-0000-4000-8000-{self.boots:012x}\n")
 
-    def cut_power(self, nodes, seed):
+    def cut_power(self, nodes: Sequence[Node], seed: int) -> list[list[int]]:
         lost = super().cut_power(nodes, seed)
         for node in nodes:
             self._boot(node)
         return lost
 
 
-def build_forgetful(directory):
+def build_forgetful(directory: Path) -> Path:
     """Compiles the forgetful file system into `directory` and returns the path of the program."""
     return compile_c(
         FORGETFUL,
@@ -224,7 +228,7 @@ def build_forgetful(directory):
     )
 
 
-def compile_c(source, product, *options):
+def compile_c(source: Path, product: Path, *options: str) -> Path:
     """Compiles `source` unless `product` is newer. Returns `product`."""
     product.parent.mkdir(parents=True, exist_ok=True)
     if product.exists() and product.stat().st_mtime > source.stat().st_mtime:
@@ -237,7 +241,7 @@ def compile_c(source, product, *options):
     return product
 
 
-def why_no_loop_devices():
+def why_no_loop_devices() -> str | None:
     """Reason why a file cannot be mounted as a file system here, or None if it can."""
     if shutil.which("mkfs.ext4") is None:
         return "no mkfs.ext4"
@@ -245,7 +249,7 @@ def why_no_loop_devices():
     return None if done.returncode == 0 else f"no loop devices: {done.stderr.strip()}"
 
 
-def why_no_fuse():
+def why_no_fuse() -> str | None:
     """Reason why file systems in user space cannot be mounted here, or None if they can."""
     try:
         os.close(os.open("/dev/fuse", os.O_RDWR))
@@ -254,7 +258,7 @@ def why_no_fuse():
     return None if Path("/usr/include/fuse3/fuse.h").exists() else "no libfuse3-dev"
 
 
-def why_no_strace():
+def why_no_strace() -> str | None:
     """Reason why system calls of our child processes cannot be made to fail, or None if they can."""
     if shutil.which("strace") is None:
         return "no strace"

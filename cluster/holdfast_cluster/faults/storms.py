@@ -6,9 +6,10 @@ import time
 from holdfast_cluster.faults.catalogue import fault
 from holdfast_cluster.faults.cuts import both_ways, place
 from holdfast_cluster.faults.disks import cut_power
+from holdfast_cluster.faults.rounds import Round
 
 
-def break_something(round_):
+def break_something(round_: Round) -> str:
     """Breaks something at random and returns a description."""
     node = round_.pick(round_.cluster.nodes)
     others = [place(other) for other in round_.others(node)]
@@ -28,7 +29,7 @@ def break_something(round_):
     return f"{blow} {node.number}"
 
 
-def storm(round_, seconds, pause):
+def storm(round_: Round, seconds: float, pause: float) -> None:
     """Breaks one thing after the other for `seconds`, without healing first."""
     told, until = [], time.monotonic() + seconds * round_.pace
     while time.monotonic() < until:
@@ -39,20 +40,20 @@ def storm(round_, seconds, pause):
 
 
 @fault("storm", "random cuts, kills and pauses on top of each other for 10 s", needs={"cut"})
-def storm_of_all(round_):
+def storm_of_all(round_: Round) -> None:
     storm(round_, 10, 1.2)
 
 
 @fault(
     "storm-power", "random cuts, kills and pauses, then all nodes lose power", stage="forgetful", needs={"cut", "fuse"}
 )
-def storm_and_power(round_):
+def storm_and_power(round_: Round) -> None:
     storm(round_, 6, 1.0)
     cut_power(round_, round_.cluster.nodes, round_.seed)
 
 
 @fault("left-behind", "a follower misses many records and catches up while another node is killed")
-def left_behind(round_):
+def left_behind(round_: Round) -> None:
     follower = round_.pick(round_.followers())
     follower.kill()
     round_.injected(f"node {follower.number} down")

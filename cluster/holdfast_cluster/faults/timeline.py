@@ -1,14 +1,16 @@
 """Draws rounds over time: latency and result of the writes, the faults, and the leaders with their terms."""
 
 import io
+from collections.abc import Container, Sequence
 
+from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
 from matplotlib.ticker import FuncFormatter, NullLocator
 
-from holdfast_cluster.faults.checkers import ACKNOWLEDGED, LOST, UNANSWERED
-from holdfast_cluster.faults.outcomes import CONTROL
+from holdfast_cluster.faults.checkers import ACKNOWLEDGED, LOST, UNANSWERED, Operation
+from holdfast_cluster.faults.outcomes import CONTROL, Outcome
 from holdfast_cluster.faults.properties import WORKLOADS
 
 COLOURS = {
@@ -22,8 +24,10 @@ FAULT, FAILED, RED, LEADER = "#8a8f98", "#d62728", "#c1121f", "#34495e"
 # Range of the latency axis in milliseconds, and the height at which writes without an answer are marked
 LOWEST, HIGHEST, UNANSWERED_AT = 0.2, 100_000, 50_000
 
+Leadership = tuple[int, int, float, float]
 
-def leaderships(outcomes):
+
+def leaderships(outcomes: Sequence[Outcome]) -> list[Leadership]:
     """(node, term, start, end) of each time in which a node took itself for the leader, by the nodes' logs."""
     found = []
     for stage in dict.fromkeys(outcome.stage for outcome in outcomes):
@@ -42,7 +46,7 @@ def leaderships(outcomes):
     return found
 
 
-def draw(rounds, leaders, origin):
+def draw(rounds: Sequence[Outcome], leaders: list[Leadership], origin: float) -> bytes:
     """Returns a PNG of consecutive rounds. `leaders` is from `leaderships`; `origin` is the time of second 0."""
     figure = Figure(figsize=(12, 4.6), dpi=110)
     latency, roles = figure.subplots(2, sharex=True, height_ratios=(12, rounds[0].nodes))
@@ -61,7 +65,7 @@ def draw(rounds, leaders, origin):
     return picture.getvalue()
 
 
-def draw_faults(latency, roles, rounds, origin):
+def draw_faults(latency: Axes, roles: Axes, rounds: Sequence[Outcome], origin: float) -> None:
     for outcome in rounds:
         for start, end in outcome.faults:
             for axes in (latency, roles):
@@ -78,8 +82,8 @@ def draw_faults(latency, roles, rounds, origin):
         )
 
 
-def draw_writes(axes, operations, origin):
-    def points(result, workloads):
+def draw_writes(axes: Axes, operations: Sequence[Operation], origin: float) -> None:
+    def points(result: str, workloads: Container[str]) -> tuple[list[float], list[float]]:
         chosen = [one for one in operations if one.result == result and one.workload in workloads]
         return (
             [one.sent - origin for one in chosen],
@@ -100,7 +104,9 @@ def draw_writes(axes, operations, origin):
     axes.set_ylabel("latency", labelpad=2)
 
 
-def draw_leaders(axes, leaders, origin, limits, nodes):
+def draw_leaders(
+    axes: Axes, leaders: list[Leadership], origin: float, limits: tuple[float, float], nodes: range
+) -> None:
     for node, term, start, end in leaders:
         start, end = max(start - origin, limits[0]), min(end - origin, limits[1])
         if start < end:
@@ -109,7 +115,7 @@ def draw_leaders(axes, leaders, origin, limits, nodes):
             axes.text(
                 (start + end) / 2,
                 node,
-                f"term {term}" if share > 0.05 else term,
+                f"term {term}" if share > 0.05 else str(term),
                 color="white",
                 fontsize=8,
                 ha="center",
@@ -119,8 +125,8 @@ def draw_leaders(axes, leaders, origin, limits, nodes):
     axes.set_xlabel("seconds since the start of the run", fontsize=9, labelpad=1)
 
 
-def legend(rounds):
-    def mark(label, colour, marker):
+def legend(rounds: Sequence[Outcome]) -> list[Line2D | Patch]:
+    def mark(label: str, colour: str, marker: str) -> Line2D:
         return Line2D([], [], label=label, color=colour, marker=marker, ls="", markersize=6)
 
     has_lost = any(one.result == LOST and one.workload != CONTROL for outcome in rounds for one in outcome.operations)

@@ -54,7 +54,7 @@ def replayer(build: Build = RELEASE_TESTS) -> Path:
 
 def link(build, optimisation, title):
     build.run(*TARGETS, progress=Progress(title))
-    package, modules = build.package, sorted(with_dependencies([*TARGETS, "WebPage"]))
+    package, modules = build.package, sorted(with_dependencies([*TARGETS, "WebUI"]))
     objects = [path for path in build.objects(modules) if path.name != "crc32c.c.o"]
     sources = [path for pattern in SOURCES for path in sorted((package / "Tests").glob(pattern))]
     maps = [*build.products.glob("HoldfastC*.build/module.modulemap"), *package.glob("Sources/**/module.modulemap")]
@@ -77,7 +77,7 @@ def link(build, optimisation, title):
         "-I",
         build.products / "Modules",
         "-Xcc",
-        f"-I{package}/Sources/Programs/WebPage/include",
+        f"-I{package}/Sources/Programs/WebUI/include",
         *(word for path in maps for word in ("-Xcc", f"-fmodule-map-file={path}")),
         "-lssl",
         "-lcrypto",

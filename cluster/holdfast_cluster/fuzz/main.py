@@ -200,7 +200,7 @@ def check_fuzzer(outcomes, planted):
         for path in (finding, Path(f"{finding}.txt")):
             path.unlink()
         shutil.rmtree(WORK / "corpus" / target.name)
-    print("the fuzzer works: it has found the planted trap, the planted stall and the planted waste of memory")
+    print("the fuzzer works: it found the planted trap, the planted stall and the planted waste of memory")
 
 
 def save(target):
@@ -243,7 +243,7 @@ def parse(words: Sequence[str]) -> argparse.Namespace:
     parser.add_argument("--list", action="store_true", help="list the targets")
     parser.add_argument("--target", action="append", help="fuzz only this target; may be repeated")
     parser.add_argument("--seconds", type=positive, default=60, help="time for all targets together (default 60)")
-    parser.add_argument("--seed", type=whole, default=0, help="seed of the fuzzer; 0 takes a new one (default)")
+    parser.add_argument("--seed", type=whole, default=0, help="seed of the fuzzer; 0 picks a new one (default)")
     parser.add_argument("--untimed", action="store_true", help="do not count too much processor time as a finding")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument(

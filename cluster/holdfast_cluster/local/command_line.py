@@ -1,8 +1,12 @@
 """cluster/holdfast: replaces itself with the local cluster's program, and passes the addresses in the environment."""
 
+from __future__ import annotations
+
 import argparse
 import os
 import sys
+from pathlib import Path
+from typing import NoReturn
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.local.launch import current_program, up_command
@@ -12,7 +16,7 @@ from holdfast_cluster.paths import default_root
 from holdfast_cluster.ports import port_is_free
 
 
-def parse(words):
+def parse(words: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="cluster/holdfast",
         allow_abbrev=False,
@@ -27,12 +31,12 @@ def parse(words):
     return parser.parse_args(words)
 
 
-def execute(arguments, directory):
+def execute(arguments: argparse.Namespace, directory: Path) -> NoReturn:
     cluster = find(directory)
     if not cluster.running():
         if not all(port_is_free(node.kafka_port) for node in cluster.nodes):
             raise ClusterError(
-                f"the cluster {directory.name} is stopped, and another program has its ports. Stop that "
+                f"the cluster {directory.name} is stopped, and another program is using its ports. Stop that "
                 f"program, then run: {up_command(directory)}"
             )
         # Some commands, such as verify, need no running node.
@@ -51,7 +55,7 @@ def execute(arguments, directory):
     os.execve(program, [program, *(["version"] if arguments.version else arguments.words)], environment)
 
 
-def main():
+def main() -> None:
     arguments = parse(sys.argv[1:])
     try:
         run_on_shards("holdfast", execute, arguments, default_root() / arguments.name)

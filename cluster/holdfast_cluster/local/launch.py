@@ -3,12 +3,16 @@
 cluster/up links .cluster/NAME/program to the program that it starts. The other commands use it, and build nothing.
 """
 
+from __future__ import annotations
+
+import argparse
 import os
+from collections.abc import Sequence
 from pathlib import Path
 
-from holdfast_cluster.builds import DEVELOPMENT, RELEASE
+from holdfast_cluster.builds import DEVELOPMENT, RELEASE, Build
 from holdfast_cluster.errors import ClusterError
-from holdfast_cluster.nodes import Cluster
+from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.paths import name_flag, require_binary
 from holdfast_cluster.shards import shard_directories
 
@@ -37,28 +41,28 @@ CLIENT_VARIABLES = {
 }
 
 
-def program_of(build):
+def program_of(build: Build) -> Path:
     return (build.products / "holdfast").resolve()
 
 
-def program_link(directory):
+def program_link(directory: Path) -> Path:
     return shard_directories(directory)[0] / "program"
 
 
-def record_program(directory, program):
+def record_program(directory: Path, program: Path) -> None:
     fresh = program_link(directory).with_suffix(".new")
     fresh.unlink(missing_ok=True)
     fresh.symlink_to(program.absolute())
     fresh.replace(program_link(directory))
 
 
-def recorded_program(directory):
+def recorded_program(directory: Path) -> Path:
     """The program of the last cluster/up, or the development build if none has started a node."""
     link = program_link(directory)
     return link.resolve() if link.is_symlink() else program_of(DEVELOPMENT)
 
 
-def current_program(directory):
+def current_program(directory: Path) -> Path:
     """CLUSTER_HOLDFAST, or else the program of the last cluster/up."""
     if os.environ.get("CLUSTER_HOLDFAST"):
         return require_binary()
@@ -68,7 +72,7 @@ def current_program(directory):
     return program
 
 
-def up_command(directory, program=None):
+def up_command(directory: Path, program: Path | None = None) -> str:
     """The command that starts the cluster with `program`, by default with its current one."""
     program = program or recorded_program(directory)
     command = f"cluster/up{name_flag(directory)}"
@@ -76,7 +80,7 @@ def up_command(directory, program=None):
     return commands.get(program, f"CLUSTER_HOLDFAST={program} {command}")
 
 
-def missing_settings(node):
+def missing_settings(node: Node) -> set[str]:
     """Names of the settings in the environment that the running `node` lacks, or has with another value."""
     try:
         present = os.fsdecode(Path(f"/proc/{node.pid}/environ").read_bytes()).split("\0")
@@ -89,7 +93,7 @@ def missing_settings(node):
     }
 
 
-def check_running_nodes(arguments, first):
+def check_running_nodes(arguments: argparse.Namespace, first: Path) -> None:
     """Raises ClusterError if cluster/up asks for a build or for settings that the running nodes do not have."""
     if arguments.fresh:
         return
@@ -112,7 +116,7 @@ def check_running_nodes(arguments, first):
     check_settings([node for shard, node in running if arguments.shard in (None, shard)])
 
 
-def check_settings(nodes):
+def check_settings(nodes: Sequence[Node]) -> None:
     """Raises ClusterError if a setting in the environment would have no effect on one of `nodes`."""
     flags = {word.partition("=")[0] for node in nodes for word in map(str, node.serve_command()) if word[:2] == "--"}
     if overridden := {"HOLDFAST_" + flag[2:].upper().replace("-", "_") for flag in flags} & os.environ.keys():
@@ -128,10 +132,10 @@ def check_settings(nodes):
         )
 
 
-def print_build_note(cluster):
+def print_build_note(cluster: Cluster) -> None:
     if any((node.status() or {}).get("build") == "development" for node in cluster.nodes):
         name = name_flag(shard_directories(cluster.directory)[0])
         print(
-            "\nThe nodes run a development build, which is slow. For the fast one: "
+            "\nThe nodes are running a development build, which is slow. For the fast one: "
             f"cluster/down{name}; cluster/up{name} --release"
         )

@@ -3,13 +3,19 @@
 Uses only the standard library, so that it runs without .venv/.
 """
 
+from __future__ import annotations
+
+import argparse
 import os
+import subprocess
 import sys
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from pathlib import Path
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.keys import key_file
-from holdfast_cluster.link_cuts import allow_cuts, cut_file, describe, directions, present_cuts, set_cuts
+from holdfast_cluster.link_cuts import Cuts, allow_cuts, cut_file, describe, directions, present_cuts, set_cuts
 from holdfast_cluster.local.launch import (
     check_running_nodes,
     check_settings,
@@ -20,7 +26,7 @@ from holdfast_cluster.local.launch import (
 )
 from holdfast_cluster.local.options import FOR_ALL_SHARDS, parse
 from holdfast_cluster.local.pausing import active_nodes, is_paused, pause_node, resume_nodes
-from holdfast_cluster.nodes import Cluster
+from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.paths import default_root, name_flag, require_binary
 from holdfast_cluster.ports import SHARD_PERIOD, SHARD_PORTS, Ports, port_is_free
 from holdfast_cluster.processes import lock
@@ -29,7 +35,7 @@ from holdfast_cluster.shards import shard_directories, shard_directory, shard_op
 from holdfast_cluster.waiting import wait_until
 
 
-def environment_number(name, default):
+def environment_number(name: str, default: int) -> int:
     text = os.environ.get(name, "")
     if not text:
         return default
@@ -38,10 +44,10 @@ def environment_number(name, default):
     return int(text)
 
 
-def wanted_ports(arguments, existing):
+def wanted_ports(arguments: argparse.Namespace, existing: Shape | None) -> Ports:
     """Ports of the cluster. Flags come first, then the environment, then an existing cluster's ports, then defaults."""
 
-    def pick(flag, variable, field):
+    def pick(flag: int | None, variable: str, field: str) -> int:
         if flag is not None:
             return flag
         return environment_number(variable, getattr(existing.ports if existing else Ports, field))
@@ -57,22 +63,22 @@ def wanted_ports(arguments, existing):
     )
 
 
-def check_unchanged(arguments, shape, ports):
+def check_unchanged(arguments: argparse.Namespace, shape: Shape, ports: Ports) -> None:
     """Raises ClusterError for another size or other ports: formatted nodes know each other by both."""
     members = len(shape.members())
     if arguments.nodes is not None and arguments.nodes != members:
         raise ClusterError(
             f"this cluster has {members} nodes, and --nodes {arguments.nodes} cannot change that. Use "
-            "cluster/grow or cluster/shrink, or start from nothing with --fresh (deletes its data)"
+            "cluster/grow or cluster/shrink, or start from scratch with --fresh (deletes its data)"
         )
     if ports != shape.ports:
         raise ClusterError(
             f"this cluster has {shape.ports} and cannot change to {ports}. Choose another --name, or "
-            "start from nothing with --fresh (deletes its data)"
+            "start from scratch with --fresh (deletes its data)"
         )
 
 
-def up(arguments, directory):
+def up(arguments: argparse.Namespace, directory: Path) -> int:
     check_running_nodes(arguments, default_root() / arguments.name)
     if arguments.shard is None:
         create_shards(arguments, directory)
@@ -90,7 +96,7 @@ def up(arguments, directory):
     record_program(directory, require_binary())
     nodes = [node for cluster in shards for node in cluster.nodes]
     if all(node.pid for node in nodes):
-        print(f"all {len(nodes)} nodes run already")
+        print(f"all {len(nodes)} nodes are already running")
     for cluster in shards:
         cluster.format_and_start()
     leaders = [cluster.wait_ready(arguments.wait) for cluster in shards]
@@ -104,7 +110,7 @@ def up(arguments, directory):
     return 0
 
 
-def create_shards(arguments, directory):
+def create_shards(arguments: argparse.Namespace, directory: Path) -> None:
     """Makes the folders that are missing. A cluster without shards has only that of shard 0."""
     present = shard_directories(directory)
     existing = Shape.read(directory / "cluster.json") if not arguments.fresh else None
@@ -134,11 +140,11 @@ def create_shards(arguments, directory):
             )
 
 
-def shard_ports(first, number):
+def shard_ports(first: Ports, number: int) -> Ports:
     return replace(first, offset=first.offset + number * SHARD_PORTS).in_shard(number)
 
 
-def check_shard_ports(first, nodes, count):
+def check_shard_ports(first: Ports, nodes: int, count: int) -> None:
     """Raises ClusterError if two of `count` shards would have the same port. `first` are the ports of shard 0."""
     owners = {}
     for number in range(count):
@@ -149,13 +155,13 @@ def check_shard_ports(first, nodes, count):
                 raise ClusterError(f"port {port} would be both in shard {owners[port]} and in shard {number}")
 
 
-def check_shard_count(present, count):
+def check_shard_count(present: Sequence[Path], count: int) -> None:
     """Raises ClusterError unless the shards in the folders `present` can become `count` shards."""
     name = name_flag(present[0])
     if count < len(present):
         raise ClusterError(
             f"this cluster has {len(present)} shards, and --shards {count} cannot remove one. Start "
-            "from nothing with --fresh (deletes its data)"
+            "from scratch with --fresh (deletes its data)"
         )
     if count > len(present) and any(find(one).running() for one in present):
         raise ClusterError(
@@ -163,7 +169,7 @@ def check_shard_count(present, count):
         )
 
 
-def report_used_ports(cluster):
+def report_used_ports(cluster: Cluster) -> None:
     """Raises ClusterError with all ports that are in use, before any node is started."""
     taken = []
     for node in cluster.nodes:
@@ -179,7 +185,7 @@ def report_used_ports(cluster):
         )
 
 
-def print_nodes(cluster, leader):
+def print_nodes(cluster: Cluster, leader: Node) -> None:
     print(f"\n{'node':<6}{'Kafka':<18}{'AMQP':<18}{'RocketMQ':<18}{'peers':<18}{'admin (/metrics, /status)':<28}pid")
     for node in cluster.nodes:
         mark = "  leader" if node is leader else ""
@@ -189,15 +195,15 @@ def print_nodes(cluster, leader):
         )
 
 
-def print_shards(shards, leaders):
+def print_shards(shards: Sequence[Cluster], leaders: Sequence[Node]) -> None:
     for number, (cluster, leader) in enumerate(zip(shards, leaders)):
         print(
-            f"\nShard {number} is RocketMQ's broker holdfast-{number}. Page: http://{cluster.nodes[0].admin}/  "
+            f"\nShard {number} is RocketMQ's broker holdfast-{number}. Web UI: http://{cluster.nodes[0].admin}/  "
             f"Logs and data: {cluster.directory}",
             end="",
         )
         print_nodes(cluster, leader)
-        print(f"RocketMQ's brokers: {' '.join(node.rocketmq_broker for node in cluster.nodes)} (named in routes)")
+        print(f"RocketMQ's brokers: {' '.join(node.rocketmq_broker for node in cluster.nodes)} (found by clients)")
     first, name = shards[0], name_flag(shards[0].directory)
     print(
         f"\nRocketMQ's clients see all shards at any node. Kafka and AMQP clients see separate clusters.\n"
@@ -211,12 +217,12 @@ def print_shards(shards, leaders):
     )
 
 
-def print_endpoints(cluster):
+def print_endpoints(cluster: Cluster) -> None:
     name = name_flag(cluster.directory)
     print(
-        f"\nPage for the browser: http://{cluster.nodes[0].admin}/ (every node serves it)\n"
+        f"\nWeb UI: http://{cluster.nodes[0].admin}/ (every node serves it)\n"
         f"RabbitMQ's HTTP API:  {' '.join(f'http://127.0.0.1:{node.management_port}' for node in cluster.nodes)}\n"
-        f"RocketMQ's brokers:   {' '.join(node.rocketmq_broker for node in cluster.nodes)} (named in routes)\n"
+        f"RocketMQ's brokers:   {' '.join(node.rocketmq_broker for node in cluster.nodes)} (found by clients)\n"
         f"Token for changes:    cluster/holdfast{name} token --key-file {key_file(cluster)}\n"
         f"Logs and data:        {cluster.directory}\n\nTry next:\n"
         f"  echo hello | cluster/holdfast{name} produce greetings\n"
@@ -227,7 +233,7 @@ def print_endpoints(cluster):
     )
 
 
-def delete(directory):
+def delete(directory: Path) -> None:
     """Ends the nodes in `directory` and deletes it, even if cluster.json is damaged."""
     try:
         cluster = Cluster.find(directory)
@@ -239,22 +245,24 @@ def delete(directory):
     cluster.delete()
 
 
-def find(directory):
+def find(directory: Path) -> Cluster:
     """The cluster or shard in `directory`, with the options of its nodes."""
-    shards = {one: Cluster.find(one) for one in shard_directories(directory)}
-    for one, cluster in shards.items():
-        if cluster is None:
-            raise ClusterError(f"there is no cluster in {one}; start one with: cluster/up{name_flag([*shards][0])}")
+    shards: dict[Path, Cluster] = {}
+    present = shard_directories(directory)
+    for one in present:
+        if (cluster := Cluster.find(one)) is None:
+            raise ClusterError(f"there is no cluster in {one}; start one with: cluster/up{name_flag(present[0])}")
+        shards[one] = cluster
     cluster = shards[directory]
     if len(shards) > 1:
-        cluster.shape.ports = cluster.shape.ports.in_shard([*shards].index(directory))
+        cluster.shape.ports = cluster.shape.ports.in_shard(present.index(directory))
         cluster = Cluster(directory, cluster.shape, None)
-    cluster.serve_options += shard_options([*shards].index(directory), [one.shape for one in shards.values()])
+    cluster.serve_options += shard_options(present.index(directory), [one.shape for one in shards.values()])
     allow_cuts(cluster)
     return cluster
 
 
-def down(arguments, directory):
+def down(arguments: argparse.Namespace, directory: Path) -> int:
     if not directory.exists():
         print(f"no cluster named {directory.name}: nothing to stop")
         return 0
@@ -271,7 +279,7 @@ def down(arguments, directory):
     return 0
 
 
-def status(arguments, directory):
+def status(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = find(directory)
     sys.stdout.flush()
     try:
@@ -279,9 +287,7 @@ def status(arguments, directory):
     except ClusterError as error:
         print(f"cluster/status: {error}", file=sys.stderr)
     else:
-        os.spawnv(
-            os.P_WAIT, binary, [binary, "status", "--admin", cluster.admin] + (["--json"] if arguments.json else [])
-        )
+        subprocess.run([binary, "status", "--admin", cluster.admin] + (["--json"] if arguments.json else []))
     if not arguments.json:
         print(f"{'node':<6}{'process':<12}{'ready':<8}{'Kafka':<18}{'resident':<10}")
         for node in cluster.nodes:
@@ -295,7 +301,7 @@ def status(arguments, directory):
     return 0 if all(node.pid and node.ready() for node in cluster.nodes) and not has_cuts(cluster) else 1
 
 
-def kill(arguments, directory):
+def kill(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = find(directory)
     if arguments.node == "all":
         count = len(cluster.running())
@@ -314,7 +320,7 @@ def kill(arguments, directory):
     return 0
 
 
-def start(arguments, directory):
+def start(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = find(directory)
     cluster.binary = current_program(directory)
     node = cluster.node(arguments.node)
@@ -322,47 +328,50 @@ def start(arguments, directory):
     if node.number not in cluster.shape.formatted:
         raise ClusterError(f"node {node.number} has never been formatted; use: cluster/up{name_flag(directory)}")
     if node.pid is not None and not resume_nodes([node]):
-        print(f"node {node.number} runs already (pid {node.pid})")
+        print(f"node {node.number} is already running (pid {node.pid})")
         return 0
     node.format()
     node.start()
 
-    def ready():
+    def ready() -> bool:
         cluster.fail_if_ended([node])
         return node.ready() or (running < len(cluster.nodes) and is_old_copy())
 
-    def is_old_copy():
-        return (node.status() or {}).get("oldCopy")
+    def is_old_copy() -> bool:
+        return bool((node.status() or {}).get("oldCopy"))
 
     running = len(active_nodes(cluster))
     if any(node.number in pair for pair in present_cuts(cluster)):
-        print(f"node {node.number} runs (pid {node.pid}); its links stay cut until: cluster/heal{name_flag(directory)}")
+        print(
+            f"node {node.number} is running (pid {node.pid}); its links stay cut until: "
+            f"cluster/heal{name_flag(directory)}"
+        )
     elif 2 * running > len(cluster.nodes):
         wait_until(ready, 30, f"node {node.number} to be ready (its log: {node.log})")
-        state = "and is ready" if not is_old_copy() else "from a copy of its data, and waits for the other nodes"
-        print(f"node {node.number} runs (pid {node.pid}) {state}")
+        state = "and is ready" if not is_old_copy() else "from a copy of its data, and is waiting for the other nodes"
+        print(f"node {node.number} is running (pid {node.pid}) {state}")
     else:
         print(
-            f"node {node.number} runs (pid {node.pid}); {running} of {len(cluster.nodes)} nodes are no majority, "
-            "so there is no leader yet"
+            f"node {node.number} is running (pid {node.pid}); {running} of {len(cluster.nodes)} nodes are not a "
+            "majority, so there is no leader yet"
         )
     return 0
 
 
-def pause(arguments, directory):
+def pause(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = find(directory)
     node, leader = node_named(cluster, arguments.node), cluster.leader()
     if node.pid is None:
         raise ClusterError(f"{node} is not running; start it with: cluster/start{name_flag(directory)} {node.number}")
     pause_node(node)
-    print(f"paused {node} (pid {node.pid}) with SIGSTOP: its connections stay open, but it answers nothing")
+    print(f"paused {node} (pid {node.pid}) with SIGSTOP: its connections stay open, but it does not respond")
     if leader is not None and not has_majority(cluster, leader, cuts := present_cuts(cluster)):
-        print(f"{leader} was the leader, and has no majority now; {next_leader(cluster, leader, cuts)}")
+        print(f"{leader} was the leader, and has lost its majority; {next_leader(cluster, leader, cuts)}")
     print(f"to let it continue, run: cluster/resume{name_flag(directory)}")
     return 0
 
 
-def resume(arguments, directory):
+def resume(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = find(directory)
     if not resume_nodes(cluster.nodes if arguments.node is None else [cluster.node(arguments.node)]):
         print("no node is paused" if arguments.node is None else f"node {arguments.node} is not paused")
@@ -371,14 +380,14 @@ def resume(arguments, directory):
     return 0
 
 
-def has_cuts(cluster):
+def has_cuts(cluster: Cluster) -> bool:
     return cut_file(cluster).exists() and cut_file(cluster).stat().st_size > 0
 
 
-def cut(arguments, directory):
+def cut(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = find(directory)
     if not cluster.running():
-        raise ClusterError(f"no node of {directory.name} runs; start them with: {up_command(directory)}")
+        raise ClusterError(f"no node of {directory.name} is running; start them with: {up_command(directory)}")
     node, leader = node_named(cluster, arguments.node), cluster.leader()
     others = [node_named(cluster, arguments.other)] if arguments.other else cluster.nodes
     if not (added := directions(node, others, arguments.one_way)):
@@ -387,26 +396,26 @@ def cut(arguments, directory):
     set_cuts(cluster, cuts)
     print("\n".join(describe(cuts)))
     if leader is not None and not has_majority(cluster, leader, cuts):
-        print(f"node {leader.number} was the leader, and has no majority now; {next_leader(cluster, leader, cuts)}")
-    print(f"clients still reach every node; to end the cut, run: cluster/heal{name_flag(directory)}")
+        print(f"node {leader.number} was the leader, and has lost its majority; {next_leader(cluster, leader, cuts)}")
+    print(f"clients can still reach every node; to end the cut, run: cluster/heal{name_flag(directory)}")
     return 0
 
 
-def has_majority(cluster, node, cuts):
+def has_majority(cluster: Cluster, node: Node, cuts: Cuts) -> bool:
     """Whether `node` runs, and has links that work in both directions to enough running nodes."""
     running = active_nodes(cluster)
     return node in running and 2 * sum(not directions(node, [other]) & cuts for other in running) > len(cluster.nodes)
 
 
-def next_leader(cluster, old, cuts):
+def next_leader(cluster: Cluster, old: Node, cuts: Cuts) -> str:
     """Waits for the election that follows a cut, and describes its result."""
     if not any(has_majority(cluster, node, cuts) for node in cluster.nodes):
         return "no other node has one"
     new = wait_until(lambda: (leader := cluster.leader()) is not old and leader, 30, "another node to be elected")
-    return f"node {new.number} leads"
+    return f"node {new.number} is the leader"
 
 
-def heal(arguments, directory):
+def heal(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = find(directory)
     if not has_cuts(cluster):
         print("no link is cut")
@@ -414,74 +423,78 @@ def heal(arguments, directory):
     set_cuts(cluster, set())
     running = active_nodes(cluster)
     if 2 * len(running) > len(cluster.nodes):
-        print(f"all links are healed; node {cluster.wait_ready(30, running).number} leads")
+        print(f"all links are healed; node {cluster.wait_ready(30, running).number} is the leader")
     else:
-        print(f"all links are healed; {len(running)} of {len(cluster.nodes)} nodes run, so there is no leader")
+        print(f"all links are healed; {len(running)} of {len(cluster.nodes)} nodes are running, so there is no leader")
     return 0
 
 
-def node_named(cluster, word):
+def node_named(cluster: Cluster, word: str) -> Node:
     """The node with the number `word`, or the leader if `word` is "leader"."""
     if word == "leader":
         node = cluster.leader()
         if node is None:
-            raise ClusterError("no node leads at the moment")
+            raise ClusterError("there is no leader at the moment")
         return node
     if not word.isdigit():
-        raise ClusterError(f"{word!r} is neither a node's number nor 'leader'")
+        raise ClusterError(f"{word!r} is neither a node number nor 'leader'")
     return cluster.node(int(word))
 
 
-def running_cluster(directory):
+def running_cluster(directory: Path) -> Cluster:
     cluster = find(directory)
     cluster.binary = current_program(directory)
     if not cluster.running():
-        raise ClusterError(f"no node of {directory.name} runs; start them with: {up_command(directory)}")
+        raise ClusterError(f"no node of {directory.name} is running; start them with: {up_command(directory)}")
     if any(map(is_paused, cluster.nodes)):
         raise ClusterError(f"a node is paused; first kill it, or run: cluster/resume{name_flag(directory)}")
     return cluster
 
 
-def grow(arguments, directory):
+def grow(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = running_cluster(directory)
     if not 1 <= arguments.by <= 9 or max(cluster.shape.ever()) + arguments.by > 20:
         raise ClusterError(f"--by {arguments.by}: 1 to 9 nodes can be added at a time, and node numbers end at 20")
     for _ in range(arguments.by):
         node = cluster.grow()
-        print(f"node {node.number} runs (pid {node.pid}), has caught up, and votes; Kafka on {node.bootstrap}")
+        print(
+            f"node {node.number} is running (pid {node.pid}), has caught up, and is a voter; Kafka on {node.bootstrap}"
+        )
     return 0
 
 
-def shrink(arguments, directory):
+def shrink(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = running_cluster(directory)
     node = node_named(cluster, arguments.node)
     cluster.shrink(node)
-    print(f"node {node.number} was removed and has ended; no node can use its data again: {node.data}")
+    print(f"node {node.number} was removed and has exited; no node can use its data again: {node.data}")
     return 0
 
 
-def reseed(arguments, directory):
+def reseed(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = running_cluster(directory)
     node = cluster.node(arguments.node)
     cluster.reseed(node)
-    print(f"node {node.number} runs (pid {node.pid}), has all data again, and votes")
+    print(f"node {node.number} is running (pid {node.pid}), has all data again, and is a voter")
     return 0
 
 
-def transfer(arguments, directory):
+def transfer(arguments: argparse.Namespace, directory: Path) -> int:
     cluster = running_cluster(directory)
     leader = cluster.leader()
     others = [node.number for node in cluster.running() if node is not leader]
     if not others:
-        raise ClusterError("no other node runs")
+        raise ClusterError("no other node is running")
     number = arguments.node or others[0]
     cluster.node(number)
     cluster.change("transfer", "--to", number)
-    print(f"node {number} leads")
+    print(f"node {number} is the leader")
     return 0
 
 
-def run_on_shards(command, function, arguments, first):
+def run_on_shards(
+    command: str, function: Callable[[argparse.Namespace, Path], int], arguments: argparse.Namespace, first: Path
+) -> int:
     """Runs a command on the shard of --shard, or else on all shards or on shard 0. Returns its worst exit code."""
     present = shard_directories(first)
     if arguments.shard is not None:
@@ -502,7 +515,7 @@ def run_on_shards(command, function, arguments, first):
     return max(codes)
 
 
-def main():
+def main() -> int:
     commands = {
         "up": up,
         "down": down,

@@ -1,5 +1,7 @@
 """Command-line options of the commands on a local cluster."""
 
+from __future__ import annotations
+
 import argparse
 import os
 
@@ -10,13 +12,13 @@ from holdfast_cluster.ports import KINDS, SHARD_PERIOD, SHARD_PORTS, Ports
 FOR_ALL_SHARDS = ("up", "down", "status", "heal")
 
 
-def plain_name(text):
+def plain_name(text: str) -> str:
     if not text.replace("-", "").isalnum():
         raise argparse.ArgumentTypeError(f"{text!r}: a name consists of letters, digits and '-'")
     return text
 
 
-def add_cluster_arguments(parser, default_shard):
+def add_cluster_arguments(parser: argparse.ArgumentParser, default_shard: int | str) -> None:
     parser.add_argument(
         "--name",
         type=plain_name,
@@ -28,7 +30,7 @@ def add_cluster_arguments(parser, default_shard):
     )
 
 
-def parser_for(command):
+def parser_for(command: str) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog=f"cluster/{command}", description=DESCRIPTIONS[command], allow_abbrev=False)
     add_cluster_arguments(parser, default_shard="all" if command in FOR_ALL_SHARDS else 0)
     if command == "up":
@@ -49,14 +51,14 @@ def parser_for(command):
         parser.add_argument("node", metavar="N|leader", help="node whose links are cut")
         parser.add_argument("other", metavar="M|leader", nargs="?", help="cut only the link to this node")
         parser.add_argument(
-            "--one-way", action="store_true", help="drop only what the first node sends; it still hears the others"
+            "--one-way", action="store_true", help="drop only what the first node sends; it still receives"
         )
     if command == "grow":
         parser.add_argument("--by", type=whole, default=1, metavar="COUNT", help="how many nodes to add (default 1)")
     if command == "shrink":
         parser.add_argument("node", metavar="N|leader", help="number of the node to remove, or 'leader'")
     if command == "reseed":
-        parser.add_argument("node", metavar="N", type=whole, help="number of the node that gets its data again")
+        parser.add_argument("node", metavar="N", type=whole, help="number of the node to reseed")
     if command == "transfer":
         parser.add_argument(
             "node", metavar="N", type=whole, nargs="?", help="number of the new leader (default: any other node)"
@@ -64,7 +66,7 @@ def parser_for(command):
     return parser
 
 
-def add_up_arguments(parser):
+def add_up_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--release",
         action="store_true",
@@ -108,7 +110,7 @@ def add_up_arguments(parser):
     parser.add_argument(
         "--port-offset",
         type=whole,
-        help="added to every port (default 0, or CLUSTER_PORT_OFFSET). With shards, take a multiple "
+        help="added to every port (default 0, or CLUSTER_PORT_OFFSET). With shards, use a multiple "
         f"of {SHARD_PERIOD}, or RocketMQ's brokers move further",
     )
 
@@ -116,20 +118,20 @@ def add_up_arguments(parser):
 DESCRIPTIONS = {
     "up": "Builds holdfast, starts a local cluster and waits until it has a leader. Can be repeated at any time: "
     "running nodes are left alone, data is kept, paused nodes are resumed, and cut links are healed.",
-    "down": "Stops all nodes cleanly. Their data stays, and cluster/up starts them again.",
+    "down": "Stops all nodes cleanly. Their data is kept, and cluster/up starts them again.",
     "status": "Shows the nodes of the cluster. Exit code 0 if all of them are ready and no link is cut, else 1.",
-    "kill": "Ends one node, or all, with kill -9, as a crash would.",
+    "kill": "Kills one node, or all, with kill -9, as a crash would.",
     "start": "Starts one node that was killed or stopped, and waits until it is ready.",
     "pause": "Freezes one node with SIGSTOP, like a hung machine. Its connections stay open, so its clients must wait "
     "for their own timeouts.",
     "resume": "Lets paused nodes continue, and waits until they are ready.",
     "cut": "Cuts a node off from all other nodes, or cuts the link between two. The nodes drop what arrives there, as "
-    "a broken network would. Clients still reach every node. Cuts add up, and last until cluster/heal, also "
-    "through a restart of a node. Needs no root.",
+    "a broken network would. Clients still reach every node. Cuts accumulate, and last until cluster/heal, even if"
+    " a node restarts. Does not need root.",
     "heal": "Heals all links that cluster/cut has cut, and waits until the running nodes are ready.",
     "grow": "Adds nodes to the running cluster. Each begins as a learner, catches up and becomes a voter.",
-    "shrink": "Removes one node, which may be the leader, from the running cluster. Its process ends. Its data stays, "
-    "but no node can use it again.",
+    "shrink": "Removes one node, which may be the leader, from the running cluster. Its process exits. Its data is "
+    "kept, but no node can use it again.",
     "reseed": "Copies the data back to a node that has lost it: removes the node from the cluster, DELETES what it "
     "still has, and adds it again with the same number.",
     "transfer": "Hands leadership to another node. cluster/transfer --measure ROUNDS measures, on a cluster of its "
@@ -137,7 +139,7 @@ DESCRIPTIONS = {
 }
 
 
-def parse(command, words):
+def parse(command: str, words: list[str]) -> argparse.Namespace:
     parser = parser_for(command)
     arguments = parser.parse_args(words)
     for option in ("fresh", "delete", "shards", "nodes"):

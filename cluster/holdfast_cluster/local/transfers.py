@@ -3,12 +3,15 @@
 Needs confluent-kafka, so it runs in the virtual environment.
 """
 
+from __future__ import annotations
+
 import argparse
 import os
 import statistics
 import sys
 import threading
 import time
+from collections.abc import Callable
 
 from holdfast_cluster.arguments import positive, whole
 from holdfast_cluster.errors import ClusterError
@@ -24,7 +27,7 @@ TOPIC = "transfers"
 class Ticker(threading.Thread):
     """Producer that sends a record every 2 ms with acks=all, without waiting for a batch to fill."""
 
-    def __init__(self, bootstrap):
+    def __init__(self, bootstrap: str) -> None:
         # Imported here, because it may not be installed yet when only the arguments are checked.
         from confluent_kafka import Producer
 
@@ -37,28 +40,28 @@ class Ticker(threading.Thread):
         self.failures = []
         self.done = threading.Event()
 
-    def run(self):
+    def run(self) -> None:
         while not self.done.is_set():
             sent = time.monotonic()
             self.producer.produce(TOPIC, b"tick" * 25, partition=0, on_delivery=self.callback(sent))
             while time.monotonic() < sent + 0.002:
                 self.producer.poll(0.001)
 
-    def callback(self, sent):
-        def acknowledged(error, _):
+    def callback(self, sent: float) -> Callable[[object, object], None]:
+        def acknowledged(error: object, _: object) -> None:
             if error is not None:
                 self.failures.append(str(error))
             self.waits.append((sent, time.monotonic() - sent))
 
         return acknowledged
 
-    def longest(self, since):
+    def longest(self, since: float) -> float:
         """Longest wait for an acknowledgement, in seconds, of records sent later than 0.5 s before `since`."""
         now = time.monotonic()
         wait_until(lambda: self.waits[-1][0] > now, 60, "records to be acknowledged again")
         return max(wait for sent, wait in list(self.waits) if sent >= since - 0.5)
 
-    def finish(self):
+    def finish(self) -> None:
         self.done.set()
         self.join()
         left = self.producer.flush(30)
@@ -66,7 +69,7 @@ class Ticker(threading.Thread):
             raise ClusterError(f"{left} records were not acknowledged; failures: {self.failures[:3]}")
 
 
-def measure(rounds, offset):
+def measure(rounds: int, offset: int) -> None:
     cluster = ephemeral_cluster("transfers", offset, require_binary())
     try:
         create_topic([node.kafka_port for node in cluster.nodes], TOPIC, 1)
@@ -97,7 +100,7 @@ def measure(rounds, offset):
     )
 
 
-def main():
+def main() -> int:
     parser = argparse.ArgumentParser(
         prog="cluster/transfer --measure",
         allow_abbrev=False,

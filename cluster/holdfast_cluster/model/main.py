@@ -19,22 +19,22 @@ from holdfast_cluster.processes import running_as
 MODEL = Path(__file__).with_name("voting.m")
 # Values of the model's constants
 CLUSTERS = {
-    "three-founders": {"FOUNDERS": 3, "CHANGES": "true", "LOSSES": 1},
-    "two-founders": {"FOUNDERS": 2, "CHANGES": "true", "LOSSES": 1},
-    "one-founder": {"FOUNDERS": 1, "CHANGES": "true", "LOSSES": 1},
-    "two-losses": {"FOUNDERS": 3, "CHANGES": "false", "LOSSES": 2},
+    "three-voters": {"INITIAL_VOTERS": 3, "CHANGES": "true", "LOSSES": 1},
+    "two-voters": {"INITIAL_VOTERS": 2, "CHANGES": "true", "LOSSES": 1},
+    "one-voter": {"INITIAL_VOTERS": 1, "CHANGES": "true", "LOSSES": 1},
+    "two-losses": {"INITIAL_VOTERS": 3, "CHANGES": "false", "LOSSES": 2},
 }
 # Each safety rule, with a cluster that needs it
 RULES = {
-    "MarkTornTail": "three-founders",
-    "MarkVote": "three-founders",
-    "AskNonVoters": "two-founders",
-    "LearnTerm": "three-founders",
-    "DoubtSoleVoter": "one-founder",
-    "FormerLeaderOnly": "three-founders",
-    "NoRestart": "three-founders",
-    "NoExceptionForCopy": "three-founders",
-    "CurrentCommit": "three-founders",
+    "MarkTornTail": "three-voters",
+    "MarkVote": "three-voters",
+    "AskNonVoters": "two-voters",
+    "LearnTerm": "three-voters",
+    "DoubtSoleVoter": "one-voter",
+    "FormerLeaderOnly": "three-voters",
+    "NoRestart": "three-voters",
+    "NoExceptionForCopy": "three-voters",
+    "CurrentCommit": "three-voters",
     "KnownCommit": "two-losses",
 }
 
@@ -77,7 +77,7 @@ def run(name, length):
     output = check({**CLUSTERS[RULES.get(name, name)], "WITHOUT": without, "LENGTH": length})
     violated = re.search(r'invariant "(.*)" failed', output)
     if not violated and "No error found" not in output:
-        raise ClusterError(f"the model checker has not finished:\n{output[-2000:]}")
+        raise ClusterError(f"the model checker did not finish:\n{output[-2000:]}")
     states = int(re.search(r"(\d+) states, ", output)[1])
     result = f"violates '{violated[1]}'" if violated else "no violation"
     print(f"{'without ' * (name in RULES)}{name}: {result}, {states:,} states")

@@ -1,9 +1,9 @@
 -- Murphi model of the voting rules in Sources/Core/Raft/Raft+Rejoin.swift. Run it with cluster/dev/model.
 --
 -- Three nodes name each other in `peers`, so a node that does not vote stands for a learner and for a non-member.
--- Elections and appends are atomic, and any node may be silent in them. A leader counts acknowledgements of entries
--- that were lost since. The model has no snapshots and no operator, and does not check liveness.
--- A silent node also stands for one that withholds its vote after its start, or because of `Raft.reportedCommit`.
+-- Elections and appends are atomic, and any node may be unreachable in them. A leader counts acknowledgements of
+-- entries that were lost since. The model has no snapshots and no operator, and does not check liveness.
+-- An unreachable node also stands for one that withholds its vote after its start, or because of `Raft.reportedCommit`.
 type
   Rules: enum {
     None, MarkTornTail, MarkVote, AskNonVoters, LearnTerm, DoubtSoleVoter, FormerLeaderOnly, NoRestart,
@@ -11,7 +11,7 @@ type
   };
 const
   WITHOUT: None;  -- The safety rule that is removed.
-  FOUNDERS: 3;    -- Nodes 1 to FOUNDERS are the first voters.
+  INITIAL_VOTERS: 3;    -- Nodes 1 to INITIAL_VOTERS are the first voters.
   CHANGES: true;  -- Whether voters are added and removed.
   LOSSES: 1;      -- Number of losses. They hit nodes 1 to LOSSES.
   LENGTH: 3;
@@ -38,7 +38,7 @@ var
 function bit(n: Node): Set; begin return n = 1 ? 1 : (n = 2 ? 2 : 4); end;
 function has(s: Set; n: Node): boolean; begin return (s / bit(n)) % 2 = 1; end;
 function size(s: Set): 0..3; begin return s % 2 + (s / 2) % 2 + s / 4; end;
-function votersAt(l: Log; i: Index): Set; begin return i = 0 ? 2 * bit(FOUNDERS) - 1 : l.voters[i]; end;
+function votersAt(l: Log; i: Index): Set; begin return i = 0 ? 2 * bit(INITIAL_VOTERS) - 1 : l.voters[i]; end;
 function voters(n: Node): Set; begin return votersAt(log[n], log[n].last); end;
 function rankAt(l: Log; i: Index): Rank; begin return i = 0 ? 0 : 10 * l.term[i] + i; end;
 function rank(n: Node): Rank; begin return rankAt(log[n], log[n].last); end;
@@ -84,7 +84,7 @@ begin
     & rank(c) >= rank(v) & (rank(c) >= knownCommit[v] | WITHOUT = KnownCommit);
 end;
 
--- VoteTally.outcome. The nodes in `q` grant their votes, and the others are silent.
+-- VoteTally.outcome. The nodes in `q` grant their votes, and the others are unreachable.
 function wins(c: Node; q: Set): boolean; var full: 0..3;
 begin
   full := 0;

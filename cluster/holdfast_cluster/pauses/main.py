@@ -1,4 +1,4 @@
-"""cluster/dev/pauses: lets the machine of the leader, or of consumers, fall silent, and times the clients' pauses."""
+"""cluster/dev/pauses: makes the host of the leader, or of consumers, unreachable, and times the clients' pauses."""
 
 import argparse
 import json
@@ -23,7 +23,7 @@ from holdfast_cluster.remoting import Connection
 from holdfast_cluster.waiting import wait_until
 
 HERE = Path(__file__).parent
-# Clients that work while the leader falls silent: a function of pause_clients.py, and its settings
+# Clients that work while the leader becomes unreachable: a function of pause_clients.py, and its settings
 WORKERS = [
     *(
         (f"librdkafka_{role}", settings)
@@ -53,7 +53,7 @@ ANY_NODE_WORKERS = [
     ("grpc_producer", {}),
     ("grpc_consumer", {}),
 ]
-# Consumers whose machine falls silent. Each reports progress once it holds a message, a queue or a lock.
+# Consumers whose host becomes unreachable. Each reports progress once it holds a message, a queue or a lock.
 HOLDERS = [
     *(("amqp_holder", {"state": state}) for state in ("idle", "sent-to", "not-reading")),
     *((name, {}) for name in ("exclusive_queue", "librdkafka_consumer", "share_holder", "lock_holder", "push_holder")),
@@ -64,14 +64,14 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="cluster/dev/pauses",
         allow_abbrev=False,
-        description="Starts three nodes and many clients in network namespaces. Then a machine falls silent: none of "
-        "its connections is closed. Prints for how many seconds each client waits. Needs root.",
+        description="Starts three nodes and many clients in network namespaces. Then a host becomes unreachable: "
+        "none of its connections is closed. Prints for how many seconds each client waits. Needs root.",
     )
     parser.add_argument(
-        "--silent",
+        "--unreachable",
         choices=("leader", "consumers"),
         default="leader",
-        help="whose machine falls silent; for consumers, the time is that until another one takes over "
+        help="whose host becomes unreachable; for consumers, the wait lasts until another one takes over "
         "(default: leader)",
     )
     parser.add_argument("--only", action="append", metavar="TEXT", help="run only the clients that match TEXT")
@@ -111,7 +111,7 @@ class Client:
 
     def has_worked(self, since=0):
         if self.process.poll() is not None:
-            raise ClusterError(f"{self.name} has ended:\n{self.log.read_text()[-2000:]}")
+            raise ClusterError(f"{self.name} has exited:\n{self.log.read_text()[-2000:]}")
         return self.times and self.times[-1] > since
 
     def longest_pause(self, since):
@@ -152,7 +152,7 @@ class Run:
             if any(text in f"{name} {settings}" for text in only) and (java or not name.startswith("java"))
         ]
 
-    def silence(self, place):
+    def make_unreachable(self, place):
         others = [other for other in self.network.places if other != place]
         self.network.cut(*(pair for other in others for pair in ((place, other), (other, place))))
         return time.monotonic()
@@ -169,7 +169,7 @@ class Run:
         if not self.feed(lambda: all(client.has_worked() for client in clients), 120):
             raise ClusterError(f"these clients do not work: {[one.name for one in clients if not one.has_worked()]}")
 
-    def silent_leader(self):
+    def unreachable_leader(self):
         self.raw.send("feed", b"message").ok()
         self.network.cut(*(("c2", f"n{node.number}") for node in self.followers))
         clients = self.start("c1", WORKERS) + self.start("c2", ANY_NODE_WORKERS)
@@ -177,8 +177,8 @@ class Run:
         self.network.heal()
         self.feed(lambda: False, 10)
         if self.cluster.leader() is not self.leader:
-            raise ClusterError("the leader has changed without a fault; is this machine busy?")
-        begin = self.silence(f"n{self.leader.number}")
+            raise ClusterError("the leader changed without a fault; is this machine busy?")
+        begin = self.make_unreachable(f"n{self.leader.number}")
         self.leader.kill()
         wait_until(self.cluster.leader, 30, "a new leader")
         print(f"{time.monotonic() - begin:8.1f}  a new leader")
@@ -188,12 +188,12 @@ class Run:
         )
         return [(client, client.longest_pause(begin), client.has_worked(begin + 3)) for client in clients]
 
-    def silent_consumers(self):
+    def unreachable_consumers(self):
         self.raw.send("feed", b"message").ok()
         self.wait_for_all(self.start("c2", HOLDERS))
         # The kernel probes a client that does not read less and less often. Let these pauses grow.
         self.feed(lambda: False, 30)
-        begin = self.silence("c2")
+        begin = self.make_unreachable("c2")
         heirs = self.start("c1", [(name, {**settings, "heir": True}) for name, settings in HOLDERS])
         self.feed(lambda: all(heir.has_worked() for heir in heirs), self.arguments.seconds)
         return [(heir, [*heir.times, time.monotonic()][0] - begin, heir.has_worked()) for heir in heirs]
@@ -203,7 +203,8 @@ def measure(arguments, folder):
     try:
         run = Run(arguments, folder)
         print(" seconds  client")
-        for client, seconds, is_over in run.silent_leader() if arguments.silent == "leader" else run.silent_consumers():
+        pauses = run.unreachable_leader() if arguments.unreachable == "leader" else run.unreachable_consumers()
+        for client, seconds, is_over in pauses:
             print(f"{'' if is_over else '>'}{seconds:.1f}".rjust(8), "", client.name.removesuffix(" heir=True"))
     except ClusterError as error:
         print(f"cluster/dev/pauses: {error}", file=sys.stderr)

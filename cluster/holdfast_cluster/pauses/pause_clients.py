@@ -17,7 +17,7 @@ from pathlib import Path
 
 TASK = json.loads(sys.argv[2])
 NAME, SETTINGS = TASK["name"], TASK["settings"]
-# Whether this consumer takes over from the one of the same name whose machine has fallen silent
+# Whether this consumer takes over from the one of the same name whose host has become unreachable
 IS_HEIR = SETTINGS.pop("heir", False)
 # Addresses of the nodes, the leader's first
 KAFKA, AMQP, ROCKETMQ = ",".join(TASK["bootstrap"]), TASK["amqp"], ";".join(TASK["rocketmq"])
@@ -165,7 +165,7 @@ def pika_publisher():
 
 
 def amqp_holder():
-    """A consumer without heartbeats. After it has fallen silent, the node sends it nothing, or another message. Or it
+    """A consumer without heartbeats. Once it is unreachable, the node sends it nothing, or another message. Or it
     has stopped reading before, so that its socket is full."""
     channel, state = _channel(AMQP[1], heartbeat=0), SETTINGS["state"]
     channel.queue_declare(NAME, durable=True)

@@ -36,7 +36,7 @@ FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 # These defects keep a cluster without a leader while some links are down for good, as in the link graphs.
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
 # The defects in these folders have a simulation of their own, with this flag, unless they have a plan.
-OWN_SIMULATIONS = {"founding": "--first-start", "backup": "--bucket", "lost-entries": "--lost-entries"}
+OWN_SIMULATIONS = {"bootstrap": "--cluster-bootstrap", "backup": "--bucket", "lost-entries": "--lost-entries"}
 # The defects in these folders are for tests with real nodes. No search has to find them.
 TEST_FOLDERS = ("crashes", "bucket-client")
 # The defects that cluster/faults must find, each with the error that it must report
@@ -196,7 +196,7 @@ def find(program, bug, skipped, limit, jobs):
     if not seeds:
         return None, words[-500:]
     reasons = [line for line in words.splitlines() if "FAILED" in line or "Fatal error" in line]
-    return min(seeds) - first + 1, reasons[0] if reasons else "the process ended by a broken invariant"
+    return min(seeds) - first + 1, reasons[0] if reasons else "the process exited on a broken invariant"
 
 
 def find_with_faults(bug):
@@ -253,7 +253,7 @@ def main() -> None:
     searched = {bug: patch for bug, patch in sorted(patches().items()) if patch.parent.name not in TEST_FOLDERS}
     names = [bug for bug, patch in searched.items() if options.only in (None, bug, patch.parent.name)]
     if not names:
-        parser.error(f"'{options.only}' is no folder of defects, and none of {', '.join(searched)}")
+        parser.error(f"'{options.only}' is neither a folder of defects nor one of {', '.join(searched)}")
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return
     programs = sorted({"holdfast" if bug in IN_FAULT_SUITE else "holdfast-devtools" for bug in names})

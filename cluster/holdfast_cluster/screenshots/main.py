@@ -1,4 +1,4 @@
-"""cluster/dev/screenshots: pictures of each view of the page, light and dark, wide and narrow."""
+"""cluster/dev/screenshots: pictures of each view of the web UI, light and dark, wide and narrow."""
 
 import argparse
 import os
@@ -76,7 +76,7 @@ def take_pictures(cluster, folder, seconds):
                 if tabs[name] is not overview:
                     tabs[name].close()
             second.kill()
-            overview.wait_for_selector("td >> text=No answer")
+            overview.wait_for_selector("td >> text=No response")
             photograph(overview, folder, "node-down")
         leader.kill()
         overview.wait_for_selector(".verdict.critical")
@@ -92,7 +92,7 @@ def main() -> None:
         prog="cluster/dev/screenshots",
         allow_abbrev=False,
         description="Runs the clients of a small web shop on a three-node cluster of its own, and takes pictures of "
-        "each view of the page: light and dark, wide and narrow. At the end it kills node after node.",
+        "each view of the web UI: light and dark, wide and narrow. At the end it kills the nodes one by one.",
     )
     parser.add_argument(
         "--into",
@@ -101,7 +101,7 @@ def main() -> None:
         metavar="FOLDER",
         help="folder for the pictures (default .cluster/screenshots)",
     )
-    parser.add_argument("--seconds", type=whole, default=60, help="time in which the charts fill (default 60)")
+    parser.add_argument("--seconds", type=whole, default=60, help="time for the charts to fill (default 60)")
     parser.add_argument("--port-offset", type=whole, default=2000, help="first port offset to try (default 2000)")
     arguments = parser.parse_args()
     if os.environ.get("CLUSTER_ONLY_CHECK"):

@@ -1,4 +1,4 @@
-"""A small web shop that keeps a cluster busy, so that the page has something plausible to show.
+"""A small web shop that keeps a cluster busy, so that the web UI has something plausible to show.
 
 Kafka clients write and read topics. AMQP clients work on queues, and some of their messages become dead letters.
 """

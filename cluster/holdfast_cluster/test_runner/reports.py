@@ -28,14 +28,14 @@ class Counts:
 
 
 def count(name: str, code: int | None, report: Path) -> Counts:
-    """Results of the test run `name`, which has ended with exit code `code`.
+    """Results of the test run `name`, which has exited with code `code`.
 
     A failure that the report does not explain, such as a crash, counts as one failed test.
     """
     try:
         root = ElementTree.parse(report).getroot()
     except (OSError, ElementTree.ParseError):
-        return Counts(problems=[f"{name}: ended with exit code {code} and without a report"])
+        return Counts(problems=[f"{name}: exited with code {code} and without a report"])
     counts = Counts()
     for case in root.iter("testcase"):
         test = f"{case.get('classname')} {case.get('name')}"
@@ -49,9 +49,9 @@ def count(name: str, code: int | None, report: Path) -> Counts:
         else:
             counts.skipped.append(f"{test}: {summary(skip)}")
     if counts == Counts(left=counts.left):
-        counts.problems.append(f"{name}: no test has run (exit code {code}); does --filter or --select match none?")
+        counts.problems.append(f"{name}: no test ran (exit code {code}); does --filter or --select match nothing?")
     elif not counts.problems and code != 0:
-        counts.problems.append(f"{name}: ended with exit code {code} after {counts.passed} tests, of which none failed")
+        counts.problems.append(f"{name}: exited with code {code} after {counts.passed} tests, of which none failed")
     return counts
 
 

@@ -60,7 +60,7 @@ class Run:
                 code = None
         counts = count(self.name, code, self.report)
         if code is None:
-            counts.problems.append(f"{self.name}: not finished after {LIMIT_SECONDS // 60} minutes, and ended")
+            counts.problems.append(f"{self.name}: not finished after {LIMIT_SECONDS // 60} minutes, so it was killed")
         if counts.problems:
             say(f"\nOutput of {self.name} ({self.log}):\n{ROUTINE.sub('', self.log.read_text(errors='replace'))}")
         return counts
@@ -127,7 +127,7 @@ class PythonRun(Run):
             text=True,
         )
         if done.returncode != 0:
-            raise ClusterError(f"--select has found no test:\n{(done.stdout + done.stderr).strip()}")
+            raise ClusterError(f"--select found no test:\n{(done.stdout + done.stderr).strip()}")
         return self.selection()
 
     def progress(self) -> str:

@@ -79,7 +79,7 @@ def await_upload(cluster):
     """Waits until the bucket has all earlier changes. The backup's own entries cause no upload, so it adds a change."""
     index = cluster.leader().status()["applied"]
     create_topic(kafka_ports(cluster), uuid.uuid4().hex, 1)
-    wait_until(lambda: (backup := state(cluster))["bases"] and backup["mark"] >= index, 120, "the upload")
+    wait_until(lambda: (backup := state(cluster))["baseBackups"] and backup["mark"] >= index, 120, "the upload")
 
 
 def write(cluster, count, size=10):

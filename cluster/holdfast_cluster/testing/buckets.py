@@ -214,7 +214,7 @@ def _running(command, port, folder):
         with socket.socket() as probe:
             return probe.connect_ex(("127.0.0.1", port)) == 0
 
-    # If the test process is killed, the kernel ends the server, too.
+    # If the test process is killed, the kernel terminates the server, too.
     guard = ["setpriv", "--pdeathsig", "KILL"] if shutil.which("setpriv") else []
     with open(folder / "log", "wb") as log:
         child = subprocess.Popen([*guard, *command], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=folder)

@@ -80,7 +80,7 @@ def neighbour(cluster, topic):
         assert old.produce(topic, 0, batch([b"after"])) == (NO_ERROR, base + 1)
         with Connection(port) as fresh:
             assert fresh.produce(topic, 0, batch([b"fresh"])) == (NO_ERROR, base + 2)
-    assert len(cluster.running()) == len(cluster.nodes), "a node ended"
+    assert len(cluster.running()) == len(cluster.nodes), "a node exited"
     assert cluster.leader().status()["term"] == term, "an election took place"
 
 

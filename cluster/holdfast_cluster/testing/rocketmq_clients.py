@@ -152,7 +152,7 @@ class Client:
                 kind, value = self._outcomes.get(timeout=SECONDS)
             except queue.Empty:
                 pytest.fail(f"a call of {self} has not returned after {SECONDS} s")
-            assert kind != "end", f"{self} has ended with {self.process.wait()}"
+            assert kind != "end", f"{self} has exited with {self.process.wait()}"
             if kind == "error":
                 raise ClientError(value)
         return value
@@ -173,7 +173,7 @@ class Client:
         wait_until(
             lambda: len(self.events) >= count or self.process.poll() is not None, SECONDS, f"message {count} at {self}"
         )
-        assert len(self.events) >= count, f"{self} has ended with {self.process.poll()}"
+        assert len(self.events) >= count, f"{self} has exited with {self.process.poll()}"
         return list(self.events)
 
     def wait_for(self, *texts):

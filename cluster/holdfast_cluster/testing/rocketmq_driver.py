@@ -129,7 +129,7 @@ def _lock_failures():
 
 
 def _send_one(method, *arguments):
-    """The library does not wait while another of its threads connects, but fails. Such a send is repeated."""
+    """The library does not wait while another of its threads connects, but fails. Such a send is retried."""
     failures = 0
     while True:
         try:

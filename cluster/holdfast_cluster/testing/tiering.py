@@ -34,8 +34,8 @@ def timestamp(number):
 
 
 def create(cluster, *settings, is_stream=False):
-    """Creates the topic old. The cluster refuses that until it has logged the history of its bucket."""
-    wait_until(lambda: cluster.nodes[0].status()["continuousBackup"]["history"], SECONDS, "the history")
+    """Creates the topic old. The cluster refuses that until it has logged the timeline of its bucket."""
+    wait_until(lambda: cluster.nodes[0].status()["continuousBackup"]["timeline"], SECONDS, "the timeline")
     settings = ("remote.storage.enable=true", *settings)
     if is_stream:
         with Client(cluster.wait_ready(SECONDS).amqp_port) as client:
@@ -203,13 +203,19 @@ def read_all(cluster, count=COUNT):
 
 @pytest.fixture
 def tiered(bucket, new_cluster):
-    """Function that starts one node with the topic old, in at least four packs and on the disk."""
+    """Function that starts one node with the topic old, in at least four remote segments and on the disk."""
 
     def make(*options):
         cluster = new_cluster(
             nodes=1,
             format_options=SMALL["format_options"],
-            serve_options=(*SMALL["serve_options"], *bucket.serve_options, *QUICK, "--pack-bytes=64KiB", *options),
+            serve_options=(
+                *SMALL["serve_options"],
+                *bucket.serve_options,
+                *QUICK,
+                "--remote-segment-bytes=64KiB",
+                *options,
+            ),
         )
         create(cluster, "local.retention.ms=60000")
         writer = Writer(cluster)

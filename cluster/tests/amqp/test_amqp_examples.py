@@ -1,4 +1,4 @@
-"""The examples of the page "Coming from RabbitMQ" do what the page says."""
+"""The examples of the page "Using RabbitMQ clients" do what the page says."""
 
 import re
 import subprocess

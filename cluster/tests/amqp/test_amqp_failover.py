@@ -104,7 +104,7 @@ def hand_over(cluster, node):
 
 
 def strike(cluster, own, fault, await_progress):
-    """Causes a fault of a leader other than the node `own`, and mends it when the clients have gone on."""
+    """Causes a fault of a leader other than the node `own`, and heals it when the clients have gone on."""
     others = [node for node in cluster.nodes if node is not own]
     if cluster.wait_ready(60) is own:
         hand_over(cluster, others[0])
@@ -124,7 +124,7 @@ def strike(cluster, own, fault, await_progress):
 
 
 @pytest.mark.slow(seconds=15)
-def test_no_task_and_no_answer_is_lost_or_repeated(new_cluster, scratch, monkeypatch):
+def test_no_task_and_no_answer_is_lost_or_duplicated(new_cluster, scratch, monkeypatch):
     cluster = new_cluster()
     own, stop, log = follower(cluster), threading.Event(), scratch / "worker.log"
     monkeypatch.setenv("CELERY_BROKER_URL", f"amqp://127.0.0.1:{own.amqp_port}")

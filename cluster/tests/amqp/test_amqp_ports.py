@@ -1,4 +1,4 @@
-"""The AMQP ports: the way to the leader, stops, TLS and logins."""
+"""The AMQP ports: the way to the leader, stops, TLS and authentication."""
 
 import socket
 import ssl
@@ -76,7 +76,7 @@ def test_only_an_address_that_was_set_must_be_free(new_cluster):
 
 
 @pytest.mark.slow
-def test_tls_logins_and_rights_hold_through_a_follower(new_cluster, scratch):
+def test_tls_authentication_and_permissions_hold_through_a_follower(new_cluster, scratch):
     make_certificates(scratch)
     cluster = new_cluster(
         node_type=TLSNode,

@@ -119,12 +119,12 @@ def test_a_hash_becomes_scram_credentials_and_stays_secret(secured, api, algorit
 
 
 def test_permissions_work_as_in_rabbitmq_and_a_denial_wins(secured, api):
-    load(api, application("rights", "ann"))
-    api("/permission/set", name="ann", vhost="rights", configure="^orders", write="vent", read="^(orders|late)$")
+    load(api, application("fenced", "ann"))
+    api("/permission/set", name="ann", vhost="fenced", configure="^orders", write="vent", read="^(orders|late)$")
     api("/user/set-tags", name="ann", tags=["management"])
     with pytest.raises(AMQPConnectionError, match="530.*access to vhost '/' refused"):
         connect(api, "ann", "/")
-    with connect(api, "ann", "rights") as client:
+    with connect(api, "ann", "fenced") as client:
         for forbidden in (
             client.queue,
             lambda: client.publish("orders", b""),
@@ -136,7 +136,7 @@ def test_permissions_work_as_in_rabbitmq_and_a_denial_wins(secured, api):
         target = {"x-dead-letter-exchange": "amq.topic"}
         with refused(403, "ann"):
             client.channel.queue_declare("orders.2", durable=True, arguments=target)
-        load(api, {"queues": [queue("orders.2", "rights", **target)]})
+        load(api, {"queues": [queue("orders.2", "fenced", **target)]})
         client.channel.queue_declare("orders.2", durable=True, arguments=target)
         # The policy's dead letters flow, although the queue's user may not write to the default exchange.
         client.channel.queue_declare("orders", durable=True)
@@ -144,20 +144,20 @@ def test_permissions_work_as_in_rabbitmq_and_a_denial_wins(secured, api):
         client.channel.basic_reject(client.take("orders").tag, requeue=False)
         client.wait_ready("late", 1)
         assert client.channel.queue_purge("late").method.message_count == 1
-        allow(secured, "--user", "ann", "--topic", "rights/late", "--operation", "read", "--deny")
+        allow(secured, "--user", "ann", "--topic", "fenced/late", "--operation", "read", "--deny")
         holdfast(secured, "user", "set-tags", "ann", "a,b", "--admin", api.node.admin)
         assert listed(api, "ann")["tags"] == ["a", "b"] and listed(api, "ann")["acls"][0]["deny"]
         with refused(403):
             client.get("late")
         consumer = Consumer(client, "orders")
-        api("/permission/delete", name="ann", vhost="rights")
+        api("/permission/delete", name="ann", vhost="fenced")
         wait_until(lambda: client.connection.process_data_events() or consumer.channel.is_closed, SECONDS, "the end")
-        holdfast(secured, "permission", "set", "ann", "^(a+)+$|!", "", "", "--vhost=rights", "--admin", api.node.admin)
+        holdfast(secured, "permission", "set", "ann", "^(a+)+$|!", "", "", "--vhost=fenced", "--admin", api.node.admin)
         client.channel.queue_declare("a!")
         for costly_or_empty in (lambda: client.channel.queue_declare("a" * 200 + "!"), lambda: client.get("a!")):
             with pytest.raises(ChannelClosedByBroker, match="403"):
                 costly_or_empty()
-    api("/vhost/delete", name="rights", withQueues=True)
+    api("/vhost/delete", name="fenced", withQueues=True)
     assert listed(api, "ann")["permissions"] == []
 
 

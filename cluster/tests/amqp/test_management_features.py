@@ -63,7 +63,7 @@ def test_a_missing_feature_reads_as_empty_and_refuses_writes(api):
         for path in paths:
             answer = api(f"{method} {path.replace('V', 'v').replace('*', 'root')}", status=statuses[handler])
             assert handler != "listNothing" or answer == []
-            assert handler != "refuse" or "Holdfast does not have" in answer["reason"]
+            assert handler != "refuse" or "Holdfast does not support" in answer["reason"]
     for path in ("vhost-limits/no", "users/no/topic-permissions"):
         api("GET " + path, status=404)
     assert "tracing" in api("PUT vhosts/v", {"tracing": True}, 400)["reason"]

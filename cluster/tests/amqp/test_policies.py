@@ -50,7 +50,7 @@ def test_a_deleted_virtual_host_leaves_nothing(cluster, api, tool, shop):
     assert ["shop", "classic", "2", "1"] in [line.split() for line in tool("vhost", "list").splitlines()]
     assert "--with-queues" in tool("vhost", "delete", "shop", code=1)
     tool("vhost", "delete", "shop", "--with-queues")
-    with pytest.raises(ConnectionClosedByBroker, match="320.*vhost 'shop' is deleted"):
+    with pytest.raises(ConnectionClosedByBroker, match="320.*vhost 'shop' was deleted"):
         shop.connection.process_data_events(SECONDS)
     assert not any(opens(node, "shop") for node in cluster.nodes)
     for kind in ("queue", "exchange"):
@@ -211,10 +211,10 @@ def test_wrong_and_costly_policies_are_refused(api, shop):
         ({}, "", "empty"),
         ({"max-lenght": 1}, "", "max-length"),
         ({"expires": 0}, "", "from 1"),
-        ({"alternate-exchange": 1}, "", "text"),
+        ({"alternate-exchange": 1}, "", "a string"),
         ({"max-age": 1}, "", "Y, M"),
         ({"consumer-timeout": "x"}, "", "positive"),
-        ({"expires": 1}, "(", "wrong pattern"),
+        ({"expires": 1}, "(", "invalid pattern"),
     ]:
         assert text in str(set_policy(api, definition, pattern=pattern, status=400))
     name, costly = "a" * 200 + "!", "(a|aa)+$"

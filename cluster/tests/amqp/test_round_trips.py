@@ -104,7 +104,7 @@ def test_a_restored_queue_has_its_messages_and_settings(new_cluster, scratch):
         assert client.ready(dead["dead-letter-routing-key"]) == 0
 
 
-def test_a_restored_queue_has_the_messages_of_its_waiting_list(new_cluster, scratch):
+def test_a_restored_queue_has_the_messages_of_its_pending_list(new_cluster, scratch):
     cluster = new_cluster(nodes=1)
     api = Api(cluster.leader(), admin_token(cluster))
     with Client(cluster.leader().amqp_port) as client:
@@ -113,7 +113,7 @@ def test_a_restored_queue_has_the_messages_of_its_waiting_list(new_cluster, scra
         channel.queue_declare("jobs", durable=True, arguments={"x-max-length": 1, "x-overflow": "reject-publish"})
         channel.queue_bind("jobs", "later")
         client.publish("", b"1", b"2", b"3", exchange="later", headers={"x-delay": 10})
-        api.until(lambda found: "'waitingForRoom': 2" in str(found), "/queue/list")
+        api.until(lambda found: "'pending': 2" in str(found), "/queue/list")
         holdfast(cluster, "backup", "--to", scratch, "--admin", cluster.admin)
         holdfast(cluster, "restore-topic", "jobs", "--as", "copy", "--from", scratch, "--admin", cluster.admin)
         assert bodies(client.drain("copy")) == [b"1", b"2", b"3"]

@@ -153,7 +153,7 @@ def test_a_disk_that_is_full_at_the_start_is_refused(small_disk, single):
 
 @pytest.mark.slow
 def test_a_leader_with_a_full_disk_is_replaced(small_disk, new_cluster):
-    """Without a watermark, the leader's write fails. The node ends and names the file and the error; another one leads.
+    """Without a watermark, the leader's write fails. The node exits and names the file and the error; another leads.
 
     It does not start while the disk is full, and catches up once there is space. No acknowledged record is lost.
     """
@@ -167,7 +167,7 @@ def test_a_leader_with_a_full_disk_is_replaced(small_disk, new_cluster):
     writer.start()
 
     def assert_ended():
-        wait_until(lambda: victim.pid is None, 60, "the node with the full disk to end")
+        wait_until(lambda: victim.pid is None, 60, "the node with the full disk to exit")
         said = victim.log_tail(5)
         assert re.search(r"\b[\w-]+/\S+ failed: No space left on device \(errno 28\)", said), said
         assert victim.child.returncode == 1
@@ -321,7 +321,7 @@ def test_damage_that_hides_terms_is_repaired(new_cluster):
     for node in cluster.nodes:
         node.start()
     process = victim.pid
-    wait_until(lambda: "node restarts" in victim.log_tail(400), 60, "the node to restart")
+    wait_until(lambda: "node restarting" in victim.log_tail(400), 60, "the node to restart")
     cluster.wait_ready(60)
     assert victim.pid == process and " repaired" in victim.log_tail(400)
     for topic in "marked", "later":

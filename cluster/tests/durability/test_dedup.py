@@ -75,7 +75,7 @@ def test_the_outbox_example_sends_each_order_once_wherever_it_is_killed(amqp, cl
     amqp.names.append("shipments")
     runs = int(subprocess.check_output([sys.executable, "-c", KILLER, example], cwd=scratch, timeout=2 * SECONDS))
     assert bodies(amqp.drain("shipments")) == [b"order 1", b"order 2", b"order 3"] * runs
-    assert Api(cluster.leader())("/queue", name="shipments")["dedup"]["repeats"] >= 3
+    assert Api(cluster.leader())("/queue", name="shipments")["dedup"]["duplicates"] >= 3
 
 
 @pytest.mark.slow

@@ -123,7 +123,7 @@ def test_writes_wait_while_no_node_has_space(small_disk, new_cluster):
     assert b"records are refused" in leader.get("/health/ready")[1]
     assert "records are refused" in leader.log_tail(100) and metric(leader, "holdfast_intake_stopped") == 1
     code, out, _ = run("status", "--admin", cluster.admin)
-    assert code == 0 and out.count("(low)") == 3 and "ALARM: Messages are refused" in out
+    assert code == 0 and out.count("(low)") == 3 and "ALARM: Messages are being refused" in out
     code, out, _ = run("status", "--admin", cluster.admin, "--json")
     assert all(node["disk"]["low"] and node["disk"]["free"] <= LOW << 20 for node in json.loads(out)["nodes"])
 
@@ -172,7 +172,7 @@ def test_a_leader_low_on_space_hands_over(small_disk, new_cluster):
     assert not writer.refused
     verdict = judge(writer.acknowledged, writer.allowed, writer.size, read_all(cluster.bootstrap, "t", 3))
     assert verdict.good and verdict.acknowledged == writer.allowed, str(verdict)
-    assert "leadership moves to a node with free space" in old.log_tail(100) and old.pid is not None
+    assert "moving leadership to a node with free space" in old.log_tail(100) and old.pid is not None
     code, _, words = run("cluster", "transfer", "--to", old.number, "--admin", new.admin)
     assert code != 0 and "low on disk space" in words
     leave_room(disks[old.number], ROOM)
@@ -213,7 +213,7 @@ def test_deleting_a_topic_frees_space(small_disk, new_cluster):
 
 
 @pytest.mark.slow
-def test_a_used_up_share_of_the_disk_is_shown(small_disk, new_cluster):
+def test_a_used_up_disk_quota_is_shown(small_disk, new_cluster):
     options = ("--authorization", "true", "--super-users", "User:ANONYMOUS")
     cluster, disks = on_small_disks(new_cluster, small_disk, DISK, *options)
     create_topic(kafka_ports(cluster), "t", 1)
@@ -224,8 +224,8 @@ def test_a_used_up_share_of_the_disk_is_shown(small_disk, new_cluster):
     api = Api(cluster.leader(), admin_token(cluster))
 
     def expect(is_used_up):
-        api.until(lambda answer: ("share of the disk" in str(answer["alarms"])) == is_used_up, "/overview")
-        gauge = b'holdfast_resource_share_used_up{resource="disk"} %d' % is_used_up
+        api.until(lambda answer: ("disk quota" in str(answer["alarms"])) == is_used_up, "/overview")
+        gauge = b'holdfast_resource_quota_used_up{resource="disk"} %d' % is_used_up
         wait_until(lambda: gauge in api.exchange("GET", "/metrics")[2], SECONDS, "the metric")
         return api.until(lambda answer: (answer["limits"][-1]["name"] == "disk") == is_used_up, "/limits")["limits"]
 

@@ -1,10 +1,10 @@
 """kill -9 of the leader, of all nodes, and of a majority: acknowledged records stay, once and in order."""
 
-import struct
 import time
 
 import confluent_kafka
 import pytest
+from kafka.record import MemoryRecords
 
 from holdfast_cluster.history import Writer, judge, read_all
 from holdfast_cluster.testing.clusters import kafka_ports
@@ -193,7 +193,7 @@ def test_the_leader_epoch_grows_with_every_election(cluster, topic):
         with Connection(leader_port(kafka_ports(cluster), name)) as connection:
             connection.produce(name, 0, batch([b"x"]))
             data = connection.fetch(name, 0, len(epochs))[2]
-        epochs.append(struct.unpack_from(">i", data, 12)[0])
+        epochs.append(next(MemoryRecords(data)).leader_epoch)
         leader = wait_until(cluster.leader, 20, "a leader")
         leader.kill()
         wait_until(cluster.leader, 20, "a new leader")

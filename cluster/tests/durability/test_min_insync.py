@@ -28,8 +28,8 @@ def create(cluster, name, minimum):
     assert described.result(SECONDS)["min.insync.replicas"].value == str(minimum)
 
 
-def in_touch(cluster, count):
-    wait_until(lambda: metric(cluster.leader(), "holdfast_voters_in_touch") == count, SECONDS, f"{count} in touch")
+def await_reachable(cluster, count):
+    wait_until(lambda: metric(cluster.leader(), "holdfast_reachable_voters") == count, SECONDS, f"{count} reachable")
 
 
 def send(cluster, topic, value, **options):
@@ -50,7 +50,7 @@ def test_three_replicas_need_three_nodes(new_cluster):
     cluster = new_cluster()
     create(cluster, "three", 3)
     create(cluster, "two", 2)
-    in_touch(cluster, 3)
+    await_reachable(cluster, 3)
     with Connection(leader_port(kafka_ports(cluster), "three")) as connection:
         _, producer_id, epoch = connection.init_producer_id()
         for sequence in range(20):
@@ -77,13 +77,13 @@ def test_three_replicas_need_three_nodes(new_cluster):
             assert [one["matched"] >= json.loads(out)["index"] for one in status["followers"]] == [True, True]
     lost = followers(cluster)[0]
     lost.kill()
-    in_touch(cluster, 2)
+    await_reachable(cluster, 2)
     assert send(cluster, "three", b"x") == "NotEnoughReplicasError"
     assert send(cluster, "two", b"x") == 0
     assert metric(cluster.leader(), "holdfast_topics_under_min_isr") == 1
     assert metric(cluster.leader(), "holdfast_kafka_not_enough_replicas_total") >= 1
     code, out, _ = run("status", "--admin", cluster.admin)
-    assert code == 0 and "3, ack after 3 (only 2 in touch)" in out and "3, ack after 2\n" in out
+    assert code == 0 and "3, ack after 3 (only 2 reachable)" in out and "3, ack after 2\n" in out
     code, out, _ = run("topic", "describe", "--bootstrap", cluster.bootstrap, "--topic", "three")
     assert code == 0 and "3 of 3 nodes must have a record on disk" in out and "min.insync.replicas" in out
     # librdkafka retries by itself until the node is back.
@@ -103,7 +103,7 @@ def test_an_outcome_is_pending_while_copies_are_missing(new_cluster):
     create(cluster, "three", 3)
     leader, lost = cluster.leader(), followers(cluster)[0]
     lost.kill()
-    in_touch(cluster, 2)
+    await_reachable(cluster, 2)
     with Connection(leader.kafka_port) as connection:
         _, producer_id, epoch = connection.init_producer_id()
         assert connection.produce("three", 0, batch([b"r"], producer_id, epoch, 0), acks=1) == (0, 0)
@@ -138,7 +138,7 @@ def test_a_paused_node_delays_acknowledgements(new_cluster):
     """The leader waits for the missing copy, then returns an error. The record stays, and a later retry succeeds."""
     cluster = new_cluster()
     create(cluster, "three", 3)
-    in_touch(cluster, 3)
+    await_reachable(cluster, 3)
     slow = followers(cluster)[0]
     with Connection(leader_port(kafka_ports(cluster), "three"), seconds=SECONDS) as connection:
         _, producer_id, epoch = connection.init_producer_id()
@@ -150,7 +150,7 @@ def test_a_paused_node_delays_acknowledgements(new_cluster):
             assert connection.produce("three", 0, records)[0] == NOT_ENOUGH_REPLICAS
         finally:
             slow.signal(signal.SIGCONT)
-        in_touch(cluster, 3)
+        await_reachable(cluster, 3)
         assert connection.produce("three", 0, records) == (0, 0)
         assert connection.list_offset("three", 0, -1)[2] == 1
 
@@ -189,10 +189,12 @@ def test_queues_follow_a_policy_and_the_clusters_setting(new_cluster):
     assert run("policy", "set", "unused", "^none", '{"min-insync-replicas": 4}', "--admin", cluster.admin)[0] == 0
     assert not any("refuse" in text for text in alarms())
     followers(cluster)[0].kill()
-    in_touch(cluster, 2)
+    await_reachable(cluster, 2)
     assert not is_confirmed("strict") and is_confirmed("usual")
     assert send(cluster, "strict", b"x") == "NotEnoughReplicasError"
-    wait_until(lambda: "from the policy 'safe' refuse confirmed publishes" in "".join(alarms()), SECONDS, "the alarm")
+    wait_until(
+        lambda: "from the policy 'safe' are refusing confirmed publishes" in "".join(alarms()), SECONDS, "the alarm"
+    )
     change = ConfigEntry("min.insync.replicas", "3", incremental_operation=AlterConfigOpType.SET)
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     # The change applies to all brokers, whichever it names.
@@ -238,6 +240,8 @@ def test_more_copies_than_voters_are_an_alarm(new_cluster):
     cluster = new_cluster()
     create(cluster, "three", 3)
     create(cluster, "four", 4)
-    wait_until(lambda: "1 topic refuses acks=all, because the cluster has only 3" in alarms(), SECONDS, "the alarm")
+    wait_until(lambda: "1 topic is refusing acks=all, because the cluster has only 3" in alarms(), SECONDS, "the alarm")
     cluster.shrink(followers(cluster)[0])
-    wait_until(lambda: "2 topics refuse acks=all, because the cluster has only 2" in alarms(), SECONDS, "the alarm")
+    wait_until(
+        lambda: "2 topics are refusing acks=all, because the cluster has only 2" in alarms(), SECONDS, "the alarm"
+    )

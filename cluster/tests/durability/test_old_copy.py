@@ -43,7 +43,7 @@ def test_an_old_copy_waits_for_the_node_with_the_records(new_cluster, how):
     restored.start()
     behind.start()
     wait_until(lambda: (restored.status() or {}).get("oldCopy"), 20, "the copy to be recognised")
-    wait_until(lambda: "neither votes nor acknowledges" in restored.log_tail(30), 20, "the warning")
+    wait_until(lambda: "neither vote nor acknowledge" in restored.log_tail(30), 20, "the warning")
     keeper.start()
     cluster.wait_ready(60)
     wait_until(lambda: not restored.status()["rejoining"], 30, "the node to rejoin")
@@ -56,7 +56,7 @@ def test_an_old_copy_waits_for_the_node_with_the_records(new_cluster, how):
 def test_a_node_with_a_damaged_tail_waits_until_the_loss_is_accepted(new_cluster, tmp_path):
     cluster = new_cluster(format_options=SMALL, serve_options=(*SMALL, "--max-request-bytes", str(4 << 20)))
     create_topic(kafka_ports(cluster), "t", 1)
-    with pytest.raises(ClusterError, match="does not wait"):
+    with pytest.raises(ClusterError, match="is not waiting"):
         cluster.change("accept-loss")
     keeper, hurt, behind = leader_and_followers(cluster)
     producer = Producer(
@@ -83,7 +83,7 @@ def test_a_node_with_a_damaged_tail_waits_until_the_loss_is_accepted(new_cluster
     behind.start()
     wait_until(lambda: (behind.status() or {}).get("possibleLoss"), 20, "the wait to be reported")
     shown = run("status", "--admin", behind.admin)[1]
-    assert f"node {keeper.number} does not answer" in shown and "holdfast cluster accept-loss" in shown
+    assert f"node {keeper.number} is not responding" in shown and "holdfast cluster accept-loss" in shown
     cluster.change("accept-loss")
     cluster.wait_ready(60, [hurt, behind])
     with pytest.raises(KafkaException, match="FENCED|INVALID_PRODUCER_ID_MAPPING"):
@@ -115,7 +115,7 @@ def test_a_copy_dials_only_the_addresses_in_peers(new_cluster, monkeypatch):
     restore_data(first, copy, as_image=False)
     command[peers] = own
     first.start()
-    wait_until(lambda: "no address of a member is known" in first.log_tail(), 20, "the logged address to be ignored")
+    wait_until(lambda: "a member's address is unknown" in first.log_tail(), 20, "the logged address to be ignored")
 
 
 @pytest.mark.slow
@@ -135,7 +135,7 @@ def test_a_sole_voter_gets_its_lost_records_from_a_removed_node(new_cluster, rol
     segment.write_bytes(content[: content.index(b"paid")].ljust(len(content), b"\0"))
     voter.start()
     wait_until(
-        lambda: f"Node {removed.number} does not answer" in run("status", "--admin", voter.admin)[1],
+        lambda: f"Node {removed.number} is not responding" in run("status", "--admin", voter.admin)[1],
         20,
         "the removed node to be named",
     )

@@ -1,13 +1,13 @@
 """`holdfast outcome` and the admin port's /api/v1/outcome: whether a record of an idempotent producer was committed."""
 
 import json
-import struct
 import urllib.error
 import urllib.parse
 import urllib.request
 
 import confluent_kafka
 import pytest
+from kafka.record import MemoryRecords
 
 from holdfast_cluster.testing.clusters import kafka_ports
 from holdfast_cluster.testing.commands import run
@@ -59,13 +59,11 @@ def stored(cluster, topic):
             data = connection.fetch(topic, 0, offset)[2]
             if not data:
                 return found
-            at = 0
-            while len(data) - at >= 61 and len(data) - at >= struct.unpack_from(">i", data, at + 8)[0] + 12:
-                base, length = struct.unpack_from(">qi", data, at)
-                producer_id, epoch, sequence, count = struct.unpack_from(">qhii", data, at + 43)
-                if base >= offset:
-                    found.append((base, producer_id, epoch, sequence, count))
-                at += length + 12
+            found += [
+                (one.base_offset, one.producer_id, one.producer_epoch, one.base_sequence, one.records_count)
+                for one in MemoryRecords(data)
+                if one.base_offset >= offset
+            ]
             offset = found[-1][0] + found[-1][4]
 
 

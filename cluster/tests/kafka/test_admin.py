@@ -250,7 +250,7 @@ def test_kafka_python_changes_settings_of_topics(confluent, python, topic, incre
 
 @all_nodes
 @pytest.mark.slow
-def test_settings_survive_a_change_of_leader(cluster, confluent, topic):
+def test_settings_survive_a_failover(cluster, confluent, topic):
     name = topic()
     done(altered(confluent, name, [("retention.ms", SET, "60000")]))
     cluster.leader().kill()

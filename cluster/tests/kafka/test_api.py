@@ -199,7 +199,7 @@ def test_producer_ids_are_unique(cluster):
     assert len(ids) >= 3 and len(set(ids)) == len(ids)
 
 
-def test_a_repeated_batch_is_stored_once(leader):
+def test_a_retried_batch_is_stored_once(leader):
     """A batch sent again is acknowledged with its first offset and stored once; a gap is refused."""
     name, connection = leader
     error, producer_id, epoch = connection.init_producer_id()
@@ -218,7 +218,7 @@ def test_a_repeated_batch_is_stored_once(leader):
     assert connection.list_offset(name, 0, -1)[2] == 6
 
 
-def test_idempotence_survives_a_change_of_leader(cluster, topic):
+def test_idempotence_survives_a_failover(cluster, topic):
     name = topic()
     with Connection(leader_port(kafka_ports(cluster), name)) as connection:
         _, producer_id, epoch = connection.init_producer_id()

@@ -2,12 +2,12 @@
 
 import itertools
 import logging
-import struct
 import time
 
 import confluent_kafka
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
+from kafka.record import MemoryRecords
 
 from holdfast_cluster.testing.clients import CLIENTS, CODECS, records
 from holdfast_cluster.testing.clusters import kafka_ports
@@ -34,10 +34,9 @@ def stored_codec(cluster, topic):
         with Connection(leader_port(kafka_ports(cluster), topic, partition)) as connection:
             error, _, data = connection.fetch(topic, partition, 0, max_wait_ms=100)
         assert error == 0
-        while len(data) >= 61:
-            if codec := struct.unpack_from(">h", data, 21)[0] & 7:
-                return CODECS[codec]
-            data = data[12 + struct.unpack_from(">i", data, 8)[0] :]
+        for stored in MemoryRecords(data):
+            if stored.compression_type:
+                return CODECS[stored.compression_type]
     return "none"
 
 

@@ -329,7 +329,7 @@ def test_a_new_leader_moves_nobody_in_the_consumer_protocol(new_cluster):
 
 
 @pytest.mark.slow
-def test_committed_offsets_survive_a_change_of_leader(new_cluster):
+def test_committed_offsets_survive_a_failover(new_cluster):
     cluster = new_cluster()
     CLIENTS[1].write(cluster.bootstrap, "kept", records(1000))
     group = {

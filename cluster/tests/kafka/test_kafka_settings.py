@@ -1,4 +1,4 @@
-"""Each row of the handbook's page "Kafka's settings" holds on a running cluster."""
+"""Each row of the handbook's page "Kafka settings" holds on a running cluster."""
 
 import re
 

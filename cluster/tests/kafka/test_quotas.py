@@ -69,7 +69,7 @@ def write(cluster, topic, client, count, size=10_000):
 
 
 @pytest.mark.slow
-def test_quotas_are_on_every_node_and_survive_a_change_of_leader(cluster, quota):
+def test_quotas_are_on_every_node_and_survive_a_failover(cluster, quota):
     quota({"client-id": "slow"}, producer_byte_rate=1000.0, consumer_byte_rate=2000.0)
     quota({"user": None, "client-id": None}, request_percentage=12.5)
     before = described(cluster.nodes[0].kafka_port)
@@ -140,7 +140,7 @@ def test_a_producer_is_slowed_down(cluster, topic, quota):
     seconds, wait = write(cluster, name, "slow", 24)
     assert 1.5 <= seconds <= 20 and wait > 0
     assert total_metric(cluster, "holdfast_kafka_throttled_requests_total") > 0
-    assert total_metric(cluster, "holdfast_quotas") == 3
+    assert total_metric(cluster, "holdfast_rate_quotas") == 3
     seconds, wait = write(cluster, name, "quick", 24)
     assert wait == 0
 

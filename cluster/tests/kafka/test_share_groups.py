@@ -187,7 +187,7 @@ def test_gaps_of_compaction_are_settled(new_cluster, group):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_killed", (True, False))
-def test_counts_and_acknowledgements_survive_a_change_of_leader(cluster, topic, group, is_killed):
+def test_counts_and_acknowledgements_survive_a_failover(cluster, topic, group, is_killed):
     jobs, leader = group(cluster, topic()), cluster.leader()
     jobs.write(b"done", b"released")
     consumer = jobs.consumer(EXPLICIT)
@@ -209,7 +209,7 @@ def test_counts_and_acknowledgements_survive_a_change_of_leader(cluster, topic, 
 
 
 @pytest.mark.slow
-def test_a_consumer_logs_in_and_needs_rights_on_group_and_topic(new_cluster, group, scratch):
+def test_a_consumer_logs_in_and_needs_permissions_on_group_and_topic(new_cluster, group, scratch):
     make_certificates(scratch)
     cluster = new_cluster(
         nodes=1, serve_options=("--authorization", "true", "--super-users", "User:ANONYMOUS", *secure_options(scratch))

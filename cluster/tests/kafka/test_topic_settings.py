@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import struct
 import time
 
 import aiokafka
@@ -11,6 +10,7 @@ import kafka
 import pytest
 from confluent_kafka.admin import AdminClient
 from kafka import errors as kafka_errors
+from kafka.record import MemoryRecords
 
 from holdfast_cluster.testing.clients import Confluent
 from holdfast_cluster.testing.clusters import kafka_ports
@@ -133,7 +133,8 @@ def test_batches_stay_compressed_as_they_were_sent(cluster, admin):
     Confluent().write(cluster.bootstrap, "packed", [(b"k", b"v" * 1000)] * 50, codec="lz4")
     with Connection(leader_port(kafka_ports(cluster), "packed")) as connection:
         data = connection.fetch("packed", 0, 0)[2]
-    assert struct.unpack_from(">h", data, 21)[0] & 7 == 3
+    stored = next(MemoryRecords(data))
+    assert stored.compression_type == stored.CODEC_LZ4
 
 
 def test_chosen_replicas_have_no_effect(admin):

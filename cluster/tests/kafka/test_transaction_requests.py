@@ -76,7 +76,7 @@ def test_a_batch_that_belongs_to_no_open_transaction_is_refused(producer):
     assert produce(topic, 0, one.batch(b"a", attributes=0))[0] == 87
     assert produce(topic, 0, batch([b"a"], attributes=TRANSACTIONAL))[0] == 87
     assert produce(topic, 0, one.batch(b"a")) == (NONE, 0)
-    assert produce(topic, 0, one.batch(b"a")) == (NONE, 0), "a repeated batch"
+    assert produce(topic, 0, one.batch(b"a")) == (NONE, 0), "a retried batch"
     assert one.end(True) == NONE
     assert produce(topic, 0, one.batch(b"b", sequence=1))[0] == INVALID_STATE
     # The log has only the record and the marker, so no transaction is left open.
@@ -118,7 +118,7 @@ def test_an_ended_transaction_cannot_end_differently(producer):
     assert one.end(True) == one.end(False) == INVALID_STATE
     assert one.add(topic, 0, 1) == {0: NONE, 1: NONE}
     assert one.end(True) == NONE
-    assert one.end(True) == NONE, "a repeated request"
+    assert one.end(True) == NONE, "a retried request"
     assert one.end(False) == INVALID_STATE
     assert one.add_group("g") == NONE
     assert one.end(False) == one.end(False) == NONE

@@ -42,13 +42,13 @@ def test_the_description_names_exactly_the_routes_and_each_has_a_test(api):
         "amqp/test_definitions.py",
         "amqp/test_policies.py",
         "operation/test_api_messages.py",
-        "operation/test_page_amqp.py",
+        "operation/test_web_ui_amqp.py",
         "operation/test_share_operation.py",
         "operation/test_nightly_backups.py",
         "operation/test_restore_topic.py",
         "operation/test_retention_and_transactions.py",
         "operation/test_doctor.py",
-        "security/test_logins_and_audit.py",
+        "security/test_authentication_and_audit.py",
     ):
         source += (own.parents[1] / name).read_text()
     assert not [path for path in served if not re.search(rf'(api\(|,)\s*"{path}"', source)]
@@ -121,7 +121,7 @@ def test_limits_show_their_use(api):
 def test_the_command_line_shows_the_limits(api, cluster):
     address = ("--admin", follower(cluster).admin)
     text = holdfast(cluster, "limits", *address)
-    assert re.search(r"^NAME +WHERE +LIMIT +USED +LARGEST USER +HAS +SHARE$", text, re.M)
+    assert re.search(r"^NAME +WHERE +LIMIT +USED +LARGEST USER +HAS +QUOTA$", text, re.M)
     assert re.search(r"^topics +cluster +100,000 ", text, re.M)
     assert re.search(r"^groups +cluster +256\.0 MiB ", text, re.M)
     rows = json.loads(holdfast(cluster, "limits", "--json", *address))
@@ -160,7 +160,7 @@ def test_the_check_of_answers_rejects_wrong_ones(api, wrong):
         api.fits(wrong, "Access")
 
 
-def test_the_page_has_a_strict_policy_and_is_cached_by_its_tag(api):
+def test_the_web_ui_has_a_strict_policy_and_is_cached_by_its_tag(api):
     status, headers, body = api.exchange("GET", "/")
     assert status == 200 and headers["Content-Type"] == "text/html; charset=utf-8" and b"<title>" in body
     assert "default-src 'self';" in headers["Content-Security-Policy"]

@@ -118,7 +118,7 @@ def test_a_backup_continues_after_a_kill_and_after_the_loss_of_the_leader(three,
     admin = ",".join(node.admin for node in sorted(three.nodes, key=lambda node: node is not leader))
 
     def begun():
-        return [node.log.read_text().count("backup begins") for node in three.nodes if node is not leader]
+        return [node.log.read_text().count("backup started") for node in three.nodes if node is not leader]
 
     def parts():
         return {path: path.stat().st_mtime_ns for path in sorted(scratch.glob("*/parts/*"))}
@@ -211,7 +211,7 @@ def test_restored_messages_expire_only_on_the_operators_word(single, new_cluster
         assert [client.take(queue).body for _ in range(2)] == [b"head", b"kept"]
         assert b"expiry-held" in new.leader().get("/api/v1/overview", 30)[1]
         assert b"\nholdfast_expiry_held 1" in new.leader().get("/metrics", 30)[1]
-        assert "expire again" in holdfast(new, "queue", "resume-expiry", "--admin", new.admin)
+        assert "has resumed" in holdfast(new, "queue", "resume-expiry", "--admin", new.admin)
         assert client.ready(queue) == 0
     assert b"\nholdfast_expiry_held 0" in new.leader().get("/metrics", 30)[1]
 
@@ -265,7 +265,7 @@ def test_the_best_survivor_becomes_a_cluster_that_grows_again(new_cluster, scrat
 
     assert "stop the node" in recover(behind, "--accept-loss")
     behind.kill()
-    assert "a majority is left" in recover(behind, "--accept-loss")
+    assert "a majority is still available" in recover(behind, "--accept-loss")
     assert "--admin must list" in holdfast(cluster, "recover", "--data", behind.data, "--accept-loss", code=2)
     values += write(cluster, 5)
     leader.kill()
@@ -273,10 +273,10 @@ def test_the_best_survivor_becomes_a_cluster_that_grows_again(new_cluster, scrat
     wait_until(lambda: best.status()["leader"] is None, 30, "the survivor to miss its leader")
     assert f"node {best.number} has a newer log" in recover(behind, "--accept-loss")
     best.signal(signal.SIGSTOP)
-    assert "tells no status" in recover(behind, "--accept-loss", "--timeout-ms", 200)
+    assert "did not report its status" in recover(behind, "--accept-loss", "--timeout-ms", 200)
     best.kill()
     identity = (best.data / "identity").read_bytes()
-    assert re.search(r"\nt +0 +0 to 34 +from 35 on\n", recover(best))
+    assert re.search(r"\nt +0 +0 to 34 +from 35 onwards\n", recover(best))
     recover(best, "--accept-loss", "--to", scratch, code=0)
     holdfast(cluster, "verify", scratch)
     assert (best.data / "identity").read_bytes() == identity

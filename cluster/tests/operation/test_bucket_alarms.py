@@ -1,4 +1,4 @@
-"""The status, the metrics, the page and the alarms tell how the continuous backup fares."""
+"""The status, the metrics, the web UI and the alarms tell how the continuous backup fares."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from holdfast_cluster.keys import admin_token
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clusters import metric
 from holdfast_cluster.testing.commands import holdfast
-from holdfast_cluster.testing.page_tab import Tab
+from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
 
 
@@ -22,18 +22,18 @@ def test_a_refusing_bucket_is_an_alarm_until_the_upload_has_caught_up(new_cluste
     )
     leader = cluster.leader()
     api = Api(leader, admin_token(cluster))
-    api.until(lambda overview: overview["backup"]["continuous"]["bases"] == 1, "/overview")
+    api.until(lambda overview: overview["backup"]["continuous"]["baseBackups"] == 1, "/overview")
     wait_until(lambda: metric(leader, "holdfast_backup_verified_age_seconds") >= 0, 30, "the verification")
-    history = leader.status()["continuousBackup"]["history"]
+    timeline = leader.status()["continuousBackup"]["timeline"]
     status = holdfast(cluster, "status", "--admin", cluster.admin)
-    assert f"backup to {bucket.url}: " in status and f" s ago, history {history}\n" in status
+    assert f"backup to {bucket.url}: " in status and f" s ago, timeline {timeline}\n" in status
 
     bucket.proxy.refuse()
     api("/topic/create", name="t", partitions=1)
     api.until(lambda overview: codes(overview) >= {"backup-behind", "bucket-fails"}, "/overview")
     assert metric(leader, "holdfast_backup_age_seconds") >= metric(leader, "holdfast_backup_max_age_seconds") == 2
     assert leader.status()["continuousBackup"]["error"]
-    assert "last error of the bucket: " in holdfast(cluster, "status", "--admin", cluster.admin)
+    assert "last bucket error: " in holdfast(cluster, "status", "--admin", cluster.admin)
 
     bucket.proxy.heal()
     api.until(lambda overview: not codes(overview) & {"backup-behind", "bucket-fails", "backup-broken"}, "/overview")
@@ -45,13 +45,13 @@ def test_a_refusing_bucket_is_an_alarm_until_the_upload_has_caught_up(new_cluste
     with chromium() as browser:
         tab = Tab(browser)
         tab.open(leader)
-        tab.sees(".verdict", f"The backup in the bucket is up to date. Its history is {history}.")
+        tab.sees(".verdict", f"The backup in the bucket is up to date. Its timeline is {timeline}.")
 
 
 @pytest.mark.slow
 def test_a_node_that_has_lost_its_setting_is_an_alarm_unless_the_backup_is_off(new_cluster, bucket):
     cluster = new_cluster(nodes=1, serve_options=bucket.serve_options)
-    wait_until(lambda: cluster.leader().status()["continuousBackup"]["bases"], 30, "the first base")
+    wait_until(lambda: cluster.leader().status()["continuousBackup"]["baseBackups"], 30, "the first base backup")
     others = [option for option in cluster.serve_options if option not in bucket.serve_options]
     for options, is_raised in (([], True), (["--object-store=off"], False)):
         cluster.kill_all()

@@ -99,10 +99,10 @@ def test_each_refusal_says_what_to_do(bucket, scratch):
     assert "set object-store-region to eu-west-1" in failure(bucket, scratch)
     bucket.proxy.fault = lambda *_: Answer(403, bytes(1 << 20))
     assert "access is denied" in failure(bucket, scratch)
-    assert len(bucket.proxy.requests) == 3, "a refused request is not repeated"
+    assert len(bucket.proxy.requests) == 3, "a refused request is not retried"
 
 
-def test_a_command_repeats_a_request_that_may_succeed_later(bucket, scratch):
+def test_a_command_retries_a_request_that_may_succeed_later(bucket, scratch):
     answers = [None, error(503, "SlowDown"), Answer(200, bytes(9 << 20)), error(403, "AccessDenied")]
     bucket.proxy.fault = lambda *_: answers.pop(0)
     assert "AccessDenied" in failure(bucket, scratch) and not answers
@@ -244,7 +244,7 @@ def test_tls_needs_a_known_authority(program, new_cluster, any_bucket, scratch):
     make_certificates(scratch)
     with closing(Proxy(any_bucket.proxy.port, scratch)) as proxy:
         settings = {"object-store-endpoint": f"https://localhost:{proxy.server_port}"}
-        assert "give its authority in object-store-ca-file" in failure(any_bucket, scratch, settings)
+        assert "give its CA in object-store-ca-file" in failure(any_bucket, scratch, settings)
         assert proxy.requests == []
         cluster = start(new_cluster, any_bucket, settings | {"object-store-ca-file": scratch / "ca.crt"})
         write_until(cluster, lambda: len(any_bucket.names()) >= 4, "four objects")

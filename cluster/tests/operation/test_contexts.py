@@ -82,7 +82,7 @@ def test_a_closed_admin_port_is_named_soon(command, attempts):
 def test_addresses_of_other_services_are_reported(cluster):
     node = cluster.nodes[0]
     code, _, err = run("topic", "list", "--bootstrap", node.admin, seconds=SOON)
-    assert code == 1 and f"{node.admin} has not answered" in err and "no Kafka port" in err, err
+    assert code == 1 and f"{node.admin} did not respond" in err and "not be a Kafka port" in err, err
     code, out, err = run("status", "--admin", node.bootstrap, seconds=SOON)
     assert code == 1 and f"{node.bootstrap} closed the connection" in out, out + err
     code, _, err = run("topic", "list", "--bootstrap", "nowhere.invalid:9092", "--timeout", 1, seconds=SOON)
@@ -91,7 +91,7 @@ def test_addresses_of_other_services_are_reported(cluster):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"127.0.0.1:{silent.getsockname()[1]}"
         code, _, err = run("topic", "list", "--bootstrap", address, "--timeout", 1, seconds=SOON)
-        assert code == 1 and f"{address} has not answered" in err, err
+        assert code == 1 and f"{address} did not respond" in err, err
 
 
 def test_commands_use_a_named_context(cluster, scratch):

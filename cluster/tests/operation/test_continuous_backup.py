@@ -31,7 +31,7 @@ TARGETS = {"kafka": ("paid", "billed"), "amqp": ("left", "right"), "rocketmq": (
 
 
 def start(new_cluster, bucket, *options, nodes=1):
-    """Returns a cluster with the topic t, whose first base is stored."""
+    """Returns a cluster with the topic t, whose first base backup is stored."""
     cluster = new_cluster(
         nodes=nodes,
         format_options=SMALL["format_options"],
@@ -161,7 +161,9 @@ def test_a_restore_lists_and_aborts_an_open_transaction(new_cluster, bucket, scr
     assert producer.flush(30) == 0
     values = write(cluster, 1)
     await_upload(cluster)
-    assert "aborts the open transaction 'transfers'" in restore(cluster, bucket.url, scratch / "data", *bucket.flags)
+    assert "will abort the open transaction 'transfers'" in restore(
+        cluster, bucket.url, scratch / "data", *bucket.flags
+    )
     new = restored(new_cluster, bucket.url, 1, *bucket.flags)
     wait_until(lambda: read(new) == values, 30, "the abort")
 
@@ -347,27 +349,29 @@ def test_a_drill_cannot_harm_the_real_cluster(new_cluster, bucket, scratch):
     real = start(new_cluster, bucket, QUICK)
     values = write(real, 2)
     await_upload(real)
-    history = state(real)["history"]
+    timeline = state(real)["timeline"]
     with closing(Proxy(bucket.proxy.port)) as proxy:
         flags = (f"--object-store-endpoint={proxy.url}", f"--object-store-key-file={bucket.key_file}")
         options = (
             f"--object-store={bucket.url}",
             *flags,
             QUICK,
-            "--backup-base-interval-ms=100",
+            "--base-backup-interval-ms=100",
             "--backup-keep-ms=100",
         )
         drill = restored(new_cluster, bucket.url, 1, *flags, serve_options=options)
         wait_until(lambda: write(drill, 1, 5) and any(one.method == "DELETE" for one in proxy.requests), 60, "a sweep")
-        own = state(drill)["history"]
+        own = state(drill)["timeline"]
         drill.kill_all()
-        assert own != history and all(f"/{own}/" in one.path for one in proxy.requests if one.method != "GET")
+        assert own != timeline and all(f"/{own}/" in one.path for one in proxy.requests if one.method != "GET")
     values += write(real, 1)
     await_upload(real)
-    assert state(real)["history"] == history
-    assert "--history" in restore(real, bucket.url, scratch / "data", *bucket.flags, code=1)
-    assert "may still run" in holdfast(real, "backup", "prune", history, "--from", bucket.url, *bucket.flags, code=1)
-    assert read(restored(new_cluster, bucket.url, 1, *bucket.flags, "--history", history)) == values
+    assert state(real)["timeline"] == timeline
+    assert "--timeline" in restore(real, bucket.url, scratch / "data", *bucket.flags, code=1)
+    assert "may still be running" in holdfast(
+        real, "backup", "prune", timeline, "--from", bucket.url, *bucket.flags, code=1
+    )
+    assert read(restored(new_cluster, bucket.url, 1, *bucket.flags, "--timeline", timeline)) == values
     holdfast(real, "backup", "prune", own, "--from", bucket.url, *bucket.flags, "--replaced", "--yes")
     assert not any(own in name for name in bucket.names())
     assert "complete and verified" in holdfast(real, "verify", bucket.url, *bucket.flags)
@@ -375,21 +379,21 @@ def test_a_drill_cannot_harm_the_real_cluster(new_cluster, bucket, scratch):
 
 @pytest.mark.slow(seconds=10)
 def test_the_bucket_stops_growing_under_steady_load(new_cluster, bucket):
-    """Each round lasts until the next base. So a slow machine keeps fewer rounds in the bucket, and never more."""
-    cluster = start(new_cluster, bucket, QUICK, "--backup-base-interval-ms=200", "--backup-keep-ms=200")
+    """Each round lasts until the next base backup. So a slow machine keeps fewer rounds in the bucket, never more."""
+    cluster = start(new_cluster, bucket, QUICK, "--base-backup-interval-ms=200", "--backup-keep-ms=200")
     written = peak = 0
 
-    def bases():
-        return cluster.leader().log.read_text().count("has stored a base")
+    def base_backups():
+        return cluster.leader().log.read_text().count("stored a base backup")
 
     with Client(cluster.leader().amqp_port) as client:
         queue = client.queue()
         while written <= 3 * peak:
             assert written < 30_000_000, f"the bucket has grown to {peak} bytes"
-            known = bases()
+            known = base_backups()
             client.publish(queue, *[b"v" * 50_000] * 6)
             written += sum(map(len, bodies(client.drain(queue))))
-            wait_until(lambda known=known: bases() > known, 60, "the next base")
+            wait_until(lambda known=known: base_backups() > known, 60, "the next base backup")
             peak = max(peak, written if written < 1_000_000 else sum(bucket.sizes().values()))
         client.publish(queue, b"last")
     await_upload(cluster)
@@ -442,12 +446,12 @@ def test_the_set_up_of_the_handbook_is_restored_from_three_pages_of_objects(new_
     while len({one.path for one in list(bucket.proxy.requests) if "/parts/" in one.path}) <= 2600:
         values += write(cluster, 50)
     assert len(bucket.names()) > 2500
-    history = state(cluster)["history"]
+    timeline = state(cluster)["timeline"]
     # The next leader verifies all pages, and then merges the small parts.
     cluster.leader().kill()
     wait_until(lambda: cluster.leader() and state(cluster)["verifiedSecondsAgo"] is not None, 120, "the verification")
     await_upload(cluster)
-    assert (state(cluster)["history"], state(cluster)["error"]) == (history, None)
+    assert (state(cluster)["timeline"], state(cluster)["error"]) == (timeline, None)
     wipe(cluster)
     assert len(bucket.names()) > 2500
     assert "complete and verified" in holdfast(cluster, "verify", bucket.url, *bucket.flags)

@@ -1,13 +1,8 @@
-"""cluster/cut and cluster/heal, as a user who is not root. README's commands for the three uses."""
+"""cluster/cut and cluster/heal, as a user who is not root."""
 
 import json
-import os
 import re
-import shutil
 import signal
-import subprocess
-import tempfile
-from pathlib import Path
 
 import pytest
 
@@ -15,69 +10,22 @@ from holdfast_cluster.browser import address, chromium, new_tab
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.history import read_all
 from holdfast_cluster.link_cuts import directions, set_cuts
-from holdfast_cluster.nodes import Cluster
-from holdfast_cluster.paths import REPOSITORY, require_binary
-from holdfast_cluster.ports import KINDS, free_ports
+from holdfast_cluster.testing.checkouts import temporary_checkout
 from holdfast_cluster.testing.clusters import fail_if_crashed, kafka_ports, metric
 from holdfast_cluster.testing.commands import run
-from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import NO_ERROR, RETRIABLE, Connection, batch, create_topic, produce_to_leader
 
 SECONDS = 60
-NOBODY = 65534
 pytestmark = [pytest.mark.slow(seconds=60), pytest.mark.xdist_group("cuts")]
-README = (REPOSITORY / "README.md").read_text()
-
-
-class Checkout:
-    """A copy of the scripts and the program, which any user can reach. As root, the tests run them as nobody."""
-
-    def __init__(self, folder):
-        self.folder, ports = folder, free_ports(next_offset())
-        shutil.copytree(REPOSITORY / "cluster", folder / "cluster", ignore=shutil.ignore_patterns("tests"))
-        (folder / ".build" / "release").mkdir(parents=True)
-        program = shutil.copy(require_binary(), folder / ".build" / "release" / "holdfast")
-        self.user = {"user": NOBODY, "group": NOBODY, "extra_groups": []} if os.geteuid() == 0 else {}
-        if self.user:
-            os.chown(folder, NOBODY, NOBODY)
-        self.environment = {
-            "PATH": os.environ["PATH"],
-            "HOME": str(folder),
-            "CLUSTER_HOLDFAST": str(program),
-            "CLUSTER_PORT_OFFSET": str(ports.offset),
-            "CLUSTER_VOLATILE_DATA": "1",
-            **{f"CLUSTER_{kind.upper()}_PORT": str(getattr(ports, kind)) for kind in KINDS},
-        }
-
-    def shell(self, line, code=0):
-        done = subprocess.run(
-            ["bash", "-ec", line],
-            capture_output=True,
-            text=True,
-            timeout=3 * SECONDS,
-            cwd=self.folder,
-            env=self.environment,
-            **self.user,
-        )
-        assert done.returncode == code, done.stdout + done.stderr
-        return done.stdout + done.stderr
-
-    @property
-    def cluster(self):
-        return Cluster.find(self.folder / ".cluster" / "main")
 
 
 @pytest.fixture(scope="module")
 def started():
-    with tempfile.TemporaryDirectory() as folder:
-        checkout = Checkout(Path(folder))
-        try:
-            checkout.shell("cluster/up")
-            create_topic(kafka_ports(checkout.cluster), "cuts", 1)
-            yield checkout
-        finally:
-            checkout.shell("cluster/down")
+    with temporary_checkout() as checkout:
+        checkout.shell("cluster/up")
+        create_topic(kafka_ports(checkout.cluster), "cuts", 1)
+        yield checkout
 
 
 @pytest.fixture
@@ -117,7 +65,7 @@ def is_acknowledged(node, value):
     ],
 )
 def test_the_majority_goes_on_and_the_minority_acknowledges_nothing(local, words, minority, links):
-    """L leads before the cut, and A and B follow. The majority cannot learn what a node that is cut off hears."""
+    """L leads before the cut, and A and B follow. The majority cannot learn which peers a cut-off node reaches."""
     cluster = local.cluster
     leader = cluster.wait_ready(SECONDS)
     nodes = dict(zip("LAB", [leader, *(node for node in cluster.nodes if node is not leader)]))
@@ -143,7 +91,7 @@ def test_the_majority_goes_on_and_the_minority_acknowledges_nothing(local, words
     wait_until(lambda: overview(leader)["health"] == "green", SECONDS, "no alarm")
 
 
-def test_the_page_names_a_cut_link_and_does_not_call_a_node_down(local):
+def test_the_web_ui_names_a_cut_link_and_does_not_call_a_node_down(local):
     one, two, three = local.cluster.nodes
     local.shell("cluster/cut 1 2")
     for node in (one, two, three):
@@ -154,12 +102,12 @@ def test_the_page_names_a_cut_link_and_does_not_call_a_node_down(local):
             SECONDS,
             f"one alarm at {node}",
         )
-    assert [metric(node, "holdfast_unheard_peers") for node in (one, two, three)] == [1, 1, 0]
+    assert [metric(node, "holdfast_unreachable_peers") for node in (one, two, three)] == [1, 1, 0]
     with chromium() as browser:
         tab = new_tab(browser)
         tab.goto(address(one))
         tab.locator(".verdict.warning", has_text="The link between nodes 1 and 2 is broken.").wait_for()
-        tab.locator("tr", has_text="Node 2").filter(has_text="3; not 1").wait_for()
+        tab.locator("tr", has_text="Node 2").filter(has_text="Cannot reach node 1").wait_for()
 
 
 def test_commands_prefer_the_leaders_answer_to_that_of_a_node_that_is_cut_off(local):
@@ -169,7 +117,7 @@ def test_commands_prefer_the_leaders_answer_to_that_of_a_node_that_is_cut_off(lo
     others = [node for node in cluster.nodes if node is not alone]
     wait_until(lambda: overview(alone)["leader"] is None and cluster.wait_ready(SECONDS, others), SECONDS, "a leader")
     code, out, _ = run("alarm", "list", "--admin", alone.admin)
-    assert code == 1 and out.startswith(f"red: Node {alone.number} knows no leader") and "recover" not in out
+    assert code == 1 and out.startswith(f"red: Node {alone.number} has no leader") and "recover" not in out
     addresses = ",".join(node.admin for node in (alone, *others))
     code, out, _ = run("alarm", "list", "--admin", addresses)
     assert code == 0 and out.startswith("yellow")
@@ -185,33 +133,33 @@ def test_cuts_add_up_and_outlast_a_restart(local):
     local.shell("cluster/cut 1 2; cluster/cut 3 2; cluster/kill 2")
     assert "stay cut" in local.shell("cluster/start 2")
     two = local.cluster.node(2)
-    assert [(link["heard"], link["cut"]) for link in wait_until(two.status, SECONDS, "node 2")["links"]] == [
+    assert [(link["reachable"], link["cut"]) for link in wait_until(two.status, SECONDS, "node 2")["links"]] == [
         (False, True)
     ] * 2
     assert "healed" in local.shell("cluster/up") and two.ready()
 
 
-def test_idle_followers_hear_each_other_and_a_silent_node_is_not_heard(local):
+def test_idle_followers_reach_each_other_but_not_a_stopped_node(local):
     cluster = local.cluster
     leader = cluster.wait_ready(SECONDS)
     first, second = (node for node in cluster.nodes if node is not leader)
 
-    def hears_second():
-        return next(link["heard"] for link in first.status()["links"] if link["node"] == second.number)
+    def reaches_second():
+        return next(link["reachable"] for link in first.status()["links"] if link["node"] == second.number)
 
     second.signal(signal.SIGSTOP)
     try:
-        wait_until(lambda: not hears_second(), SECONDS, "the stopped node to fall silent")
+        wait_until(lambda: not reaches_second(), SECONDS, "the stopped node to become unreachable")
         assert broken_links(first) == []
     finally:
         second.signal(signal.SIGCONT)
-    wait_until(hears_second, SECONDS, "a keepalive frame")
+    wait_until(reaches_second, SECONDS, "a keepalive frame")
 
 
 @pytest.mark.long
 def test_a_paused_leader_is_replaced_and_the_other_commands_know_of_it(local):
     old = local.cluster.wait_ready(SECONDS).number
-    assert re.search(rf"node (?!{old})\d leads", local.shell("cluster/pause leader"))
+    assert re.search(rf"node (?!{old})\d is the leader", local.shell("cluster/pause leader"))
     assert re.search(rf"^{old} +\d+ +paused", local.shell("cluster/status", code=1), re.MULTILINE)
     assert "cluster/resume" in local.shell(f"cluster/reseed {old}", code=1)
     assert "no node is paused" in local.shell("cluster/resume; cluster/resume")
@@ -227,52 +175,4 @@ def test_a_node_without_the_setting_cannot_be_cut(cluster, monkeypatch):
         set_cuts(cluster, directions(cluster.node(1), cluster.nodes))
     assert not any(link["cut"] for node in cluster.nodes for link in node.status()["links"])
     code, out, _ = run("status", "--admin", cluster.admin)
-    assert code == 0 and "HEARS" in out
-
-
-def readme_commands(heading):
-    """The lines that begin with '$ ' below a heading of README, without their comments."""
-    section = re.search(rf"^## \d\. {heading}.*?(?=^## )", README, re.MULTILINE | re.DOTALL)[0]
-    return re.findall(r"^\$ (.*?)(?: +#.*)?$", section, re.MULTILINE)
-
-
-def test_readmes_commands_for_a_cluster_and_for_acks_run_as_written(local):
-    """The copy is no Git repository, so a function stands in for `git log`."""
-    git = r"git() { printf 'commit %s\n\n    Subject\n' {1..2000}; }"
-    lines = [line for line in readme_commands("Run") + readme_commands("Choose") if not line.startswith("cluster/demo")]
-    assert len(lines) >= 6
-    output = local.shell("\n".join([git, "set +e", *(f"{line} || echo FAILED: {line.split()[0]}" for line in lines)]))
-    # cluster/status reports a cut with its exit code.
-    assert set(re.findall("FAILED: (.*)", output)) <= {"cluster/status"}, output
-    assert "is cut off" in output and "produced 1 record" in output and "note:" not in output
-    assert "produced 6000 records" in output and "identical" in output
-
-
-@pytest.mark.essential
-def test_the_demo_loses_only_records_with_leader_acks():
-    assert "cluster/demo" in readme_commands("Choose")
-    done = subprocess.run(
-        [REPOSITORY / "cluster" / "demo", "--port-offset", str(next_offset())],
-        capture_output=True,
-        text=True,
-        timeout=400,
-    )
-    assert (done.returncode, done.stderr) == (0, ""), done.stdout
-    assert re.search(r"^leader only .* [1-9][\d,]*\nquorum .* 0$", done.stdout, re.MULTILINE), done.stdout
-
-
-@pytest.mark.timeout(1500)
-@pytest.mark.parametrize(
-    "end", [r"^ +1/\d+ .* ok$", pytest.param(r"^Passed\.", marks=pytest.mark.long)], ids=["first round", "all rounds"]
-)
-def test_readmes_command_for_the_fault_suite_runs_as_written(end):
-    """The run takes minutes. Without --all, it is interrupted after its first round."""
-    (line,) = readme_commands("Test")
-    lines = []
-    with subprocess.Popen(line.split(), cwd=REPOSITORY, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            assert any(lines.append(row) or re.match(end, row) for row in process.stdout), "".join(lines)
-        finally:
-            process.send_signal(signal.SIGINT)
-            process.communicate(timeout=180)
-    assert not any("FAILED" in row for row in lines), "".join(lines)
+    assert code == 0 and "PEERS" in out

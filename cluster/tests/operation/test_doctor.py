@@ -20,9 +20,9 @@ from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clusters import delete_checked, follower, kafka_ports, metric
 from holdfast_cluster.testing.commands import allow, holdfast, tool
-from holdfast_cluster.testing.page_tab import Tab
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.testing.rocketmq_clients import NEW
+from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("doctor")]
@@ -185,7 +185,7 @@ def test_doctor_names_each_unsafe_example_and_no_safe_one(new_cluster, rocketmq,
             assert set(found := doctor(cluster, node)) == expected
         assert (found["queue-drops", "unsafe-length"]["lost"], found["unroutable", "unsafe-exchange"]["lost"]) == (2, 1)
         assert {"client": "worker", "autoAcked": 3}.items() <= found["auto-ack", "unsafe-jobs"].items()
-        assert {"done": 0, "autoAcked": 3, "stored": 3}.items() <= api("/queue", name="unsafe-jobs")["account"].items()
+        assert {"done": 0, "autoAcked": 3, "stored": 3}.items() <= api("/queue", name="unsafe-jobs")["counts"].items()
         alarms = {(alarm["code"], alarm["subject"]["name"]) for alarm in api("/overview")["alarms"]}
         assert alarms == {("queue-drops", "unsafe-length"), ("unroutable", "unsafe-exchange")}
         assert ["acks-0"] in [row["risks"] for row in api("/connections")["connections"]]
@@ -293,7 +293,7 @@ def test_a_group_reads_records_or_counts_them_as_skipped(cluster, api, topic, st
         assert read_to_end(client, 2) == read
         produce(cluster, name, 1, partition)
         client.commit(client.poll(SECONDS), asynchronous=False)
-    assert {"skipped": skipped, "unverified": 0, "waiting": 0}.items() <= api("/group", name=name)["account"].items()
+    assert {"skipped": skipped, "unverified": 0, "backlog": 0}.items() <= api("/group", name=name)["counts"].items()
     if skipped:
 
         def advice(overview):
@@ -302,7 +302,7 @@ def test_a_group_reads_records_or_counts_them_as_skipped(cluster, api, topic, st
         assert doctor(cluster, api.node)["skipped", name]["lost"] == skipped
         command = re.search("'holdfast (.*?)'", advice(api.until(advice, "/overview"))[0])[1]
         holdfast(cluster, *command.split(), "--bootstrap", cluster.bootstrap)
-        api.until(lambda group: (group["account"]["skipped"], group["lag"]) == (0, skipped + 1), "/group", name=name)
+        api.until(lambda group: (group["counts"]["skipped"], group["lag"]) == (0, skipped + 1), "/group", name=name)
         api.until(lambda overview: not advice(overview), "/overview")
 
 
@@ -316,7 +316,7 @@ def test_records_are_unverified_if_another_leader_saw_the_consumer_begin(cluster
         assert read_to_end(client, 2) == 0
         cluster.change("transfer", "--to", api.node.number)
         client.commit(offsets=[TopicPartition(name, 1, 10)], asynchronous=False)
-    assert {"done": 3, "skipped": 0, "unverified": 7}.items() <= api("/group", name=name)["account"].items()
+    assert {"done": 3, "skipped": 0, "unverified": 7}.items() <= api("/group", name=name)["counts"].items()
 
 
 def test_records_are_unverified_if_another_consumer_with_the_same_client_id_reads_them(cluster, api, topic):
@@ -330,7 +330,7 @@ def test_records_are_unverified_if_another_consumer_with_the_same_client_id_read
         other.assign([TopicPartition(name, 1, 0)])
         assert read_to_end(other, 1) == 10
         client.commit(offsets=[TopicPartition(name, 1, 10)], asynchronous=False)
-    assert {"skipped": 0, "unverified": 7}.items() <= api("/group", name=name)["account"].items()
+    assert {"skipped": 0, "unverified": 7}.items() <= api("/group", name=name)["counts"].items()
 
 
 def test_an_auto_ack_consumer_that_does_not_read_takes_few_messages(cluster, api):
@@ -342,9 +342,9 @@ def test_an_auto_ack_consumer_that_does_not_read_takes_few_messages(cluster, api
         for _ in range(100):
             channel.basic_publish("", "unread", bytes(50_000))
         channel.basic_consume("unread", lambda *_: None, auto_ack=True)
-        api.until(lambda queue: queue["account"]["autoAcked"] > 0, "/queue", name="unread")
+        api.until(lambda queue: queue["counts"]["autoAcked"] > 0, "/queue", name="unread")
         create(cluster, "barrier")  # This commit follows those of the deliveries so far.
-        assert api("/queue", name="unread")["account"]["autoAcked"] < 20
+        assert api("/queue", name="unread")["counts"]["autoAcked"] < 20
 
 
 @pytest.mark.long
@@ -361,7 +361,7 @@ def test_a_slow_group_is_not_advised_more_consumers_than_partitions(cluster, api
                 for name in names:
                     produce(cluster, name, 20)
                 clients[group].commit(offsets=[TopicPartition(name, 0, offset) for name in names], asynchronous=False)
-            advice.update({one["name"]: one["advice"] for one in overview["incidents"]})
+            advice.update({one["name"]: one["advice"] for one in overview["notices"]})
             return groups.keys() <= advice.keys()
 
         api.until(are_reported, "/overview")
@@ -381,7 +381,7 @@ def test_a_backlog_is_reported_and_the_past_outlasts_a_node(new_cluster):
             for _ in range(10):
                 channel.basic_publish("", name, b"x")
             channel.basic_get(name, auto_ack=True)
-            return any("faster than its consumers" in one["text"] for one in overview["incidents"])
+            return any("faster than its consumers" in one["text"] for one in overview["notices"])
 
         api.until(is_reported, "/overview")
     leader.kill()

@@ -95,5 +95,5 @@ def test_cluster_up_advises_a_fresh_cluster(cluster, old, scratch):
     before = contents(data)
     variables = {**os.environ, "CLUSTER_ROOT": str(scratch), "CLUSTER_HOLDFAST": str(cluster.binary)}
     done = subprocess.run([REPOSITORY / "cluster" / "up"], capture_output=True, text=True, timeout=60, env=variables)
-    assert done.returncode == 1 and "Start from nothing with: cluster/up --fresh" in done.stderr, done.stderr
+    assert done.returncode == 1 and "Start from scratch with: cluster/up --fresh" in done.stderr, done.stderr
     assert contents(data) == before

@@ -1,4 +1,4 @@
-"""Questions before deleting, corrections of typing errors, and commands for what the page shows."""
+"""Questions before deleting, corrections of typing errors, and commands for what the web UI shows."""
 
 import json
 
@@ -61,7 +61,7 @@ def test_topics_grow_and_take_units(cli, topic):
     described = json.loads(cli("topic", "describe", name, "--json"))
     assert described["settings"] == {"retention.ms": "604800000", "retention.bytes": "1073741824"}
     assert len(described["partitions"]) == 3
-    assert "only added" in cli("topic", "add-partitions", name, "--total", 2, code=1)
+    assert "only be added" in cli("topic", "add-partitions", name, "--total", 2, code=1)
 
 
 def test_offsets_are_reset_to_a_time_after_a_preview(cli, topic):
@@ -71,12 +71,12 @@ def test_offsets_are_reset_to_a_time_after_a_preview(cli, topic):
     reset = ("group", "reset-offsets", name, "--topic", name, "--to")
     cli(*reset, "latest", "--create")
     for flags, lag in ((["--dry-run"], 0), ([], 2)):
-        assert "repeats 2 records" in cli(*reset, "2h", *flags)
+        assert "replays 2 records" in cli(*reset, "2h", *flags)
         assert json.loads(cli("group", "describe", name, "--json"))["progress"][0]["lag"] == lag
 
 
 @pytest.mark.slow
-def test_commands_show_what_the_page_shows(cli, cluster, amqp, topic):
+def test_commands_show_what_the_web_ui_shows(cli, cluster, amqp, topic):
     name, exchange = topic(), amqp.exchange("topic")
     queue = amqp.bound_queue(exchange, "order.*")
     assert cli("exchange", "route", exchange, "--key", "order.paid") == queue + "\n"

@@ -28,9 +28,9 @@ SERVE = (
     "true",
     "--super-users",
     "User:ANONYMOUS",
-    "--amqp-login",
+    "--amqp-authentication",
     "false",
-    "--rocketmq-login",
+    "--rocketmq-authentication",
     "false",
 )
 LONGEST_WINDOW = {"x-dedup-window-ms": 315_360_000_000}
@@ -80,7 +80,7 @@ def check_subscription(cluster, name):
 
 
 def add_virtual_host(cluster, name):
-    """Imports a virtual host with a user, a policy and a stream. Leaves a message that is due after the node's end."""
+    """Imports a virtual host with a user, a policy and a stream. Leaves a message that is due after the node's exit."""
     host = {"vhost": name, "durable": True}
     definitions = {
         "vhosts": [{"name": name}],
@@ -134,7 +134,7 @@ def add_rocketmq_state(cluster, name):
 
 
 def check_rocketmq_state(cluster):
-    """The waiting messages may have become due or been parked since the files were written."""
+    """The pending messages may have become due or been parked since the files were written."""
     node = cluster.leader()
     keys = holdfast(cluster, "user", "list-keys", "--admin", cluster.admin)
     with Connection(node.rocketmq_port) as raw:

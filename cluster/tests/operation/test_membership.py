@@ -38,7 +38,7 @@ def voters(cluster):
 
 @pytest.mark.slow
 def test_nothing_is_lost_while_the_cluster_grows_and_shrinks(growing):
-    """Adds two nodes, then removes two founders, one of which leads."""
+    """Adds two nodes, then removes two initial voters, one of which leads."""
     cluster = growing
     writer = start_writer(cluster)
     wait_more(writer)
@@ -57,7 +57,7 @@ def test_nothing_is_lost_while_the_cluster_grows_and_shrinks(growing):
     cluster.wait_ready(60)
     first = wait_until(cluster.leader, 20, "a leader")
     cluster.shrink(first)
-    assert first.child.returncode == 0, "a removed node ends cleanly"
+    assert first.child.returncode == 0, "a removed node exits cleanly"
     assert "removed from the cluster" in first.log_tail(40)
     wait_more(writer)
     second = next(node for node in cluster.nodes if node.number <= 3 and node is not cluster.leader())
@@ -75,13 +75,13 @@ def test_nothing_is_lost_while_the_cluster_grows_and_shrinks(growing):
         node.start()
     cluster.wait_ready(60)
     assert voters(cluster) == left
-    # A removed node that is started again learns that it was removed, and ends.
+    # A removed node that is started again learns that it was removed, and exits.
     second.start()
     second.wait_gone(20)
     assert second.child.returncode == 0 and cluster.leader().status()["voters"] == left
 
 
-def run_to_its_end(node, seconds=30):
+def run_until_exit(node, seconds=30):
     """Starts a node that must refuse to run. Returns its exit code and the end of its log."""
     node.start()
     node.wait_gone(seconds)
@@ -97,11 +97,11 @@ def test_a_node_without_its_data_runs_only_after_reseeding(growing):
     node.kill()
     shutil.rmtree(node.data)
     # The node refuses to start without its directory, and also with an empty one.
-    assert run_to_its_end(node)[0] == 1
+    assert run_until_exit(node)[0] == 1
     node.data.mkdir()
-    code, log = run_to_its_end(node)
+    code, log = run_until_exit(node)
     assert code == 1 and "format --join" in log and "cluster remove" in log, log
-    # A node that is formatted as a founder does not get in: the others know it with another data directory.
+    # A node that is formatted as an initial voter does not get in: the others know it with another data directory.
     shape = cluster.shape
     done = subprocess.run(
         [
@@ -122,8 +122,8 @@ def test_a_node_without_its_data_runs_only_after_reseeding(growing):
         text=True,
     )
     assert done.returncode == 0, done.stderr
-    code, log = run_to_its_end(node)
-    assert code == 1 and "another data directory" in log and "format --join" in log, log
+    code, log = run_until_exit(node)
+    assert code == 1 and "a different data directory" in log and "format --join" in log, log
     wait_more(writer)
     cluster.reseed(node)
     assert voters(cluster) == [1, 2, 3]
@@ -179,7 +179,7 @@ def test_a_node_needed_for_the_majority_is_not_reseeded(growing):
     assert other.pid == pid and other.ready()
     other.kill()
     for change in (cluster.reseed, cluster.shrink):
-        with pytest.raises(ClusterError, match="no other node runs"):
+        with pytest.raises(ClusterError, match="no other node is running"):
             change(last)
     assert last.pid is not None and last.data.exists()
 
@@ -211,7 +211,7 @@ ADDRESSES = ["--peer", "127.0.0.1:9"]
         (["promote", "--node", 2], "already"),
         (["transfer", "--to", 9], "not a member"),
         (["add", "--node", 9, "--peer", "nowhere"], "--peer 'nowhere' is not HOST:PORT"),
-        (["add", "--node", 9, "--peer", "0.0.0.0:9"], "nobody can connect"),
+        (["add", "--node", 9, "--peer", "0.0.0.0:9"], "cannot be connected to"),
         (["add", "--node", 9], "--peer is required"),
         (["add", "--node", 0, *ADDRESSES], "--node '0'"),
     ],
@@ -284,9 +284,9 @@ def test_a_hung_node_counts_for_no_majority(new_cluster):
     hung, healthy = [node for node in cluster.nodes if node is not leader]
     hung.signal(signal.SIGSTOP)
     try:
-        wait_until(lambda: leader.status()["inTouch"] == 2, 20, "the leader to miss the replies")
+        wait_until(lambda: leader.status()["reachableVoters"] == 2, 20, "the leader to miss the replies")
         for words in (["remove", "--node", healthy.number], ["transfer", "--to", hung.number], ["upgrade"]):
-            with pytest.raises(ClusterError, match=f"node {hung.number} does not answer"):
+            with pytest.raises(ClusterError, match=f"node {hung.number} is not responding"):
                 cluster.change(*words, "--timeout-ms", 1000, via=[leader])
         leader.stop()
         assert "no working majority without this node" in leader.log_tail(50)

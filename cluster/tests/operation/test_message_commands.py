@@ -195,7 +195,7 @@ def test_produce_says_when_leader_acks_are_not_given(cluster):
 
     # The first record creates the topic.
     notes = [produce("asks-for-leader-acks") for _ in range(2)]
-    assert all("gives quorum acks" in words for words in notes)
+    assert all("uses quorum acks" in words for words in notes)
     advice = re.search(r"^  holdfast (.*)", notes[1], re.MULTILINE)[1]
     assert run(*advice.split(), "--bootstrap", cluster.bootstrap)[0] == 0
     wait_until(lambda: "quorum" not in produce("asks-for-leader-acks"), 30, "all nodes to know the setting")

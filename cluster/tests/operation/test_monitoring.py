@@ -200,6 +200,7 @@ def test_any_alarm_of_any_node_fires_an_alert(job, counts, firing, prometheus, s
 def test_each_alarm_and_each_alert_has_its_section_in_the_handbook(cluster):
     page = (REPOSITORY / "Sources" / "Handbook" / "Operations" / "Troubleshooting.md").read_text()
     sections = sorted(re.findall(r"^### `(.*)`$", page, re.MULTILINE))
+    assert re.findall(r"\[`(.*?)`]", page.split("## Alarm codes")[1].split("\n## ")[0]) == sections
     for node in cluster.nodes:
         served = [labels for name, labels in series(metrics_of(node)) if name == "holdfast_alarm"]
         assert sorted(labels["code"] for labels in served if labels["level"] == "red") == sections

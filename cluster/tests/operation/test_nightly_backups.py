@@ -48,30 +48,30 @@ def test_a_week_of_backups(new_cluster, scratch):
     await_alarm(api, [])
     values += write(cluster, 1, 40_000)
     assert 40_000 < back_up(1)[0] < 50_000
-    [history] = folder.iterdir()
+    [timeline] = folder.iterdir()
 
-    def bases():
-        return sorted(int(path.parent.name.split("-")[0]) for path in history.glob("bases/*/manifest"))
+    def base_backups():
+        return sorted(int(path.parent.name.split("-")[0]) for path in timeline.glob("bases/*/manifest"))
 
-    _, second = bases()
-    until_second, parts = list(values), set(history.glob("parts/*"))
+    _, second = base_backups()
+    until_second, parts = list(values), set(timeline.glob("parts/*"))
     values += write(cluster, 10, 30_000)
     with subprocess.Popen([cluster.binary, *command, cluster.admin, "--bytes-per-second", "20000"]) as slow:
         try:
-            wait_until(lambda: set(history.glob("parts/*")) > parts, 30, "the backup to begin")
+            wait_until(lambda: set(timeline.glob("parts/*")) > parts, 30, "the backup to begin")
             assert "another process" in holdfast(cluster, *command, cluster.admin, code=1)
         finally:
             slow.kill()
-    assert history.name in holdfast(cluster, "verify", folder)
+    assert timeline.name in holdfast(cluster, "verify", folder)
     assert back_up(2)[0] < 400_000
-    assert bases()[:-1] == [second]
-    assert f"restorable: entries {second} to {bases()[1]}," in holdfast(cluster, "backup", "list", folder)
+    assert base_backups()[:-1] == [second]
+    assert f"restorable: entries {second} to {base_backups()[1]}," in holdfast(cluster, "backup", "list", folder)
     [listed] = json.loads(holdfast(cluster, "backup", "list", folder, "--json"))
     ranges = [(each["firstEntry"], each["lastEntry"]) for each in listed["branches"][0]["restorable"]]
-    assert listed["history"] == history.name and (second, bases()[1]) in ranges
+    assert listed["timeline"] == timeline.name and (second, base_backups()[1]) in ranges
     assert read(restored(new_cluster, folder, 1, "--until-entry", second)) == until_second
 
-    damaged = max(history.glob("parts/*"), key=lambda path: path.stat().st_size)
+    damaged = max(timeline.glob("parts/*"), key=lambda path: path.stat().st_size)
     damaged.write_bytes(damaged.read_bytes().replace(b"vvvv", b"v#vv", 1))
     assert f"{damaged.name} is damaged" in back_up(0)[1]
     holdfast(cluster, "verify", folder)
@@ -79,26 +79,26 @@ def test_a_week_of_backups(new_cluster, scratch):
     assert read(new) == values and age(new.leader()) == -1
 
     # The backups of another cluster displace none of these.
-    before = set(history.rglob("*"))
-    assert "begins the history" in holdfast(new, "backup", "--to", folder, "--keep", 1, "--admin", new.admin)
-    assert set(history.rglob("*")) == before and "--history" in restore(new, folder, scratch / "data", code=1)
-    for manifest in history.glob("bases/*/manifest"):
+    before = set(timeline.rglob("*"))
+    assert "starts timeline" in holdfast(new, "backup", "--to", folder, "--keep", 1, "--admin", new.admin)
+    assert set(timeline.rglob("*")) == before and "--timeline" in restore(new, folder, scratch / "data", code=1)
+    for manifest in timeline.glob("bases/*/manifest"):
         manifest.unlink()
         before.remove(manifest)
-    assert f"history {history.name} has no complete base" in holdfast(new, "verify", folder)
-    prune = ("backup", "prune", history.name, "--from", folder)
-    assert "may still run" in holdfast(new, *prune, code=1)
+    assert f"timeline {timeline.name} has no complete base backup" in holdfast(new, "verify", folder)
+    prune = ("backup", "prune", timeline.name, "--from", folder)
+    assert "may still be running" in holdfast(new, *prune, code=1)
     for path in before:
         os.utime(path, (0, path.stat().st_mtime - 25 * 3600))
-    assert f"history {history.name} has no complete base" in holdfast(new, "verify", folder, code=1)
-    pack = history / "packs" / f"{1:020}-1-1"
-    pack.parent.mkdir()
-    pack.write_bytes(b"old records")
-    os.utime(pack, (0, 0))
-    assert "--give-up-packs" in holdfast(new, *prune, code=1) and pack.exists()
-    holdfast(new, *prune, "--give-up-packs")
+    assert f"timeline {timeline.name} has no complete base backup" in holdfast(new, "verify", folder, code=1)
+    segment = timeline / "packs" / f"{1:020}-1-1"
+    segment.parent.mkdir()
+    segment.write_bytes(b"old records")
+    os.utime(segment, (0, 0))
+    assert "--give-up-remote-segments" in holdfast(new, *prune, code=1) and segment.exists()
+    holdfast(new, *prune, "--give-up-remote-segments")
     assert "there is no branch 9-9" in holdfast(new, "verify", folder, "--branch", "9-9", code=1)
-    assert not history.exists() and "restored" in restore(new, folder, scratch / "data")
+    assert not timeline.exists() and "restored" in restore(new, folder, scratch / "data")
 
     api("/backup/done", milliseconds=3 * 3_600_000)
     cluster.kill_all()

@@ -69,7 +69,7 @@ def test_one_address_of_a_follower_serves_all_commands(cluster, amqp, topic):
     assert status["queues"]["count"] >= 1
     other.kill()
     wait_until(lambda: "2 of 3 nodes answered" in ok("status", "--admin", node.admin), 20, "the missing node")
-    assert f"ALARM: Node {other.number} does not answer." in ok("alarm", "list", "--admin", node.admin)
+    assert f"ALARM: Node {other.number} is not responding." in ok("alarm", "list", "--admin", node.admin)
     assert "only 2 of 3" in refused("health", "--bootstrap", cluster.bootstrap)
 
 
@@ -98,7 +98,7 @@ def test_another_cluster_gets_no_secret_and_no_change(cluster, new_cluster):
 @pytest.mark.slow
 def test_an_advertised_address_of_another_cluster_gets_no_password(cluster, new_cluster):
     port = cluster.nodes[0].kafka_port
-    listener = f"kafka:far=127.0.0.3:{port} advertise=127.0.0.2:{port} login=true"
+    listener = f"kafka:far=127.0.0.3:{port} advertise=127.0.0.2:{port} authentication=true"
     node = new_cluster(nodes=1, serve_options=("--listeners", listener, "--plain-listener", "true")).nodes[0]
     ok("user", "set", "ann", "--bootstrap", node.bootstrap, stdin="hidden\n")
     with tunnel("127.0.0.2", port, port) as seen:
@@ -120,7 +120,7 @@ def test_an_advertised_address_of_another_cluster_gets_no_password(cluster, new_
 
 
 @pytest.mark.slow
-def test_logins_tls_and_refusals(cluster, new_cluster, scratch):
+def test_authentication_tls_and_refusals(cluster, new_cluster, scratch):
     openssl(
         scratch,
         "req",
@@ -155,22 +155,22 @@ def test_logins_tls_and_refusals(cluster, new_cluster, scratch):
     ok("publish", "--queue", "mine", *admin, stdin="x\n", **ann)
     assert ok("queue", "take", "mine", *admin, **ann) == "x\n"
     assert "needs --login" in refused("queue", "take", "mine", *admin)
-    for words, right in (
+    for words, permission in (
         ("topic delete orders --yes", "'delete'"),
         ("produce orders", "'write'"),
         ("consume orders", "'read'"),
-        ("queue declare theirs", "lacks the right"),
+        ("queue declare theirs", "lacks the permission"),
     ):
-        assert right in refused(*words.split(), *admin, stdin="x\n", **ann)
+        assert permission in refused(*words.split(), *admin, stdin="x\n", **ann)
     said = refused("status", *admin, "--login", "ann", HOLDFAST_PASSWORD="wrong")
-    assert "password" in said and "unreachable" not in said and "no node answers" not in said
+    assert "password" in said and "unreachable" not in said and "no node is responding" not in said
 
     tls = ("--bootstrap", secure, "--tls-ca", scratch / "crt")
     assert "orders" in ok("topic", "list", *tls, **ann)
     with tunnel("127.0.0.2", node.admin_port, node.admin_port) as seen:
         for key in ((), ("--key-file", key_file(own))):
-            assert "you have chosen TLS" in refused("queue", "declare", "mine", *tls, *key, **ann)
-    assert not seen and "you have chosen TLS" in refused("queue", "take", "mine", *tls, **ann)
+            assert "you asked for TLS" in refused("queue", "declare", "mine", *tls, *key, **ann)
+    assert not seen and "you asked for TLS" in refused("queue", "take", "mine", *tls, **ann)
     # Without Kafka addresses, TLS can only be meant for the admin port. So the token is not sent over HTTP.
     refused("queue", "declare", "mine", *admin, "--key-file", key_file(own), "--timeout", "1", HOLDFAST_TLS="true")
     said = refused("queue", "declare", "mine", *admin, HOLDFAST_TLS="true", HOLDFAST_BOOTSTRAP=secure, **ann)

@@ -1,14 +1,15 @@
 """Bytes that a node reads or downloads to serve a backlog. The handbook's page on scaling has the printed figures."""
 
-import struct
 from pathlib import Path
 
 import pytest
+from kafka.protocol.producer import ProduceRequest
 
 from holdfast_cluster.testing.clusters import metric
 from holdfast_cluster.testing.commands import command
+from holdfast_cluster.testing.kafka_requests import ask
 from holdfast_cluster.waiting import wait_until
-from holdfast_cluster.wire import NO_ERROR, PRODUCE, Connection, batch, batches, read_produce, string
+from holdfast_cluster.wire import NO_ERROR, Connection, batch, batches
 
 pytestmark = pytest.mark.slow
 
@@ -23,14 +24,12 @@ def write_backlog(cluster, partitions, *settings):
     """Writes batches of 16 KB, to up to 50 partitions in each log entry. Returns their total size."""
     command(cluster, "topic", "create", "backlog", f"--partitions={partitions}", *settings)
     records = batch([bytes(16_000)])
-    start = struct.pack(">hhii", -1, -1, 1000 * SECONDS, 1) + string("backlog") + struct.pack(">i", PER_REQUEST)
     with Connection(cluster.nodes[0].kafka_port, seconds=SECONDS) as link:
         for first in range(0, BATCHES, PER_REQUEST):
-            parts = (
-                struct.pack(">ii", number % partitions, len(records)) + records
-                for number in range(first, first + PER_REQUEST)
-            )
-            assert read_produce(link.ask(PRODUCE, 7, start + b"".join(parts)))[0] == NO_ERROR
+            parts = [(number % partitions, records) for number in range(first, first + PER_REQUEST)]
+            topic = ProduceRequest.TopicProduceData(name="backlog", partition_data=parts)
+            answer = ask(link, ProduceRequest(version=7, acks=-1, timeout_ms=1000 * SECONDS, topic_data=[topic]))
+            assert {part.error_code for part in answer.responses[0].partition_responses} == {NO_ERROR}
     return BATCHES * len(records)
 
 
@@ -66,22 +65,24 @@ def test_a_backlog_costs_at_most_three_times_its_size_in_file_reads(new_cluster,
 
 @pytest.mark.parametrize("partitions", [1, *(pytest.param(count, marks=pytest.mark.long) for count in (50, 1000))])
 def test_a_backlog_costs_at_most_twice_its_size_in_downloads(new_cluster, bucket, partitions):
-    pack_bytes = min(BATCHES // partitions * 12_000, 8 << 20)
+    segment_bytes = min(BATCHES // partitions * 12_000, 8 << 20)
     cluster = new_cluster(
         nodes=1,
         format_options=SEGMENTS,
         serve_options=(
             *OPTIONS,
             *bucket.serve_options,
-            f"--pack-bytes={pack_bytes}",
+            f"--remote-segment-bytes={segment_bytes}",
             "--backup-upload-interval-ms=100",
         ),
     )
     node = cluster.wait_ready(SECONDS)
-    wait_until(lambda: node.status()["continuousBackup"]["history"], SECONDS, "the history")
+    wait_until(lambda: node.status()["continuousBackup"]["timeline"], SECONDS, "the timeline")
     size = write_backlog(cluster, partitions, "--config=remote.storage.enable=true", "--config=local.retention.bytes=1")
-    wait_until(lambda: metric(node, "holdfast_pack_bytes") >= 0.7 * size, SECONDS, "the packs")
+    wait_until(lambda: metric(node, "holdfast_remote_segment_bytes") >= 0.7 * size, SECONDS, "the remote segments")
     assert read_backlog(node, partitions) == size
-    cost = metric(node, "holdfast_pack_downloaded_bytes_total") / metric(node, "holdfast_pack_served_bytes_total")
+    cost = metric(node, "holdfast_remote_segment_downloaded_bytes_total") / metric(
+        node, "holdfast_remote_segment_served_bytes_total"
+    )
     print(f"{partitions} partitions: downloads are {cost:.2f} times the bytes served")
     assert cost <= 2

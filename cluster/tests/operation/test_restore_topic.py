@@ -144,7 +144,7 @@ def test_groups_continue_at_the_same_records(new_cluster, scratch):
     holdfast(cluster, "backup", "--to", scratch, "--admin", cluster.admin)
     admin.delete_topics(["t"])["t"].result(30)
 
-    assert "positions of groups: 3" in restore(cluster, scratch, "t")
+    assert "group offsets: 3" in restore(cluster, scratch, "t")
     assert read(cluster) == [b"2", b"3", b"4", b"5"]
     with Connection(cluster.leader().rocketmq_port) as raw:
         assert [raw.offset(group, "t").ok().number("offset") for group in groups] == [0, 1, 4]
@@ -180,7 +180,7 @@ def test_a_queue_gets_its_unacknowledged_messages(new_cluster, scratch):
         client.wait_ready("timed", 0)
 
 
-def test_restored_dead_letters_need_the_right_on_their_source(new_cluster, scratch):
+def test_restored_dead_letters_need_the_permission_on_their_source(new_cluster, scratch):
     options = ("--authorization", "true", "--super-users", "User:ANONYMOUS", "--sasl-port-offset", "10")
     cluster = new_cluster(nodes=1, serve_options=options)
     create_topic(kafka_ports(cluster), "t", 1)
@@ -255,7 +255,7 @@ def test_an_interrupted_restore_is_shown_and_continues_without_duplicates(new_cl
 
     interrupt("mixed")
     api("/message/send", topic="mixed", value="of a client")
-    assert "a client has written" in restore(cluster, scratch, "t", "--as", "mixed", code=1)
+    assert "a client wrote" in restore(cluster, scratch, "t", "--as", "mixed", code=1)
     api("/restore/end", name="mixed")
     unfinished(0)
 
@@ -333,7 +333,7 @@ def test_a_group_that_reads_during_the_restore_is_named_and_not_counted(new_clus
     holdfast(cluster, "backup", "--to", scratch, "--admin", cluster.admin)
     with gate(cluster, lambda: move("busy", "copy", 3)) as address:
         output = holdfast(cluster, "restore-topic", "t", "--as", "copy", "--from", scratch, "--admin", address)
-    assert "positions of groups: 1" in output and "'busy' has read meanwhile" in output and "'idle'" not in output
+    assert "group offsets: 1" in output and "'busy' has consumed in the meantime" in output and "'idle'" not in output
 
 
 def test_a_purged_queue_is_refilled_while_it_is_in_use(new_cluster, scratch):

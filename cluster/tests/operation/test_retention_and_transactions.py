@@ -14,9 +14,9 @@ from holdfast_cluster.nodes import ephemeral_cluster
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.clusters import delete_checked
 from holdfast_cluster.testing.commands import command
-from holdfast_cluster.testing.page_tab import Tab
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.testing.topics import fill
+from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
 
 # These tests raise alarms, so they share a cluster of their own.
@@ -37,7 +37,7 @@ def move(cluster, group, name, place):
 
 
 def alarm_texts(overview, code):
-    listed = overview["incidents" if code == "retention-nears-group" else "alarms"]
+    listed = overview["notices" if code == "retention-nears-group" else "alarms"]
     return {alarm["subject"]["name"]: alarm["text"] for alarm in listed if alarm["code"] == code}
 
 
@@ -66,9 +66,9 @@ def test_retention_warns_of_each_stopped_group_and_waits_if_the_topic_says_so(cl
         assert client.pop("sized", "poppers", count=1).messages()
 
     texts = wait_for_alarms(api, "retention-nears-group", "billing", "pullers", "poppers")
-    assert "begins to lose records of topic 'sized' when a partition gets" in texts["billing"]
+    assert "will start losing records of topic 'sized' when a partition gets" in texts["billing"]
     assert (
-        "keeps 9 records beyond its retention, because group 'archive'"
+        "is keeping 9 records beyond its retention, because group 'archive'"
         in wait_for_alarms(api, "group-holds-records", "kept")["kept"]
     )
     assert api("/topic", name="kept")["heldBy"] == {"group": "archive", "unread": 9, "beyondRetention": 9}
@@ -77,7 +77,7 @@ def test_retention_warns_of_each_stopped_group_and_waits_if_the_topic_says_so(cl
     with chromium() as browser:
         tab = Tab(browser)
         tab.open(api.node, "topic?name=kept")
-        tab.sees(".notice", "keeps 9 messages for group archive")
+        tab.sees(".callout", "is keeping 9 messages for group archive")
     assert not tab.problems
 
     def feed_and_look():
@@ -140,14 +140,14 @@ def test_an_operator_finds_and_aborts_the_transaction_that_blocks_a_group(cluste
     wait_for_alarms(api, "transaction-blocks-readers")
 
 
-def test_the_page_aborts_a_transaction(cluster, api):
-    api("/topic/create", name="by-page", partitions=1)
-    producer = begin(cluster, "by-page")
+def test_the_web_ui_aborts_a_transaction(cluster, api):
+    api("/topic/create", name="by-web-ui", partitions=1)
+    producer = begin(cluster, "by-web-ui")
     with chromium() as browser:
         tab = Tab(browser)
         tab.open(api.node)
         tab.sees("a", "Show the transaction").click()
-        tab.sees("tr", "by-page", "User:ANONYMOUS")
+        tab.sees("tr", "by-web-ui", "User:ANONYMOUS")
         tab.press("Abort")
         tab.answer("Abort transaction")
         tab.sees("main", "No Kafka transaction is open")

@@ -1,4 +1,4 @@
-"""Share groups in the commands, the API, the metrics, the page and the handbook. All requests go to a follower."""
+"""Share groups in the commands, the API, the metrics, the web UI and the handbook. All requests go to a follower."""
 
 import json
 import os
@@ -19,9 +19,9 @@ from holdfast_cluster.share_wire import REJECT, ShareMember
 from holdfast_cluster.testing.clusters import delete_checked, kafka_ports
 from holdfast_cluster.testing.commands import holdfast
 from holdfast_cluster.testing.kafka_requests import delete_before
-from holdfast_cluster.testing.page_tab import Tab
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.testing.topics import fill
+from holdfast_cluster.testing.web_ui_tab import Tab
 
 # These tests raise alarms, so they share a cluster of their own.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("share-operation")]
@@ -52,10 +52,10 @@ def delete_records(cluster, name, before):
 
 
 def wait_for(api, name, *expected):
-    """Waits for these numbers of waiting, in flight, retrying and dead messages."""
+    """Waits for these message counts: backlog, in flight, retrying and dead."""
 
     def numbers(found):
-        return *(found["shared"][state] for state in ("waiting", "inFlight", "retrying")), found["deadLetters"]
+        return *(found["shared"][state] for state in ("backlog", "inFlight", "retrying")), found["deadLetters"]
 
     return api.until(lambda found: numbers(found) == expected, "/group", name=name)
 
@@ -79,7 +79,7 @@ def test_all_tools_show_the_states_of_messages(cluster, api, client, topic):
     found = wait_for(api, name, 4, 3, 2, 1)
     assert (found["protocol"], found["lag"], found["progress"][0]["committed"]) == ("share", 9, 1)
     assert [row["shared"] for row in api("/groups", topic=name)["groups"]] == [found["shared"]]
-    assert "waiting: 4; in flight: 3; retrying: 2" in group(api, "status", name)
+    assert "backlog: 4; in flight: 3; retrying: 2" in group(api, "status", name)
     assert json.loads(group(api, "describe", name, "--json"))["progress"][0]["lag"] == 9
     assert re.search(rf"{name} +Empty +share", group(api, "list"))
     assert re.search(rf"{name} +0 +1 +9 +2 +1\n", holdfast(cluster, "status", "--admin", cluster.admin))
@@ -90,7 +90,7 @@ def test_all_tools_show_the_states_of_messages(cluster, api, client, topic):
     with chromium() as browser:
         tab = Tab(browser)
         tab.open(api.node, f"group?name={name}&tab=settings")
-        tab.sees(".figures", "Waiting4", "In flight3", "Retrying2", "Dead letters1")
+        tab.sees(".figures", "Backlog4", "In flight3", "Retrying2", "Dead letters1")
         tab.press("Change holdfast.delivery.limit")
         tab.answer("Change setting", value="33")
         tab.sees("tr", "33", "changed")

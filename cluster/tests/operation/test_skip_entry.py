@@ -15,7 +15,7 @@ from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import PRODUCE, Connection, batch, create_topic, produce_body, produce_to_leader
 
 CRASH = re.compile(
-    r"crashed while it applied log entry (\d+) \(term (\d+), kind records\.produce\)"
+    r"crashed while applying log entry (\d+) \(term (\d+), kind records\.produce\)"
     r".*'holdfast help skip-entry', and use --entry \1:\2\n"
 )
 
@@ -74,7 +74,7 @@ def test_skip_entry_brings_back_a_cluster_that_crashes_at_every_start(planted, n
     ends = {node: re.search(r"--other-logs: (\d+=(\d+):(\d+))\n", report) for node, report in reports.items()}
     best, *others = sorted(cluster.nodes, key=lambda node: (int(ends[node][3]), int(ends[node][2])), reverse=True)
     assert "lost: offsets 20 to 32 of topic t, partition 0\n" in reports[best]
-    assert "--other-logs lacks" in skip(best, "--accept-loss", code=2)
+    assert "--other-logs is missing" in skip(best, "--accept-loss", code=2)
     assert "has a newer log" in skip(best, "--accept-loss", "--other-logs", f"{others[0].number}=1:1000000")
     done = skip(best, "--accept-loss", "--other-logs", ",".join(ends[node][1] for node in others), code=0)
     cluster.shape.cluster_id = cluster_id(done)

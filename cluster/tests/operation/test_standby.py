@@ -83,7 +83,7 @@ def test_a_standby_behind_a_slow_link_keeps_records_offsets_and_queues(new_clust
     assert standby.status()["role"] != "leader"
     standby.stop()
     recover = ("recover", "--data", standby.data, "--admin", ",".join(node.admin for node in voters))
-    assert re.search(r"t +0 +0 to 199 +from 200 on", holdfast(cluster, *recover, code=1))
+    assert re.search(r"t +0 +0 to 199 +from 200 onwards", holdfast(cluster, *recover, code=1))
     holdfast(cluster, *recover, "--accept-loss")
     standby.start()
     assert cluster.wait_ready(60, [standby]) is standby

@@ -70,7 +70,7 @@ def test_dev_keeps_a_named_directory_and_refuses_a_foreign_one(scratch, port):
                 assert kafka.metadata()["addresses"] == {1: f"localhost:{port['kafka']}"}
     (scratch / "kept" / "dev").unlink()
     code, _, errors = run("dev", *flags(port), f"--data={scratch}/kept")
-    assert code == 1 and "did not make" in errors
+    assert code == 1 and "did not create" in errors
 
 
 @pytest.mark.slow

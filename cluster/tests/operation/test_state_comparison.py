@@ -25,7 +25,7 @@ def test_a_node_with_another_state_is_named_until_it_is_replaced(new_cluster):
     odd = leader_and_followers(cluster)[1]
     make_state_differ(cluster, odd)
     for node in cluster.nodes:
-        wait_until(lambda: f"Node {odd.number} has another state" in node.log.read_text(), 30, f"the log of {node}")
+        wait_until(lambda: f"Node {odd.number} has a different state" in node.log.read_text(), 30, f"the log of {node}")
     wait_until(lambda: [(one["node"], one["level"]) for one in alarms(odd)] == [(odd.number, "red")], 10, "the alarm")
     assert not has_agreed(odd)
 

@@ -1,4 +1,4 @@
-"""Topics whose old records are only in the bucket (remote.storage.enable)."""
+"""Topics with tiered storage (remote.storage.enable)."""
 
 import json
 import re
@@ -18,7 +18,6 @@ from holdfast_cluster.testing.backups import SMALL, await_upload, restore, resto
 from holdfast_cluster.testing.clusters import metric
 from holdfast_cluster.testing.commands import command, holdfast
 from holdfast_cluster.testing.kafka_requests import delete_before
-from holdfast_cluster.testing.page_tab import Tab
 from holdfast_cluster.testing.rocketmq_clients import NEW
 from holdfast_cluster.testing.small_disks import on_small_disks
 from holdfast_cluster.testing.tiering import (
@@ -40,13 +39,14 @@ from holdfast_cluster.testing.tiering import (
     timestamp,
     value,
 )
+from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import NO_ERROR, Connection, batch, batches, commit, committed
 
 pytestmark = pytest.mark.slow
 
 KAFKA_STORAGE_ERROR = 56
-SWEEPS = ("--backup-base-interval-ms=300", "--backup-keep-ms=300")
+SWEEPS = ("--base-backup-interval-ms=300", "--backup-keep-ms=300")
 
 
 def alarms(cluster):
@@ -58,13 +58,13 @@ def alarms(cluster):
 
 def await_alarms_end(cluster):
     wait_until(
-        lambda: not any(code.startswith(("pack-", "no-leader")) for code in alarms(cluster)),
+        lambda: not any(code.startswith(("remote-segment-", "no-leader")) for code in alarms(cluster)),
         SECONDS,
         "the alarms to end",
     )
 
 
-def packs(bucket):
+def remote_segments(bucket):
     return [name for name in bucket.names() if "/packs/" in name]
 
 
@@ -83,11 +83,11 @@ def write_through_faults(cluster, bucket, count):
     writer.send(100)
     restart_leader(cluster)
     write_to(count // 2)
-    # Records without a pack stay on the disks, even if that blocks all writes.
+    # Records without a remote segment stay on the disks, even if that blocks all writes.
     bucket.proxy.down()
     wait_until(are_writes_blocked, SECONDS, "the disks to fill up")
-    # Full disks can move the leadership. A new leader tries no pack before it has reached the bucket.
-    wait_until(lambda: {"pack-writes-fail", "bucket-fails"} & set(alarms(cluster)), SECONDS, "the alarm")
+    # Full disks can move the leadership. A new leader tries no remote segment before it has reached the bucket.
+    wait_until(lambda: {"remote-segment-writes-fail", "bucket-fails"} & set(alarms(cluster)), SECONDS, "the alarm")
     bucket.proxy.heal()
     write_to(count)
     assert writer.count == count
@@ -99,7 +99,7 @@ def read_through_faults(reader, cluster, bucket, count):
     restart_leader(cluster)
     reader.read_to(count // 2)
     bucket.proxy.down()
-    reader.until(lambda: "pack-reads-fail" in alarms(cluster), "the alarm")
+    reader.until(lambda: "remote-segment-reads-fail" in alarms(cluster), "the alarm")
     assert reader.count < count
     bucket.proxy.heal()
     reader.read_to(count)
@@ -124,7 +124,7 @@ def test_a_topic_of_ten_times_the_disks_survives_faults(megabytes, kind, bucket,
         megabytes,
         *bucket.serve_options,
         *QUICK,
-        f"--pack-bytes={disk // 16}",
+        f"--remote-segment-bytes={disk // 16}",
         f"--min-free-bytes={disk // 4}",
         f"--snapshot-bytes={disk // 8}",
         segment_bytes=disk // 16,
@@ -137,9 +137,9 @@ def test_a_topic_of_ten_times_the_disks_survives_faults(megabytes, kind, bucket,
         with closing(make_reader(cluster)) as reader:
             read_through_faults(reader, cluster, bucket, count)
 
-    # The new node has an ordinary disk, and serves old records as a follower.
+    # The new node has an ordinary disk, and serves remote records as a follower.
     node = cluster.grow()
-    assert metric(node, "holdfast_pack_downloaded_bytes_total") == 0
+    assert metric(node, "holdfast_remote_segment_downloaded_bytes_total") == 0
     cluster.wait_ready(SECONDS)
     if is_stream:
         with closing(StreamReader(cluster, node)) as reader:
@@ -160,11 +160,15 @@ def test_sizes_and_searches_cover_the_bucket(tiered, bucket):
     start = partition["localStart"]
     assert start <= COUNT - LOCAL and (COUNT - start) * VALUE_BYTES < local < remote
     assert start * VALUE_BYTES < remote < sum(size for name, size in bucket.sizes().items() if "/packs/" in name)
-    assert metric(node, 'holdfast_topic_remote_bytes{topic="old"}') == metric(node, "holdfast_pack_bytes") == remote
+    assert (
+        metric(node, 'holdfast_topic_remote_bytes{topic="old"}')
+        == metric(node, "holdfast_remote_segment_bytes")
+        == remote
+    )
     shown = api.fits(json.loads(command(cluster, "topic", "describe", "old", "--json")), "TopicDescription", False)
     assert (shown["bytes"], shown["remoteBytes"]) == (local, remote)
     text = command(cluster, "topic", "describe", "old")
-    assert " MiB only in the bucket\n" in text and "no record moves" not in text
+    assert " MiB only in the bucket\n" in text and "no records will move" not in text
     with closing(KafkaAdminClient(bootstrap_servers=cluster.bootstrap)) as admin:
         [answer] = admin.describe_log_dirs({"old": [0]})
     assert answer["log_dirs"][0]["topics"][0]["partitions"][0]["partition_size"] == local
@@ -192,18 +196,18 @@ def test_records_that_cannot_leave_the_disks_raise_an_alarm(tiered, bucket):
     bucket.proxy.refuse()
     command(cluster, "topic", "configure", "old", "remote.log.copy.disable=false")
     Writer(cluster).write(COUNT)
-    wait_until(lambda: "AccessDenied" in alarms(cluster).get("pack-writes-fail", ""), SECONDS, "the alarm")
+    wait_until(lambda: "AccessDenied" in alarms(cluster).get("remote-segment-writes-fail", ""), SECONDS, "the alarm")
     bucket.proxy.heal()
-    wait_until(lambda: "pack-writes-fail" not in alarms(cluster), SECONDS, "the end of the alarm")
+    wait_until(lambda: "remote-segment-writes-fail" not in alarms(cluster), SECONDS, "the end of the alarm")
 
 
-def test_commands_tell_of_a_lost_pack(tiered, bucket):
+def test_commands_tell_of_a_lost_remote_segment(tiered, bucket):
     cluster = tiered()
     await_upload(cluster)
     mark = cluster.leader().status()["continuousBackup"]["mark"]
     verify = ("verify", bucket.url, *bucket.flags, "--until-entry", mark)
     holdfast(cluster, *verify)
-    name = next(name for name in packs(bucket) if value(0) in bucket.read(name))
+    name = next(name for name in remote_segments(bucket) if value(0) in bucket.read(name))
     bucket.delete(name)
     assert f"missing: the object {name} (offsets 0 to " in holdfast(cluster, *verify, code=1)
     text = command(cluster, "find", "old", "--contains", value(COUNT - 1)[:10].decode(), code=1)
@@ -216,7 +220,7 @@ def test_consumers_wait_for_a_failing_bucket_and_other_topics_go_on(tiered, buck
     bucket.proxy.refuse()
     pushed = rocketmq.consumer(NEW, node, "pushed", "old")
     with remoting.Connection(node.rocketmq_port) as raw, Connection(node.kafka_port) as kafka:
-        wait_until(lambda: "AccessDenied" in alarms(cluster).get("pack-reads-fail", ""), SECONDS, "the alarm")
+        wait_until(lambda: "AccessDenied" in alarms(cluster).get("remote-segment-reads-fail", ""), SECONDS, "the alarm")
         assert raw.pop("old", "popped", wait_ms=200).messages() == [] and pushed.events == []
         assert kafka.list_offset("old", 0, timestamp(77))[0] == KAFKA_STORAGE_ERROR
         error, _, records = kafka.fetch("old", 0, COUNT - 1)
@@ -242,14 +246,14 @@ def test_consumers_wait_for_a_failing_bucket_and_other_topics_go_on(tiered, buck
 
 @pytest.mark.slow(seconds=35)
 @pytest.mark.parametrize("fault", [pytest.param("missing", marks=pytest.mark.long), "damaged"])
-def test_no_reader_passes_a_lost_pack(fault, tiered, bucket):
+def test_no_reader_passes_a_lost_remote_segment(fault, tiered, bucket):
     cluster = tiered(*SWEEPS)
     victim = value(77)
-    name = next(name for name in packs(bucket) if victim in bucket.read(name))
+    name = next(name for name in remote_segments(bucket) if victim in bucket.read(name))
     content = bucket.read(name)
     if fault == "missing":
         bucket.delete(name)
-        wait_until(lambda: name in alarms(cluster).get("pack-missing", ""), SECONDS, "the sweep's alarm")
+        wait_until(lambda: name in alarms(cluster).get("remote-segment-missing", ""), SECONDS, "the sweep's alarm")
     else:
         bucket.write(name, content.replace(victim, victim[:-1] + b"#"))
     with closing(KafkaReader(cluster)) as kafka, closing(PullReader(cluster)) as pulls:
@@ -257,7 +261,7 @@ def test_no_reader_passes_a_lost_pack(fault, tiered, bucket):
         with Connection(cluster.leader().kafka_port) as connection:
             wait_until(lambda: connection.fetch("old", 0, 77)[0] == KAFKA_STORAGE_ERROR, SECONDS, "a retriable error")
         kafka.read_to(30)
-        kafka.until(lambda: name in alarms(cluster).get("pack-reads-fail", ""), "the reader's alarm")
+        kafka.until(lambda: name in alarms(cluster).get("remote-segment-reads-fail", ""), "the reader's alarm")
         assert kafka.count <= 77 and pulls.count <= 77
         bucket.write(name, content)
         kafka.read_to(COUNT)
@@ -276,36 +280,42 @@ def test_no_reader_passes_a_lost_pack(fault, tiered, bucket):
 )
 def test_deleted_records_leave_the_bucket(words, tiered, bucket):
     cluster = tiered(*SWEEPS)
-    assert len(packs(bucket)) >= 4
+    assert len(remote_segments(bucket)) >= 4
     command(cluster, "topic", *words)
-    # Only a change makes a new base, and the packs stay until the earlier bases have expired.
-    wait_until(lambda: await_upload(cluster) or not packs(bucket), SECONDS, "the packs to be deleted")
-    assert metric(cluster.leader(), "holdfast_pack_bytes") == 0 and "pack-missing" not in alarms(cluster)
+    # Only a change makes a new base backup, and the remote segments stay until the earlier base backups have expired.
+    wait_until(
+        lambda: await_upload(cluster) or not remote_segments(bucket), SECONDS, "the remote segments to be deleted"
+    )
+    assert metric(cluster.leader(), "holdfast_remote_segment_bytes") == 0 and "remote-segment-missing" not in alarms(
+        cluster
+    )
 
 
-def test_a_pack_whose_upload_was_given_up_leaves_the_bucket(tiered, bucket):
+def test_a_remote_segment_whose_upload_was_given_up_leaves_the_bucket(tiered, bucket):
     cluster = tiered(*SWEEPS)
-    logged = set(packs(bucket))
-    # The bucket takes packs, but does not return them, so the leader cannot log them.
+    logged = set(remote_segments(bucket))
+    # The bucket takes remote segments, but does not return them, so the leader cannot log them.
     bucket.proxy.fault = lambda request, body: (
         buckets.error(503, "SlowDown")
         if request.method == "GET" and "/packs/" in request.path.partition("?")[0]
         else bucket.proxy.forward(request, body)
     )
     command(cluster, "topic", "configure", "old", "remote.log.copy.disable=false")
-    wait_until(lambda: set(packs(bucket)) - logged, SECONDS, "a further pack")
+    wait_until(lambda: set(remote_segments(bucket)) - logged, SECONDS, "a further remote segment")
     command(cluster, "topic", "delete", "old", "--yes")
-    wait_until(lambda: await_upload(cluster) or not packs(bucket), SECONDS, "the packs to be deleted")
+    wait_until(
+        lambda: await_upload(cluster) or not remote_segments(bucket), SECONDS, "the remote segments to be deleted"
+    )
 
 
-def test_settings_that_would_lose_old_records_are_refused(cluster, bucket, new_cluster):
+def test_settings_that_would_lose_remote_records_are_refused(cluster, bucket, new_cluster):
     on = "remote.storage.enable=true"
     assert "has no bucket" in command(cluster, "topic", "create", "never-tiered", "--config", on, code=1)
     own = new_cluster(
         nodes=1, format_options=SMALL["format_options"], serve_options=(*SMALL["serve_options"], *bucket.serve_options)
     )
     create(own)
-    assert "no record moves" in command(own, "topic", "describe", "old")
+    assert "no records will move" in command(own, "topic", "describe", "old")
     assert "compacted" in command(
         own, "topic", "create", "keys", "--config", on, "--config=cleanup.policy=compact", code=1
     )
@@ -323,7 +333,7 @@ def test_a_restored_stream_has_its_old_messages_and_its_settings(bucket, new_clu
     cluster = new_cluster(
         nodes=1,
         format_options=SMALL["format_options"],
-        serve_options=(*SMALL["serve_options"], *bucket.serve_options, *QUICK, "--pack-bytes=64KiB"),
+        serve_options=(*SMALL["serve_options"], *bucket.serve_options, *QUICK, "--remote-segment-bytes=64KiB"),
     )
     create(cluster, "local.retention.bytes=1", is_stream=True)
     Writer(cluster).write(50)
@@ -350,10 +360,10 @@ def test_a_restored_stream_has_its_old_messages_and_its_settings(bucket, new_clu
 
 
 @pytest.mark.slow(seconds=10)
-def test_restores_copy_no_packs_and_read_the_old_ones(tiered, bucket, new_cluster, scratch):
+def test_restores_copy_no_remote_segments_and_read_the_old_ones(tiered, bucket, new_cluster, scratch):
     cluster = tiered()
     await_upload(cluster)
-    warning = "old records were not copied"
+    warning = "records in tiered storage were not copied"
     assert warning in holdfast(cluster, "backup", "--to", scratch / "backup", "--admin", cluster.admin)
     assert warning in restore(cluster, bucket.url, scratch / "data", *bucket.flags)
     holdfast(
@@ -374,7 +384,7 @@ def test_restores_copy_no_packs_and_read_the_old_ones(tiered, bucket, new_cluste
         assert [one.body for one in connection.read("copy", COUNT)] == [value(number) for number in range(COUNT)]
     cluster.kill_all()
 
-    known = packs(bucket)
+    known = remote_segments(bucket)
     new = restored(new_cluster, scratch / "backup", 1, "--without-claim")
     wait_until(lambda: "has no bucket" in alarms(new).get("bucket-fails", ""), SECONDS, "the alarm")
     with Connection(new.leader().kafka_port) as connection:
@@ -386,10 +396,10 @@ def test_restores_copy_no_packs_and_read_the_old_ones(tiered, bucket, new_cluste
     new.serve_options += bucket.serve_options
     restart_leader(new)
     read_all(new, COUNT + 1)
-    assert set(known) <= set(packs(bucket))
+    assert set(known) <= set(remote_segments(bucket))
 
 
-def test_a_restore_claims_its_packs_or_is_told_not_to(tiered, bucket, scratch):
+def test_a_restore_claims_its_remote_segments_or_is_told_not_to(tiered, bucket, scratch):
     def claims():
         return [name for name in bucket.names() if "/claims/" in name]
 
@@ -403,16 +413,16 @@ def test_a_restore_claims_its_packs_or_is_told_not_to(tiered, bucket, scratch):
     assert "--without-claim" in restore(cluster, bucket.url, scratch / "drill", *bucket.flags, code=1)
     restore(cluster, bucket.url, scratch / "drill", *bucket.flags, "--without-claim")
     bucket.proxy.heal()
-    assert "--packs-in" in restore(cluster, scratch / "backup", scratch / "data", code=1) and not claims()
-    output = restore(cluster, scratch / "backup", scratch / "data", "--packs-in", bucket.url, *bucket.flags)
+    assert "--remote-segments-in" in restore(cluster, scratch / "backup", scratch / "data", code=1) and not claims()
+    output = restore(cluster, scratch / "backup", scratch / "data", "--remote-segments-in", bucket.url, *bucket.flags)
     claim = re.search(r"backup prune (\w+) --from s3://", output)[1]
     assert "may delete" not in output
     assert [name.split("/")[0] for name in claims()] == [claim]
-    assert "claim of a restore" in holdfast(cluster, "backup", "list", bucket.url, *bucket.flags)
+    assert "a restore's claim" in holdfast(cluster, "backup", "list", bucket.url, *bucket.flags)
     holdfast(cluster, "verify", bucket.url, *bucket.flags)
 
 
-def test_a_deleted_topic_comes_back_with_its_old_records_and_its_groups(tiered, bucket, scratch):
+def test_a_deleted_topic_comes_back_with_its_remote_records_and_its_groups(tiered, bucket, scratch):
     def restore_as(name, *flags, code=0):
         return holdfast(
             cluster,
@@ -437,25 +447,25 @@ def test_a_deleted_topic_comes_back_with_its_old_records_and_its_groups(tiered, 
     node, local_start = cluster.leader(), await_local_start(cluster, 100)["localStart"]
     with Connection(node.kafka_port) as kafka, remoting.Connection(node.rocketmq_port) as rocketmq:
         commit(kafka, "readers", "old", 1, 77)
-        # The log start is now inside a pack.
+        # The log start is now inside a remote segment.
         delete_before(kafka, "old", 0, 13)
         command(cluster, "topic", "delete", "old", "--yes")
         await_upload(cluster)
-        [history] = json.loads(holdfast(cluster, "backup", "list", bucket.url, *bucket.flags, "--json"))
-        [entry] = [one["untilEntry"] for one in history["branches"][0]["removals"] if one["change"] == "topic deleted"]
+        [timeline] = json.loads(holdfast(cluster, "backup", "list", bucket.url, *bucket.flags, "--json"))
+        [entry] = [one["untilEntry"] for one in timeline["branches"][0]["removals"] if one["change"] == "topic deleted"]
         restore_as("whole")
         assert [one.body for one in rocketmq.read("whole", COUNT - 13)] == [value(n) for n in range(13, COUNT)]
         assert committed(kafka, "readers", "whole", 1) == {0: 77 - 13}
-        lost = next(name for name in packs(bucket) if value(77) in bucket.read(name))
+        lost = next(name for name in remote_segments(bucket) if value(77) in bucket.read(name))
         bucket.delete(lost)
         assert lost in restore_as("newest", code=1)
-        restore_as("newest", "--without-packs")
+        restore_as("newest", "--without-remote-segments")
         bodies = [one.body for one in rocketmq.read("newest", COUNT - local_start)]
         assert bodies == [value(number) for number in range(local_start, COUNT)]
         assert committed(kafka, "readers", "newest", 1) == {0: 0}
 
 
-def test_the_api_finds_old_records_and_passes_none_that_it_cannot_read(tiered, bucket):
+def test_the_api_finds_remote_records_and_passes_none_that_it_cannot_read(tiered, bucket):
     def offsets(**parameters):
         return [message["offset"] for message in walk(api, topic="old", maxBytes=9, **parameters)]
 
@@ -473,7 +483,7 @@ def test_the_api_finds_old_records_and_passes_none_that_it_cannot_read(tiered, b
     assert (trace["state"], trace["index"]) == ("committed", None)
 
 
-def test_a_redrive_delivers_originals_from_packs_and_drops_none_while_the_bucket_fails(tiered, bucket):
+def test_a_redrive_delivers_originals_from_remote_segments_and_drops_none_while_the_bucket_fails(tiered, bucket):
     cluster = tiered()
     api_of(cluster)("/group/configure", name="workers", settings={"share.auto.offset.reset": "earliest"})
     with ShareMember(cluster.leader().kafka_port, "workers", "old") as member:

@@ -1,4 +1,4 @@
-"""Commands and uploads while the bucket of old records hangs, or is no longer set."""
+"""Commands and uploads while the bucket of tiered storage hangs, or is no longer set."""
 
 import socket
 import threading
@@ -17,7 +17,7 @@ def test_consume_keeps_its_timeout_while_the_bucket_hangs(tiered, bucket):
     cluster = tiered()
     bucket.proxy.slow(SECONDS)
     restart_leader(cluster)
-    assert "sends none" in command(cluster, "consume", "old", "--timeout=6", code=1)
+    assert "is not sending them" in command(cluster, "consume", "old", "--timeout=6", code=1)
 
 
 def test_a_cluster_that_has_lost_its_bucket_refuses_the_setting(bucket, new_cluster):
@@ -39,7 +39,7 @@ def unsent_bytes(port):
 
 
 def test_little_of_an_upload_waits_in_the_kernel(bucket, new_cluster, monkeypatch):
-    """The node sees no progress while the kernel sends. On a thin link, 4 MiB take longer than a request may stall."""
+    """The node sees no progress while the kernel sends. On a slow link, 4 MiB take longer than a request may stall."""
 
     def put(handler):
         if "/packs/" in handler.path:
@@ -54,7 +54,7 @@ def test_little_of_an_upload_waits_in_the_kernel(bucket, new_cluster, monkeypatc
     held, released, sizes = threading.Event(), threading.Event(), []
     monkeypatch.setattr(bucket.proxy.RequestHandlerClass, "do_PUT", put)
     bucket.proxy.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 10)
-    cluster = new_cluster(nodes=1, serve_options=(*bucket.serve_options, *QUICK, "--pack-bytes=3MiB"))
+    cluster = new_cluster(nodes=1, serve_options=(*bucket.serve_options, *QUICK, "--remote-segment-bytes=3MiB"))
     create(cluster, "local.retention.ms=0")
     Writer(cluster).write(400)
     assert held.wait(SECONDS)

@@ -74,7 +74,7 @@ def use_the_image():
         amqp.publish("jobs", b"amqp", mandatory=True)
     assert Management(35672)("GET queues/%2F/jobs")["name"] == "jobs"
     with urlopen("http://127.0.0.1:28081/api/v1/access", timeout=SECONDS) as response:
-        assert json.load(response)["messages"], "the page shows messages without a token"
+        assert json.load(response)["messages"], "the web UI shows messages without a token"
     shell("podman stop --time 60 dev")
     assert shell("podman wait dev") == "0"
     assert "'docker run IMAGE dev'" in shell("podman run --rm holdfast", code=2)

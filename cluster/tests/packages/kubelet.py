@@ -219,9 +219,9 @@ class Pod:
             self.process.terminate()
         is_ready = code is None and not is_deleted and "ports" in self.container and self.passes("readinessProbe")
         self.was_ready |= is_ready
-        has_ended = code is not None and (is_deleted or self.spec["restartPolicy"] == "Never")
+        has_exited = code is not None and (is_deleted or self.spec["restartPolicy"] == "Never")
         status = {
-            "phase": "Running" if not has_ended else "Failed" if code else "Succeeded",
+            "phase": "Running" if not has_exited else "Failed" if code else "Succeeded",
             "podIP": self.address,
             "podIPs": [{"ip": self.address}],
             "conditions": [{"type": "Ready", "status": str(is_ready)}],
@@ -231,7 +231,7 @@ class Pod:
             conditions = [{**status["conditions"][0], "lastTransitionTime": now}]
             api(path + "/status", "PATCH", {"status": {**status, "conditions": conditions}})
             self.status = status
-        if has_ended and is_deleted:
+        if has_exited and is_deleted:
             shell(f"ip link set {self.net} down")
             api(path, "DELETE", {"gracePeriodSeconds": 0, "preconditions": {"uid": self.meta["uid"]}})
 
@@ -241,7 +241,7 @@ class Pod:
 
 
 class Kubelet:
-    """Runs the pods. A container that ends stays down, so that the test notices it."""
+    """Runs the pods. A container that exits stays down, so that the test notices it."""
 
     def __init__(self):
         # The newest pod of each name

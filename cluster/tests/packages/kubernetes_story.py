@@ -252,7 +252,7 @@ def confinement():
     assert 'holdfast_resource_limit{resource="topics"} 25000\n' in get(1, "/metrics")
 
 
-def page_without_a_leader():
+def web_ui_without_a_leader():
     path = f"/apis/discovery.k8s.io/v1/namespaces/{NAMESPACE}/endpointslices?labelSelector=kubernetes.io/service-name"
     wait_until(
         lambda: (
@@ -279,7 +279,7 @@ def page_without_a_leader():
 def grow(cluster, load):
     """The old pods restart only when the new ones vote. Five nodes then go on without two of the old ones."""
     old = list(kubelet.pods.values())
-    follow("From three nodes to five")
+    follow("Upgrade or add nodes")
     assert settle(replaced=old, count=5)[0] == cluster
     assert "replicas cannot shrink" in shell(UPGRADE, code=1)
     for number in (0, 1):
@@ -323,7 +323,7 @@ def lose(*numbers):
     for one in lost:
         one.process.kill()
     for number in numbers:
-        follow("One lost volume", LOST=number)
+        follow("Replace a lost volume", LOST=number)
     return lost
 
 
@@ -357,7 +357,7 @@ def main():
     )
     load.stop()
     assert [status(number).get("cluster", cluster) for number in range(3)] == [cluster] * 3
-    follow("Two lost volumes", SURVIVOR=leader)
+    follow("Recover from two lost volumes", SURVIVOR=leader)
     assert settle()[0] != cluster
     load.check()
     Load("holdfast", login, "later").stop()
@@ -368,7 +368,7 @@ def main():
 
     grow(cluster, Load("holdfast", login, "growing"))
     pod(2).process.kill()
-    page_without_a_leader()
+    web_ui_without_a_leader()
 
 
 def end(failure):

@@ -1,4 +1,4 @@
-"""Machines for the commands of ThreeMachines.md, made of namespaces. test_package.py runs `machines.py run FOLDER`.
+"""Machines for the commands of Installation.md, made of namespaces. test_package.py runs `machines.py run FOLDER`.
 
 A machine has a network of its own, and its own /etc, /usr, /var and /run: overlays in memory on those of this system.
 So the real dpkg installs the real package. The commands of the page run on a fourth machine, called desk.
@@ -8,7 +8,7 @@ This file also stands in for four programs, because neither sshd nor systemd run
 - `ssh` and `scp` enter the namespaces of a machine. They refuse a replaced machine until `ssh-keygen -R` names it.
 - `systemctl` reads the installed unit. It starts ExecStart as User and Group, with Environment, the words of
   EnvironmentFile, UMask, NoNewPrivileges and the empty CapabilityBoundingSet. As ProtectSystem=strict demands, it makes
-  those four folders read-only, except StateDirectory. It stops the process with SIGTERM, and fails unless that ends
+  those four folders read-only, except StateDirectory. It stops the process with SIGTERM, and fails unless that exits
   with 0. It applies no other setting of the unit: no restart after a fault, no limits and no filter of system calls.
   As Type=notify demands, a start waits for READY=1.
 """
@@ -182,10 +182,10 @@ def start_unit(name):
 
 def stop_unit(_):
     os.kill(int(Path("node").read_text()), signal.SIGTERM)
-    wait_for(Path("ended").read_text, "the end of the node")
+    wait_for(Path("ended").read_text, "the node to exit")
     Path("node").unlink()
     if Path("ended").read_text() != "0\n":
-        sys.exit(f"the node ended with {Path('ended').read_text()}")
+        sys.exit(f"the node exited with {Path('ended').read_text()}")
 
 
 def systemctl(*words):

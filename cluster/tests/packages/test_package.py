@@ -69,7 +69,7 @@ def test_the_manual_page_has_every_command_and_flag(packages, scratch):
     (scratch / "holdfast.1").write_bytes(gzip.decompress(packed))
     text = output("groff", "-man", "-ww", "-Tascii", "-P-cbou", "-rLL=400n", scratch / "holdfast.1")
     sections = dict(re.findall(r"^   (\S.*)\n((?:(?: {4}.*)?\n)*)", text, re.MULTILINE))
-    shared = text[text.index("\nCLUSTER FLAGS") :]
+    shared = text[text.index("\nCOMMON FLAGS") :]
     commands = []
     for first, summary in completions(packages, "").items():
         seconds = [word for word in completions(packages, first, "") if f"{first} {word}" in sections]
@@ -137,16 +137,16 @@ def provide_clients(folder):
 def checks():
     """Commands that are not on the page, by the heading before which they run. They cause events or check results."""
     return {
-        "5. A client of each protocol": """
+        "5. Connect clients": """
             [ "$(ssh root@node1 ss -Hltn | grep -o ':[0-9]\\+' | sort -t: -k2n | xargs)" = \
                 ':5671 :7001 :8081 :9093 :9876 :10911' ]""",
-        "7. Prometheus": """
+        "7. Set up Prometheus": """
             holdfast verify backups
             [ "$(holdfast consume jobs | xargs)" = 'amqp amqp' ]
             holdfast topic list --bootstrap node1:9092 --timeout 0.2 && exit 1
             holdfast topic delete orders --login shop --password-file shop.password && exit 1
             [ "$(curl -s --cacert ca.crt -o /dev/null -w '%{http_code}' https://node1:8081/metrics)" = 401 ]""",
-        "10. A lost machine": "replace-machine node3",
+        "10. Replace a lost machine": "replace-machine node3",
         "What the package contains": """
             [ "$(holdfast status --json | grep -o '"level": *1' | wc -l)" = 3 ]
             [ "$(holdfast consume orders | xargs)" = 'kafka rocketmq kafka rocketmq later later' ]

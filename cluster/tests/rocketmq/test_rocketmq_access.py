@@ -1,4 +1,4 @@
-"""The RocketMQ ports: TLS, signatures, rights and quotas."""
+"""The RocketMQ ports: TLS, signatures, permissions and quotas."""
 
 import ssl
 import time
@@ -18,7 +18,7 @@ ALICE, BOB = ("alice", "secret-of-alice"), ("bob", "secret-of-bob")
 
 
 def start_secured(new_cluster, *options, **details):
-    """A cluster with logins. Alice may write the topic `orders`. Bob may read it, in groups that begin with `bob`."""
+    """A cluster with authentication. Alice may write `orders`. Bob may read it, in groups that begin with `bob`."""
     options = (*QUICK_TIMERS, "--authorization", "true", "--super-users", "User:ANONYMOUS", *options)
     cluster = new_cluster(serve_options=options, **details)
     create_topic(kafka_ports(cluster), "orders", 1)
@@ -58,7 +58,7 @@ def test_both_packages_sign_their_requests(new_cluster, rocketmq):
     wait_until(lambda: any(one.retries for one in consumers[0].events), SECONDS, "the failed message to return")
 
 
-def test_tls_rights_and_quotas_hold_at_a_follower(new_cluster, scratch):
+def test_tls_permissions_and_quotas_hold_at_a_follower(new_cluster, scratch):
     make_certificates(scratch)
     secured = start_secured(
         new_cluster,

@@ -95,7 +95,7 @@ def test_messages_of_each_type_reach_a_simple_consumer(new_cluster, clients):
     consumer.change_invisible_duration(normal, 0)
     [again] = collect(lambda: consumer.receive_async(32, 600).result(SECONDS), 1)
     assert (again.message_id, again.delivery_attempt) == (sent.message_id, 2)
-    with pytest.raises(Exception, match="newest delivery"):
+    with pytest.raises(Exception, match="latest delivery"):
         consumer.ack(normal)
     consumer.ack(again)
     with pytest.raises(grpc.RpcError, match="UNIMPLEMENTED"):
@@ -172,7 +172,7 @@ def test_lost_answers_changed_times_and_cancelled_calls_hide_nothing(cluster, na
     waiting.cancel()
     wait_until(lambda: metric(node, "holdfast_rocketmq_grpc_receives") == 0, 30, "the call to end")
     first.send(name, b"1", b"2", b"3")
-    # apache/rocketmq-clients #708: the answer is lost, and the client repeats its attempt.
+    # apache/rocketmq-clients #708: the answer is lost, and the client retries its attempt.
     lost = first.receive(name, name, 2, wait=30, attempt_id="A")
     assert bodies(lost) == [b"1", b"2"] and second.receive(name, name, 2, wait=30, attempt_id="A") == lost
     # #9583: both the first receipt and the returned one acknowledge.
@@ -291,7 +291,7 @@ def test_bad_requests_get_clear_errors_and_the_connection_goes_on(cluster, name,
     assert bodies(collect(lambda: calls.receive(name, name), 4)) == [bytes(100_000)] * 4
 
 
-def test_logins_rights_and_quotas_hold(new_cluster, clients):
+def test_authentication_permissions_and_quotas_hold(new_cluster, clients):
     cluster = new_cluster(nodes=1, serve_options=("--authorization", "true", "--super-users", "User:ANONYMOUS"))
     node, keys = cluster.node(1), {user: (user, f"secret-of-{user}") for user in ("alice", "bob")}
     create_topic(kafka_ports(cluster), "orders", 1)

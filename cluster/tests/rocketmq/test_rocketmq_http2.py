@@ -177,7 +177,7 @@ def test_the_tls_port_lets_nobody_in_without_a_certificate(new_cluster, scratch)
             f"{scratch}/server.key",
             "--tls-client-ca",
             f"{scratch}/ca.crt",
-            "--rocketmq-login",
+            "--rocketmq-authentication",
             "true",
         ),
     ).nodes[0]

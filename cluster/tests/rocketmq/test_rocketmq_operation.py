@@ -137,7 +137,7 @@ def test_a_redrive_says_that_kafka_offsets_keep_the_dead_letters(api, client):
     client.send_back(client.read("read-by-rocketmq", 1, group="mixed")[0], "mixed", level=-1).ok()
     with wire.Connection(api.node.cluster.leader().kafka_port) as kafka:
         wire.commit(kafka, "mixed", "read-by-kafka", 1, 1)
-        assert "Kafka's consumers use or have used" in api("/group/redrive", 409, name="mixed")["error"]
+        assert "Kafka consumers use or have used" in api("/group/redrive", 409, name="mixed")["error"]
         assert "--delete-offsets" in tool(api, "group", "redrive", "mixed", code=1)
         request = OffsetDeleteRequest(version=0, group_id="mixed", topics=[("read-by-kafka", [(0,)])])
         assert ask(kafka, request).error_code == wire.NO_ERROR
@@ -153,7 +153,7 @@ def test_parked_half_messages_raise_an_alarm_until_an_operator_ends_them(api, cl
     ] == ids
     # Checks count only while a producer of the group is connected.
     client.heartbeat(producer_group="payers").ok()
-    overview = api.until(lambda overview: overview["waiting"]["parked"] == 2, "/overview")
+    overview = api.until(lambda overview: overview["pending"]["parked"] == 2, "/overview")
     assert alarms(overview) == {"half-messages-parked"}
     await_status(api, "ALARM: 2 half messages are parked")
     assert "holdfast_half_messages_parked 2\n" in metrics(api)
@@ -167,14 +167,14 @@ def test_parked_half_messages_raise_an_alarm_until_an_operator_ends_them(api, cl
     api.until(lambda overview: not alarms(overview), "/overview")
 
 
-def test_a_topic_that_refuses_a_waiting_message_raises_an_alarm(api, client):
+def test_a_topic_that_refuses_a_pending_message_raises_an_alarm(api, client):
     half = client.send_half("narrowed", b"x" * 5000, "absent")
     api("/topic/configure", name="narrowed", settings={"max.message.bytes": "2000"})
     client.end(half, "absent", remoting.COMMIT).ok()
-    overview = api.until(lambda overview: "waiting-message-refused" in alarms(overview), "/overview")
-    assert overview["waiting"]["delayed"] == 1
-    await_status(api, "Topic 'narrowed' refuses")
-    assert "holdfast_waiting_refusing_topics 1\n" in metrics(api)
+    overview = api.until(lambda overview: "pending-message-refused" in alarms(overview), "/overview")
+    assert overview["pending"]["delayed"] == 1
+    await_status(api, "Topic 'narrowed' is refusing")
+    assert "holdfast_pending_refusing_topics 1\n" in metrics(api)
     api("/topic/configure", name="narrowed", settings={"max.message.bytes": None})
     client.read("narrowed", 1)
     api.until(lambda overview: not alarms(overview), "/overview")

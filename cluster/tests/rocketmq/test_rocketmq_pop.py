@@ -89,4 +89,4 @@ def test_wrong_requests_are_refused(client, name):
     assert client.pop("missing-" + name, name).code == remoting.NO_TOPIC
     for _ in range(1024):
         client.begin(remoting.POP, pop_fields(name, name, wait_ms=2**63 - 1, count=2**31 - 1))
-    assert "too many waiting" in client.pop(name, name).remark
+    assert "too many pending" in client.pop(name, name).remark

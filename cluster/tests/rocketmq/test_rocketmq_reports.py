@@ -119,9 +119,6 @@ def test_report_1_send_ok_although_the_flush_failed(new_cluster, forgetful):
             assert pulled.code != SUCCESS and not pulled.body
             for node in followers:
                 node.wait_gone(SECONDS)
-    for node in cluster.nodes:
-        # The power cut is no part of a round of the fault suite, which would judge the ends of the nodes.
-        node.may_stop_now = lambda *_: None
     forgetful.cut_power(cluster.nodes, seed=1)
     cluster.format_and_start()
     assert bodies(stored(cluster.wait_ready(60), "orders"))[:20] == texts

@@ -38,9 +38,9 @@ from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clusters import first_nodes, metric, wait_applied
 from holdfast_cluster.testing.commands import holdfast
 from holdfast_cluster.testing.grpc_clients import GRPCClients, collect, message
-from holdfast_cluster.testing.page_tab import Tab
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.testing.rocketmq_clients import NEW, SECONDS, bodies, numbered, package_folder, stored
+from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import Closed
 
@@ -258,7 +258,7 @@ def test_only_shard_0_creates_a_topic_on_a_send_and_only_after_a_status_from_eac
     pair[0].wait_ready()
     with connect(first.rocketmq) as link:
         for refused in (link.send(TOPIC, b"too early"), link.route(TOPIC)):
-            assert refused.code == NOT_AVAILABLE and "shard 1 does not answer" in refused.remark
+            assert refused.code == NOT_AVAILABLE and "shard 1 is not responding" in refused.remark
         second.start()
         wait_joined(pair)
         assert link.send(TOPIC, b"at the wrong shard").code == NO_TOPIC
@@ -279,7 +279,7 @@ def test_no_command_spreads_the_fifo_topic_of_a_shard_that_is_down(pair):
     pair[0].wait_ready()
     assert update_topic(first.rocketmq_broker, TOPIC, 1).code == NOT_AVAILABLE
     refusal = holdfast(pair[0], "topic", "create", TOPIC, "--bootstrap", pair[0].bootstrap, code=1)
-    assert "shard 1 does not answer" in refusal
+    assert "shard 1 is not responding" in refusal
     second.start()
     wait_joined(pair)
     wait_names([first, second], TOPIC, "holdfast-1")
@@ -439,7 +439,7 @@ def test_retries_dead_letters_delays_and_transactions_stay_in_shard_1(pair, rock
 
 
 @pytest.mark.slow(seconds=12)
-def test_status_page_metrics_and_an_alarm_show_a_silent_shard(pair):
+def test_status_web_ui_metrics_and_an_alarm_show_an_unreachable_shard(pair):
     first, second = first_nodes(pair)
 
     def rows():
@@ -451,21 +451,21 @@ def test_status_page_metrics_and_an_alarm_show_a_silent_shard(pair):
 
     up = 'holdfast_shard_up{shard="1"}'
     assert rows() == [["0", "up", "1"], ["1", "up", "1"]]
-    assert metric(first, up) == 1 and "shard-silent" not in alarms(first)
+    assert metric(first, up) == 1 and "shard-unreachable" not in alarms(first)
     second.kill()
     with chromium() as browser:
         tab = Tab(browser)
         tab.open(first)
-        wait_until(lambda: "shard-silent" in alarms(first), SECONDS, "the alarm")
+        wait_until(lambda: "shard-unreachable" in alarms(first), SECONDS, "the alarm")
         tab.sees("main", "Shards", "Shard 1 is down")
-        tab.sees("tr", "Shard 1", "Silent")
+        tab.sees("tr", "Shard 1", "Unreachable")
     assert not tab.problems
-    assert rows() == [["0", "up", "1"], ["1", "silent", "-"]]
+    assert rows() == [["0", "up", "1"], ["1", "unreachable", "-"]]
     wait_until(lambda: metric(first, up) == 0, SECONDS, "the metric")
-    Api(first).until(lambda overview: overview["shards"][1]["state"] == "silent", "/overview")
+    Api(first).until(lambda overview: overview["shards"][1]["state"] == "unreachable", "/overview")
     assert list(masters(first)) == list(BOTH), "`mqadmin updateTopic -c` must fail, and not leave out a shard"
     second.start()
-    wait_until(lambda: "shard-silent" not in alarms(first), SECONDS, "the alarm to end")
+    wait_until(lambda: "shard-unreachable" not in alarms(first), SECONDS, "the alarm to end")
 
 
 def https_node(authority):

@@ -13,7 +13,7 @@ from holdfast_cluster.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
-# Length of a stall after which a node takes all waiting requests for old, also offsets
+# Length of a stall after which a node takes all pending requests for old, also offsets
 STALL_SECONDS = 6
 
 

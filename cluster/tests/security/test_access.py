@@ -1,4 +1,4 @@
-"""TLS, logins and access rules, with unmodified clients."""
+"""TLS, authentication and access rules, with unmodified clients."""
 
 import asyncio
 import json
@@ -26,7 +26,7 @@ MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 
 @pytest.fixture
 def secure(new_cluster, certificates):
-    """A cluster with TLS and logins. The plain port allows everything. alice and bob can log in but have no rights."""
+    """A cluster with TLS and authentication. The plain port allows everything. alice and bob have no permissions."""
     cluster = new_cluster(
         serve_options=(
             "--authorization",
@@ -148,15 +148,15 @@ def test_commands_connect_through_every_listener(secure, certificates, scratch):
     # Common mistakes get an error that names the cause.
     tls, sasl, plain = (addresses(secure, door) for door in (SSL, SASL, 0))
     mistakes = (
-        (("--bootstrap", tls), {}, ("may want TLS",)),
-        (("--bootstrap", plain, "--tls"), {}, ("may have no TLS",)),
+        (("--bootstrap", tls), {}, ("may require TLS",)),
+        (("--bootstrap", plain, "--tls"), {}, ("may not use TLS",)),
         (("--bootstrap", tls, "--tls"), {}, ("is not trusted", "--tls-ca FILE")),
         (("--bootstrap", tls.replace("127.0.0.1", "127.1"), *trusting), {}, ("is not trusted", "mismatch")),
         (("--bootstrap", tls, "--tls-ca", certificates / "ca.crt"), {}, ("certificate required",)),
-        (("--bootstrap", tls, "--tls-ca", certificates / "ca.key"), {}, ("ca.key holds no usable certificate",)),
+        (("--bootstrap", tls, "--tls-ca", certificates / "ca.key"), {}, ("ca.key contains no usable certificate",)),
         (("--bootstrap", tls, "--tls-ca", certificates / "gone"), {}, ("gone does not exist",)),
-        (("--bootstrap", sasl), {}, ("may want a login",)),
-        (("--bootstrap", plain, "--login", "alice"), {"HOLDFAST_PASSWORD": "x"}, ("takes no logins",)),
+        (("--bootstrap", sasl), {}, ("may require authentication",)),
+        (("--bootstrap", plain, "--login", "alice"), {"HOLDFAST_PASSWORD": "x"}, ("has no authentication",)),
         (("--bootstrap", sasl, "--login", "alice"), {"HOLDFAST_PASSWORD": "x"}, ("'alice'", "password is wrong")),
     )
     # Some of the commands try for 5 s, so they run side by side.
@@ -203,7 +203,7 @@ def test_wrong_passwords_and_unknown_users_are_refused(secure, certificates):
     for mechanism in MECHANISMS:
         for user, password in (("alice", "wrong"), ("nobody", "nobody-secret")):
             assert_login_is_refused(login(secure, certificates, user, mechanism, password=password))
-    assert total_metric(secure, "holdfast_kafka_refused_logins_total") >= 6
+    assert total_metric(secure, "holdfast_kafka_failed_authentications_total") >= 6
     # A deleted user cannot log in.
     tool(secure, "user", "delete", "bob")
     assert tool(secure, "user", "list").split() == ["alice"]
@@ -251,7 +251,7 @@ def test_a_name_with_the_prefix_of_principals_is_refused(secure):
     rule = ("--operation", "read", "--topic", "orders", "--deny")
     for words in (("acl", "add", *rule), ("acl", "remove", *rule), ("quota", "set", "producer_byte_rate=1000")):
         code, _, error = run(*words, "--user", "User:bob", "--bootstrap", secure.bootstrap)
-        assert code == 1 and "leave out the prefix 'User:'" in error, error
+        assert code == 1 and "omit the prefix 'User:'" in error, error
     assert "bob" not in tool(secure, "acl", "list")
     assert "warning" not in tool(secure, "acl", "add", "--user", "bob", *rule)
     assert "there is no user 'bbo'" in tool(secure, "acl", "add", "--user", "bbo", *rule)
@@ -297,7 +297,7 @@ def test_garbage_at_the_secure_listeners_is_refused(secure):
 
 
 @pytest.mark.slow
-def test_wrong_tls_and_login_settings_are_refused_by_name(secure, certificates, scratch):
+def test_wrong_tls_and_authentication_settings_are_refused_by_name(secure, certificates, scratch):
     binary, node = secure.binary, secure.nodes[0]
     common = [str(binary), "serve", "--data", str(scratch), "--node-id", "1", "--peers", "1=127.0.0.1:7001"]
     for words, expected in (

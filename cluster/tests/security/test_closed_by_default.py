@@ -1,4 +1,4 @@
-"""Access to a cluster without a login, and by other accounts of its machine."""
+"""Access to a cluster without authentication, and by other accounts of its machine."""
 
 import json
 import os
@@ -49,7 +49,7 @@ def cluster():
 
 
 def admin_requests(api):
-    """Method and path of every route of the admin port, except for probes and the page's files."""
+    """Method and path of every route of the admin port, except for probes and the web UI's files."""
     routes = [(method.upper(), "/api/v1" + path) for path, one in api.description["paths"].items() for method in one]
     return routes + [("GET", "/metrics"), ("GET", "/status?all=true"), ("GET", "/status?all=false")]
 
@@ -63,7 +63,7 @@ def management_requests():
     ]
 
 
-def test_no_route_shows_more_without_a_login_than_to_a_user_without_rights(cluster, scratch):
+def test_no_route_shows_more_without_a_login_than_to_a_user_without_permissions(cluster, scratch):
     for node in (cluster.leader(), follower(cluster)):
         anonymous, eve, served = Api(node), Api(node, login="eve:eve"), set()
         assert b"private-" in Api(node, admin_token(cluster)).exchange("GET", "/api/v1/topics")[2]

@@ -1,6 +1,6 @@
-"""Each request of both HTTP ports: without the right, with another user's ids, and after a denial.
+"""Each request of both HTTP ports: without the permission, with another user's ids, and after a denial.
 
-The user shop is the victim. The user eve has all rights on the names that begin with "eve". A request that has no entry
+The user shop is the victim. Eve has all permissions on the names that begin with "eve". A request that has no entry
 in the tables fails the tests. The other protocols have such tables in Swift: see their `ForeignIDTests`.
 """
 
@@ -26,7 +26,7 @@ from holdfast_cluster.testing.port_blocks import next_offset
 
 pytestmark = [pytest.mark.slow(seconds=10), pytest.mark.xdist_group("every-request")]
 PASSWORD = "top-secret"
-# An exclusive queue of shop. Eve has all rights on its name, so only its owner protects it.
+# An exclusive queue of shop. Eve has all permissions on its name, so only its owner protects it.
 LOCKED = "eve-locked"
 
 # Outcomes of a request about the victim's things
@@ -36,7 +36,7 @@ OPEN = "the response has nothing of any user"
 BY_TAG = "the user's tag allows it, whatever the rules say"
 NO_ID = None
 
-# Routes of the management port that carry no id, and are refused both without the right and after a denial
+# Routes of the management port that carry no id, and are refused both without the permission and after a denial
 ALWAYS_REFUSED = {
     "GET queues/V/*": "queues/%2F/shop-q",
     "GET exchanges/V/*": "exchanges/%2F/shop-x",
@@ -64,7 +64,7 @@ ALWAYS_REFUSED = {
     "POST definitions/V": "definitions/shop-host",
 }
 
-# Rows of: routes without ids, the outcome without the right, and that after a denial
+# Rows of: routes without ids, the outcome without the permission, and that after a denial
 FURTHER_ROUTES = [
     (
         [
@@ -118,7 +118,7 @@ EXAMPLES = {
 
 
 def admin_table(ids):
-    """Rows of: paths, outcome without the right, outcome after a denial, and (parameters, status) with foreign ids."""
+    """Rows of: paths, outcome without permission, outcome after a denial, and (parameters, status) with foreign ids."""
     backup = [({"session": ids.backup, "index": 1, "offset": 0}, 403)]
     locked = [({"name": LOCKED}, 403)]
     own = {"topic": "eve", "partition": 0}
@@ -389,7 +389,7 @@ def state(scene):
 
 
 def make_administrator(scene, name):
-    """Makes a user with all rights. Returns a function that denies them all."""
+    """Makes a user with all permissions. Returns a function that denies them all."""
     scene.manager(f"PUT users/{name}", {"password": PASSWORD, "tags": "administrator"})
 
     def add_rules(*words):
@@ -426,7 +426,7 @@ def ask_admin(api, path, parameters):
 
 
 def about_shop(path, outcome):
-    """Parameters that name the victim's things. Rights are checked before a route refuses the unknown ones."""
+    """Parameters that name the victim's things. Permissions are checked before a route refuses the unknown ones."""
     if outcome != REFUSED:
         return {}
     name = "shop-q" if path.startswith("/queue") else "shop-x" if path.startswith("/exchange") else "shop"
@@ -435,14 +435,14 @@ def about_shop(path, outcome):
 
 def check_admin(api, path, outcome):
     status, text = ask_admin(api, path, about_shop(path, outcome))
-    check(outcome, status == 403 and "lacks the right" in text, status, text, path)
+    check(outcome, status == 403 and "lacks the permission" in text, status, text, path)
 
 
 def test_each_admin_route_has_an_entry(scene):
     assert sorted(path for path, *_ in admin_entries(scene)) == sorted(scene.root.description["paths"])
 
 
-def test_the_admin_port_without_the_right(scene):
+def test_the_admin_port_without_the_permission(scene):
     eve = Api(scene.node, login="eve:" + PASSWORD)
     for path, outcome, _, _ in admin_entries(scene):
         check_admin(eve, path, outcome)
@@ -499,7 +499,7 @@ def test_each_management_route_has_an_entry(scene):
     assert sorted(route for route, *_ in management_table(scene.ids)) == sorted(routes)
 
 
-def test_the_management_port_without_the_right(scene):
+def test_the_management_port_without_the_permission(scene):
     eve = Management(scene.node.management_port, "eve", PASSWORD)
     for route, request, outcome, _, _ in management_table(scene.ids):
         check_management(eve, route, request, outcome)

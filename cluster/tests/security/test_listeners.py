@@ -1,25 +1,27 @@
-"""Named listeners: each has its own addresses, certificate and login."""
+"""Named listeners: each has its own addresses, certificate and authentication."""
 
 import ssl
-import struct
 from types import SimpleNamespace
 
 import pika
 import pytest
 from confluent_kafka import Consumer, Producer
+from kafka.protocol.admin import DescribeClusterRequest, DescribeQuorumRequest
+from kafka.protocol.metadata import FindCoordinatorRequest
 from pika.exceptions import ProbableAuthenticationError
 
 from holdfast_cluster import remoting
 from holdfast_cluster.certificates import make_certificates
 from holdfast_cluster.nodes import Node
+from holdfast_cluster.testing import kafka_requests
 from holdfast_cluster.testing.amqp_client import Client
 from holdfast_cluster.testing.clusters import follower, kafka_ports, wait_applied
 from holdfast_cluster.testing.commands import holdfast, run, tool
 from holdfast_cluster.testing.grpc_clients import Calls
 from holdfast_cluster.waiting import wait_until
-from holdfast_cluster.wire import NO_ERROR, Connection, create_topic, string
+from holdfast_cluster.wire import NO_ERROR, Connection, create_topic
 
-FIND_COORDINATOR, DESCRIBE_QUORUM, DESCRIBE_CLUSTER, CLUSTER_INFO, TOPIC_AUTHORIZATION_FAILED = 10, 55, 60, 106, 29
+CLUSTER_INFO, TOPIC_AUTHORIZATION_FAILED = 106, 29
 
 
 @pytest.mark.slow
@@ -45,14 +47,14 @@ def test_a_client_is_told_only_the_addresses_of_its_listener(new_cluster):
         wait_until(lambda: len(inside.metadata()["addresses"]) == 3, 30, "all nodes to be online")
         assert inside.metadata()["addresses"] == {one.number: one.bootstrap for one in cluster.nodes}
         assert outside.metadata()["addresses"] == {1: "out1:1", 2: "out2:1", 3: "out3:1"}
-        quorum = b"\0\2\x13__cluster_metadata\2" + struct.pack(">i", 0) + b"\0\0\0"
-        for key, version, body in (
-            (FIND_COORDINATOR, 0, string("group")),
-            (DESCRIBE_CLUSTER, 0, b"\0\0\0"),
-            (DESCRIBE_QUORUM, 2, quorum),
+        for request in (
+            FindCoordinatorRequest(version=0, key="group"),
+            DescribeClusterRequest(version=0),
+            DescribeQuorumRequest(version=2, topics=[("__cluster_metadata", [(0,)])]),
         ):
-            answer = outside.ask(key, version, body).data
-            assert b"out%d" % cluster.leader().number in answer and b"127.0.0.1" not in answer, key
+            kafka_requests.send(outside, request)
+            answer = outside.receive().data
+            assert b"out%d" % cluster.leader().number in answer and b"127.0.0.1" not in answer, request.name
     with remoting.Connection(node.rocketmq_port) as inside, remoting.Connection(node.rocketmq_port + 10) as outside:
         assert set(inside.brokers("orders").values()) < {one.rocketmq_broker for one in cluster.nodes}
         assert set(outside.brokers("orders").values()) < {f"192.0.2.{number}:1037" for number in (1, 2, 3)}
@@ -69,12 +71,12 @@ def test_a_client_is_told_only_the_addresses_of_its_listener(new_cluster):
         "address": f"0.0.0.0:{node.kafka_port + 10}",
         "advertised": f"out{node.number}:1",
         "tls": False,
-        "login": False,
+        "authentication": False,
     } in node.status()["listeners"]
 
 
 @pytest.mark.slow
-def test_a_listener_has_its_own_certificate_and_login(new_cluster, scratch):
+def test_a_listener_has_its_own_certificate_and_authentication(new_cluster, scratch):
     make_certificates(scratch)
     tls = f"tls=true certificate={scratch}/server.crt key={scratch}/server.key"
 
@@ -85,8 +87,8 @@ def test_a_listener_has_its_own_certificate_and_login(new_cluster, scratch):
                 "--listeners",
                 f"""
                 kafka:out=127.0.0.1:{self.kafka_port + 10} {tls},
-                kafka:guests=127.0.0.1:{self.kafka_port + 20} {tls} login=false,
-                amqp:out=127.0.0.1:{self.amqp_port + 10} {tls} login=true,
+                kafka:guests=127.0.0.1:{self.kafka_port + 20} {tls} authentication=false,
+                amqp:out=127.0.0.1:{self.amqp_port + 10} {tls} authentication=true,
                 rocketmq:out=127.0.0.1:{self.rocketmq_port + 10} {tls}""",
             ]
 
@@ -95,7 +97,7 @@ def test_a_listener_has_its_own_certificate_and_login(new_cluster, scratch):
         serve_options=(
             "--authorization=true",
             "--super-users=User:ANONYMOUS;User:ann",
-            "--amqp-login=false",
+            "--amqp-authentication=false",
             "--group-rebalance-delay-ms=0",
         ),
     )
@@ -145,9 +147,9 @@ def test_a_listener_has_its_own_certificate_and_login(new_cluster, scratch):
         ("amqp:a=a:1,amqp:a=a:2", "given twice"),
         ("rocketmq:out=0.0.0.0:1", "set advertise="),
         ("rocketmq:out=a:65000", "no port 65000"),
-        ("amqp:a=a:1 login=true login=false", "given twice"),
+        ("amqp:a=a:1 authentication=true authentication=false", "given twice"),
         ("amqp:a=a:1 tls", "not OPTION=VALUE"),
-        ("amqp:a=a:1 login=yes", "neither true nor false"),
+        ("amqp:a=a:1 authentication=yes", "neither true nor false"),
         ("amqp:a=a:1 client-ca=c", "needs tls=true"),
         ("amqp:a=a:1 tls=true", "tls-certificate"),
         ("amqp:a=a:1 tls=true key=k", "both certificate and key"),

@@ -1,4 +1,4 @@
-"""The management API: guests, logins, tags, rights, TLS, garbage and floods."""
+"""The management API: guests, authentication, tags, permissions, TLS, garbage and floods."""
 
 import json
 import socket
@@ -66,7 +66,7 @@ def test_a_guest_is_local_and_no_administrator(cluster, scratch):
 
 @pytest.mark.slow
 def test_an_imported_guest_cannot_be_taken_over(new_cluster):
-    cluster = new_cluster(serve_options=("--amqp-login", "true", "--plain-listener", "true"))
+    cluster = new_cluster(serve_options=("--amqp-authentication", "true", "--plain-listener", "true"))
     node, users = cluster.leader(), [{"name": "guest", "password": "guest", "tags": "administrator"}]
     Api(node, admin_token(cluster))("/definitions/import", definitions={"users": users})
     api = Management(node.management_port)
@@ -92,7 +92,7 @@ def test_no_message_is_removed_by_surprise(cluster, amqp):
 
 
 @pytest.mark.slow
-def test_logins_tags_and_rights(new_cluster, scratch):
+def test_authentication_tags_and_permissions(new_cluster, scratch):
     make_certificates(scratch)
     cluster = new_cluster(
         node_type=HTTPSNode,
@@ -144,11 +144,11 @@ def test_logins_tags_and_rights(new_cluster, scratch):
             user(line, body, None if user in allowed else 401)
     assert "ACCESS_REFUSED" in plain("POST exchanges/v//publish", message("secret"), 400)["reason"]
 
-    # A policy could take the messages of the queue "secret". So it needs all rights on all names, at both ports.
+    # A policy could take the messages of the queue "secret". So it needs all permissions on all names, at both ports.
     theft = {"pattern": "secret", "definition": {"message-ttl": 0, "dead-letter-exchange": "own"}}
     root("PUT policies/v/p", POLICY, 201)
-    for right in ("configure", "write", "read"):
-        root("PUT permissions/v/policymaker", permission(".*") | {right: "^own"}, 204)
+    for action in ("configure", "write", "read"):
+        root("PUT permissions/v/policymaker", permission(".*") | {action: "^own"}, 204)
         assert "'.*'" in maker("PUT policies/v/theft", theft, 401)["reason"]
         maker("DELETE policies/v/p", status=401)
         refusal = Api(node, login="policymaker:secret")("/policy/set", 403, name="theft", vhost="v", **theft)

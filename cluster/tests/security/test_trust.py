@@ -107,8 +107,8 @@ def test_commands_find_their_token_and_reads_can_be_closed(new_cluster, scratch)
 
     for flags, words in (
         ((), "--key-file or --token-file"),
-        (("--key-file", scratch / "wrong"), "not made with"),
-        (("--token-file", scratch / "read"), "may only read"),
+        (("--key-file", scratch / "wrong"), "not created with"),
+        (("--token-file", scratch / "read"), "is read-only"),
         (("--token-file", key), "token file"),
         (("--token-file", scratch / "admin"), "not a member"),
         (("--key-file", key), "not a member"),

@@ -60,16 +60,16 @@ def test_every_record_arrives_once_and_in_order_though_spool_and_leader_are_kill
             wait_until(lambda: writer.client.poll(0) >= 0 and len(writer.client) < number // 2, SECONDS, "some acks")
             restart(one)
     writer.flush()
-    figures = one.wait_for(lambda figures: figures["waiting"]["oldestMs"] > 0, "the age of the oldest record")
-    assert (figures["waiting"]["records"], figures["reachable"]) == (count, False)
-    assert figures["waiting"]["bytes"] > count * 100
+    figures = one.wait_for(lambda figures: figures["backlog"]["oldestMs"] > 0, "the age of the oldest record")
+    assert (figures["backlog"]["records"], figures["reachable"]) == (count, False)
+    assert figures["backlog"]["bytes"] > count * 100
     code, text = one.command()
     assert code == 1 and "not reachable" in text and "100,000 records" in text and "this machine's disk alone" in text
-    assert one.metric("holdfast_spool_waiting_records") == count
-    assert b"This spool cannot deliver. 100000 records wait" in one.get("/api/v1/overview", SECONDS)[1]
+    assert one.metric("holdfast_spool_backlog_records") == count
+    assert b"This spool cannot deliver. 100000 records are waiting" in one.get("/api/v1/overview", SECONDS)[1]
 
     def wait_for_fewer_than(before):
-        left = one.wait_for(lambda figures: figures["waiting"]["records"] < before, "progress")["waiting"]["records"]
+        left = one.wait_for(lambda figures: figures["backlog"]["records"] < before, "progress")["backlog"]["records"]
         assert left > 0, "the spool was empty before the fault"
         return left
 
@@ -240,7 +240,7 @@ def test_damage_stops_the_spool_only_if_it_hits_a_waiting_record(cluster, topic,
     # The background check finds this damage while the spool runs.
     damage(one.data, b"delivered long ago")
     wait_until(lambda: "was rebuilt" in one.log.read_text(), SECONDS, "a new log")
-    one.wait_for(lambda figures: (figures["waiting"] or {}).get("records") == 3, "the spool to go on")
+    one.wait_for(lambda figures: (figures["backlog"] or {}).get("records") == 3, "the spool to go on")
     one.kill()
     damage(one.data, b"waits and is lost")
     Node.start(one)
@@ -268,7 +268,7 @@ def test_a_spool_delivers_half_of_a_damaged_transaction_only_on_request(cluster,
     Node.start(one)
     wait_until(lambda: "and --give-up-atomicity" in one.log.read_text(), SECONDS, "the refusal")
     restart(one, "--give-up-atomicity")
-    one.wait_for(lambda figures: (figures["waiting"] or {}).get("records"), "the spool to go on")
+    one.wait_for(lambda figures: (figures["backlog"] or {}).get("records"), "the spool to go on")
 
 
 @pytest.mark.slow
@@ -296,7 +296,7 @@ def test_a_full_spool_refuses_with_a_retriable_error_and_drops_nothing(cluster, 
         writer.send(name, value)
     # The spool may stop early for a moment, until it has measured its files again.
     one.wait_for(lambda figures: figures["full"] and figures["logBytes"] > bound - (8 << 20), "a full spool")
-    assert bound * 0.6 < one.figures()["waiting"]["bytes"] < one.disk_bytes() <= bound
+    assert bound * 0.6 < one.figures()["backlog"]["bytes"] < one.disk_bytes() <= bound
     with Connection(one.kafka_port) as connection:
         assert connection.produce(name, 0, batch([b"refused"]))[0] == KAFKA_STORAGE_ERROR
     code, text = one.command()
@@ -361,10 +361,12 @@ def test_one_topic_or_record_does_not_hold_up_the_others(new_cluster, spool):
     # Unpacked, these dead letters would exceed the spool's bound.
     write(one, "tiny", [bytes(30 << 20)] * 3, **large, **{"compression.type": "zstd"})
     figures = one.wait_for(
-        lambda figures: figures["refused"]["records"] == 4 and figures["waiting"]["records"] == 1,
+        lambda figures: figures["refused"]["records"] == 4 and figures["backlog"]["records"] == 1,
         "all but one record to leave",
     )
-    assert figures["reachable"] and not figures["full"] and "'strict' takes no records now" in figures["problems"][0]
+    assert (
+        figures["reachable"] and not figures["full"] and "'strict' is not accepting records" in figures["problems"][0]
+    )
     holdfast(cluster, "topic", "configure", "strict", "min.insync.replicas=1", "--bootstrap", cluster.bootstrap)
     one.wait_empty()
     assert values(cluster, "strict") == [b"waits"] and values(cluster, "t") == [b"before", b"after"]
@@ -407,11 +409,11 @@ def test_through_acknowledges_by_the_cluster_and_by_the_local_disk_only_while_it
             assert direct.ready(queue) == number
     node.signal(signal.SIGSTOP)
     writer.send("t", b"held")
-    one.wait_for(lambda figures: figures["waiting"]["oldestMs"] > 300, "the record to wait in the spool")
+    one.wait_for(lambda figures: figures["backlog"]["oldestMs"] > 300, "the record to wait in the spool")
     assert writer.client.flush(0) == 1
     node.signal(signal.SIGCONT)
     writer.flush()
-    assert one.figures()["waiting"]["records"] == 0
+    assert one.figures()["backlog"]["records"] == 0
 
     one.options[one.options.index("600000")] = "300"
     restart(one)
@@ -448,10 +450,10 @@ def test_messages_stay_in_the_spool_until_their_queue_has_its_copies(new_cluster
         send(b"1", "strict", 2)
         send(b"2", "usual", 1)
         wait_until(lambda: "min.insync.replicas" in str(one.figures()), SECONDS, "the reason in the status")
-        assert one.figures()["waiting"]["records"] == 4
+        assert one.figures()["backlog"]["records"] == 4
         restart(one)
         send(b"3", "usual", 2)
-        assert one.figures()["waiting"]["records"] == 6
+        assert one.figures()["backlog"]["records"] == 6
         lost.start()
         one.wait_empty()
         assert [bodies(direct.drain(queue)) for queue in ("strict", "usual")] == [[b"0", b"1"], [b"2", b"3"]]
@@ -494,12 +496,12 @@ def test_amqp_messages_are_routed_by_the_cluster(cluster, amqp, spool):
     assert bodies(amqp.drain(hidden)) == [b"1"] and bodies(amqp.drain(own)) == [b"1", b"2"]
     reasons = [(message.key(), dict(message.headers())["hf.spool.reason"].decode()) for message in read(one, DEAD)]
     assert [key for key, _ in reasons] == [b"publish", b"method", b"mandatory"]
-    for (_, reason), words in zip(reasons, ("no exchange 'missing'", "inequivalent arg", "reaches no queue")):
+    for (_, reason), words in zip(reasons, ("no exchange 'missing'", "inequivalent arg", "reached no queue")):
         assert words in reason
 
 
 @pytest.mark.slow
-def test_the_spool_logs_in_with_tls_and_needs_rights(new_cluster, spool, scratch):
+def test_the_spool_logs_in_with_tls_and_needs_permissions(new_cluster, spool, scratch):
     make_certificates(scratch)
     cluster = new_cluster(
         nodes=1,
@@ -537,7 +539,7 @@ def test_the_spool_logs_in_with_tls_and_needs_rights(new_cluster, spool, scratch
         client.channel.queue_declare("allowed-queue", durable=True)
         client.publish("allowed-queue", b"message")
     figures = one.wait_for(lambda figures: figures["reachable"], "the refusal")
-    assert "TRANSACTIONAL_ID_AUTHORIZATION_FAILED" in figures["problems"][0] and figures["waiting"]["records"] == 8
+    assert "TRANSACTIONAL_ID_AUTHORIZATION_FAILED" in figures["problems"][0] and figures["backlog"]["records"] == 8
     for kind, name, operation in (
         ("--topic", "allowed", "all"),
         ("--topic", "holdfast.spool.", "all"),
@@ -574,7 +576,7 @@ def test_wrong_arguments_get_a_clear_answer(cluster, scratch):
         ((*data, "--to", NOWHERE, "--tls-ca", "/missing"), 1, "/missing"),
         (("--data", str(scratch / "node"), "--to", NOWHERE), 1, "belongs to a node of a cluster"),
         (("status", "--admin", cluster.nodes[0].admin), 1, "not a spool"),
-        (("status", "--admin", NOWHERE), 1, "no spool answers"),
+        (("status", "--admin", NOWHERE), 1, "no spool is responding"),
     ):
         got, _, error = run("spool", *words)
         assert got == code and answer in error, error

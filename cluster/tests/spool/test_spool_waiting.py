@@ -47,7 +47,7 @@ def test_a_spool_does_not_spread_a_topic(pair):
 
 
 @pytest.mark.slow(seconds=8)
-def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair):
+def test_a_spool_holds_only_its_new_topics_while_a_shard_is_unreachable(pair):
     """Shard 1 restarts, so it does not know that shard 0 has the topic. The spool has never delivered before."""
     first, second = (shard.nodes[0] for shard in pair)
     update_topic(second.rocketmq_broker, "known", 1).ok()
@@ -55,7 +55,7 @@ def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair):
     for node in (first, second):
         node.kill()
     second.start()
-    wait_until(lambda: states(second) == ["silent", "up"], SECONDS, "shard 0 to be silent")
+    wait_until(lambda: states(second) == ["unreachable", "up"], SECONDS, "shard 0 to be unreachable")
     spool, values = Spool(pair[1], "--max-bytes", 128 << 20), [b"first", b"second"]
 
     def delivered(topic):
@@ -68,9 +68,9 @@ def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair):
             for name in (TOPIC, "new", "known"):
                 producer.produce(name, value, partition=0)
             assert producer.flush(SECONDS) == 0
-        spool.wait_for(lambda figures: figures["waiting"]["records"] <= 4, "the records of the known topic")
+        spool.wait_for(lambda figures: figures["backlog"]["records"] <= 4, "the records of the known topic")
         assert broker_names(second, TOPIC) == [] and delivered("known") == values
-        wait_until(lambda: "shard 0 does not answer" in spool.command()[1], SECONDS, "the reason in the status")
+        wait_until(lambda: "shard 0 is not responding" in spool.command()[1], SECONDS, "the reason in the status")
         direct = Producer({"bootstrap.servers": second.bootstrap, **QUIET})
         assert direct.list_topics(TOPIC, SECONDS).topics[TOPIC].error.name() == "LEADER_NOT_AVAILABLE"
         first.start()
@@ -82,13 +82,13 @@ def test_a_spool_holds_only_its_new_topics_while_a_shard_is_silent(pair):
 
 
 @pytest.mark.slow(seconds=10)
-@pytest.mark.parametrize("obstacle", ["silent shard", "full queue"])
+@pytest.mark.parametrize("obstacle", ["unreachable shard", "full queue"])
 def test_a_waiting_topic_does_not_end_write_through_for_the_others(pair, obstacle):
     first, second = (shard.nodes[0] for shard in pair)
     update_topic(second.rocketmq_broker, "known", 1).ok()
-    if obstacle == "silent shard":
+    if obstacle == "unreachable shard":
         first.kill()
-        wait_until(lambda: states(second) == ["silent", "up"], SECONDS, "shard 0 to be silent")
+        wait_until(lambda: states(second) == ["unreachable", "up"], SECONDS, "shard 0 to be unreachable")
     else:
         with Client(second.amqp_port) as client:
             client.channel.queue_declare(
@@ -115,9 +115,9 @@ def test_a_waiting_topic_does_not_end_write_through_for_the_others(pair, obstacl
         producer = Producer({"bootstrap.servers": spool.start().bootstrap, "linger.ms": 0, **QUIET})
         send(TOPIC)
         wait_until(are_stored_when_acknowledged, SECONDS, "acknowledgements by the cluster")
-        assert "for the partitions that wait" in spool.command()[1]
+        assert "for the blocked partitions" in spool.command()[1]
         with Client(second.amqp_port) as client:
-            if obstacle == "silent shard":
+            if obstacle == "unreachable shard":
                 client.channel.queue_declare(TOPIC, durable=True)
             else:
                 client.channel.queue_purge(TOPIC)

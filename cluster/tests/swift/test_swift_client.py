@@ -123,7 +123,7 @@ class Program:
                 if condition():
                     return True
                 self.changed.wait(0.003)
-            assert self.process.poll() is None, f"the program has ended before {what}"
+            assert self.process.poll() is None, f"the program has exited before {what}"
 
         wait_until(check, 120, what)
 
@@ -353,7 +353,7 @@ def test_work_that_outlasts_a_shutdown_is_no_failed_delivery(start, cluster):
         channel.queue_delete("long-jobs")
 
 
-def test_tls_and_logins_work_and_wrong_ones_are_not_retried(start, new_cluster, scratch):
+def test_tls_and_authentication_work_and_their_failures_are_not_retried(start, new_cluster, scratch):
     make_certificates(scratch)
     cluster = new_cluster(node_type=TLSNode, serve_options=secure_options(scratch, needs_client=False))
     tool(cluster, "user", "set", "shop", stdin="secret\n")
@@ -363,7 +363,7 @@ def test_tls_and_logins_work_and_wrong_ones_are_not_retried(start, new_cluster, 
     cluster.leader().kill()
     assert [right.call(f"{call} a-{call}") for call in ("queue", "transaction")] == ["well"] * 2
     calls = [f"{call} b" for call in ("admin", "send", "read", "consume", "publish")]
-    assert [wrong.call(call).split()[0] for call in calls] == ["loginRefused"] * 5
+    assert [wrong.call(call).split()[0] for call in calls] == ["authenticationFailed"] * 5
     shutil.copy(scratch / "client.crt", scratch / "ca.crt")
     assert [right.call(call).split()[0] for call in calls] == ["untrusted"] * 5
 

@@ -87,7 +87,7 @@ def test_a_flood_takes_bounded_memory(monkeypatch):
 
 
 def test_the_handbook_links_every_example():
-    for page in ("TestYourApplication.md", "WhereMessagesGetLost.md"):
-        text = (REPOSITORY / "Sources/Handbook/Use" / page).read_text()
+    for page in ("Guides/TestYourApplication.md", "Concepts/WhereMessagesGetLost.md"):
+        text = (REPOSITORY / "Sources/Handbook" / page).read_text()
         for name, example in examples.EXAMPLES.items():
             assert name in text and example.unsafe in text and example.safe in text, (page, name)

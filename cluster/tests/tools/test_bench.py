@@ -2,7 +2,7 @@
 
 import subprocess
 import sys
-from collections import defaultdict
+from contextlib import nullcontext
 
 import pytest
 
@@ -11,6 +11,7 @@ from holdfast_cluster.bench.comparison import compare
 from holdfast_cluster.bench.context import Bench
 from holdfast_cluster.bench.leader_cost import read_profile
 from holdfast_cluster.bench.options import parse
+from holdfast_cluster.bench.peers.brokers import Broker
 from holdfast_cluster.bench.sections import AGAINST, PLAIN, SECTIONS, needed_gigabytes
 from holdfast_cluster.builds import LINK_ORDER
 from holdfast_cluster.paths import REPOSITORY, require_binary
@@ -28,8 +29,8 @@ def test_sections_are_chosen_by_name():
     assert parse([]).sections == PLAIN
     assert parse(["--against", "nothing"]).sections == AGAINST
     assert (
-        parse(["--logins"]).sections
-        == parse(["--logins", "--beside", sys.executable]).sections
+        parse(["--authentication"]).sections
+        == parse(["--authentication", "--beside", sys.executable]).sections
         == ["latency", "throughput", "pipeline", "connections", "fan-out", "consumer", "rocketmq"]
     )
 
@@ -43,10 +44,10 @@ def test_sections_are_chosen_by_name():
         (["--sections", "backlog", "--against", "nats"], "the sections against these brokers are: loads, curve"),
         (["--sections", "memory", "--beside", sys.executable], "memory cannot run with --beside"),
         (
-            ["--sections", "mixed", "--logins"],
-            "mixed cannot run with --logins; the sections with --logins are: latency",
+            ["--sections", "mixed", "--authentication"],
+            "mixed cannot run with --authentication; the sections with --authentication are: latency",
         ),
-        (["--logins", "--against", "nothing"], "--logins cannot be used with --against"),
+        (["--authentication", "--against", "nothing"], "--authentication cannot be used with --against"),
         (["--readme", "--sections", "latency"], "--readme cannot be used with --sections"),
     ),
 )
@@ -95,11 +96,17 @@ def test_a_profile_counts_the_costs_of_a_called_function_once():
 
 
 def test_figures_of_a_new_run_are_printed_and_stay_out_of_readme(capsys, monkeypatch):
-    before, bench = (REPOSITORY / "README.md").read_text(), Bench(parse(["--readme", "--runs", "1"]))
-    monkeypatch.setattr(readme, "measure_for_readme", lambda _: None)
-    bench.raw = defaultdict(lambda: [defaultdict(lambda: 1234)])
-    readme.print_main_figures(bench)
-    assert capsys.readouterr().out.count("1,234 µs") == 7
+    before, bench = (REPOSITORY / "README.md").read_text(), Bench(parse(["--readme"]))
+    # Each broker runs a warm-up and three loads in each of three runs.
+    figures = (run * broker for run in (9000, 1001, 500) for broker in range(1, 6) for _ in range(4))
+    monkeypatch.setattr(bench, "run", lambda *_: dict.fromkeys(("median_us", "p99_us", "records_per_s"), next(figures)))
+    monkeypatch.setattr(Broker, "running", lambda *_: nullcontext(lambda _: ("127.0.0.1", 1)))
+    monkeypatch.setattr("os.sync", lambda: None)
+    readme.print_speed_table(bench)
+    table = capsys.readouterr().out
+    assert "| Load | Holdfast, Kafka port | Holdfast, AMQP port | RabbitMQ, quorum queue | NATS, always" in table
+    assert "| yes | yes | yes | yes | no |" in table
+    assert table.count("| 1,000 | 2,000 | 3,000 | 4,000 | 5,000 |") == 4
     assert (REPOSITORY / "README.md").read_text() == before
 
 

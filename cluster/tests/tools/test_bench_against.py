@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 import pytest
 
 from holdfast_cluster import wire
-from holdfast_cluster.bench import logins
+from holdfast_cluster.bench import authentication
 from holdfast_cluster.bench.context import Bench, compile_programs
 from holdfast_cluster.bench.end_to_end import PLACES, RackedNode, end_to_end
 from holdfast_cluster.bench.mixed import metric
@@ -71,15 +71,15 @@ def check_running_broker(bench, leader, value):
         assert name not in link.metadata()["topics"]
 
 
-def check_logins(bench, cluster, capfd):
-    """Each client logs in, and is refused where the user has no right."""
-    logins.add_user(cluster)
+def check_authentication(bench, cluster, capfd):
+    """Each client logs in, and is refused where the user has no permission."""
+    authentication.add_user(cluster)
     node = cluster.node(1)
     for topic in ("bench", "other"):
         wire.create_topic([node.kafka_port], topic, 1)
 
     def run(*words):
-        return bench.run(*words, variables=logins.VARIABLES)
+        return bench.run(*words, variables=authentication.VARIABLES)
 
     for program, port, refusal in (
         ("kafka-load", node.kafka_port + SASL, "error code 29"),
@@ -116,7 +116,7 @@ def test_the_load_generator_in_each_protocol(bench, new_cluster, capfd):
     host, port = declare_queue(bench, leader, "load-1")
     sent = bench.run("amqp-load", host, port, "load-1", 100, "count=100", "window=7")["sent"]
     assert bench.run("queues", "consume", port, "load-1", sent, 1)["count"] == 111
-    check_logins(bench, new_cluster(nodes=1, serve_options=logins.SERVE_OPTIONS), capfd)
+    check_authentication(bench, new_cluster(nodes=1, serve_options=authentication.SERVE_OPTIONS), capfd)
 
     with pytest.raises(ClusterError):
         load_with_answer(bench, b'{"error":{}}', "count=1")
@@ -136,7 +136,7 @@ def test_each_message_reaches_the_consumer_at_the_leader_and_at_a_follower(bench
 
 
 @pytest.mark.slow
-def test_the_floor_ends_all_its_processes_and_leaves_no_file(bench, scratch):
-    assert bench.run("floor", scratch, "ack", 10)["records"] > 0
-    assert bench.run("floor", scratch, "bulk", 10)["mb_per_s"] > 0
+def test_the_baseline_ends_all_its_processes_and_leaves_no_file(bench, scratch):
+    assert bench.run("baseline", scratch, "ack", 10)["records"] > 0
+    assert bench.run("baseline", scratch, "bulk", 10)["mb_per_s"] > 0
     assert not list(scratch.iterdir())

@@ -19,11 +19,11 @@ def dependencies():
 def test_each_target_lists_the_dependencies_of_its_dependencies(dependencies):
     assert "Raft" in dependencies["KafkaGateway"]
     for name, direct in dependencies.items():
-        assert set().union(*(dependencies[other] for other in direct)) - {"WebPage"} <= direct, name
+        assert set().union(*(dependencies[other] for other in direct)) - {"WebUI"} <= direct, name
 
 
-def test_no_swift_module_depends_on_the_page_or_on_a_program_that_contains_it(dependencies):
-    assert [name for name, direct in dependencies.items() if direct & {"WebPage", "holdfast"}] == ["CPageAccess"]
+def test_no_swift_module_depends_on_the_web_ui_or_on_a_program_that_contains_it(dependencies):
+    assert [name for name, direct in dependencies.items() if direct & {"WebUI", "holdfast"}] == ["CWebUIAccess"]
 
 
 def test_the_program_has_no_simulator_and_tests_of_the_log_need_no_gateway(dependencies):

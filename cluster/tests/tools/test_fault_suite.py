@@ -1,4 +1,4 @@
-"""The fault suite without a broker: unexplained ends of nodes, histories, options, seeds and leaks."""
+"""The fault suite without a broker: unexplained exits of nodes, histories, options, seeds and leaks."""
 
 import asyncio
 import itertools
@@ -51,8 +51,8 @@ def node(scratch):
     cluster.kill_all()
 
 
-def run_to_its_end(node, script):
-    """Runs `script` as the node until it ends, then starts the next process, as healing does."""
+def run_until_exit(node, script):
+    """Runs `script` as the node until it exits, then starts the next process, as healing does."""
     node.script = script
     node.start()
     node.wait_gone(10)
@@ -71,31 +71,31 @@ def run_to_its_end(node, script):
         ("exit 0", "exit code 0"),
     ],
 )
-def test_an_unexplained_end_is_reported_once(node, script, words):
+def test_an_unexplained_exit_is_reported_once(node, script, words):
     node.may_stop("No space left")
-    run_to_its_end(node, script)
-    ends = node.take_unexplained_ends()
-    assert len(ends) == 1 and f"node {node.number} ended by itself" in ends[0] and words in ends[0], ends
-    assert node.take_unexplained_ends() == []
+    run_until_exit(node, script)
+    exits = node.take_unexplained_exits()
+    assert len(exits) == 1 and f"node {node.number} exited by itself" in exits[0] and words in exits[0], exits
+    assert node.take_unexplained_exits() == []
 
 
 def test_an_end_is_reported_even_if_the_node_is_not_started_again(node):
     node.script = "exit 1"
     node.start()
     node.wait_gone(10)
-    assert len(node.take_unexplained_ends()) == 1
+    assert len(node.take_unexplained_exits()) == 1
     node.script = FOREVER
     node.start()
-    assert node.take_unexplained_ends() == []
+    assert node.take_unexplained_exits() == []
 
 
 def test_ends_caused_by_faults_are_not_reported(node):
     node.may_stop("No space left")
-    run_to_its_end(node, "echo No space left on device; exit 1")
+    run_until_exit(node, "echo No space left on device; exit 1")
     node.kill()
     node.start()
     node.kill()
-    assert node.take_unexplained_ends() == []
+    assert node.take_unexplained_exits() == []
 
 
 def test_the_end_of_a_removed_node_is_not_reported(node):
@@ -105,14 +105,14 @@ def test_the_end_of_a_removed_node_is_not_reported(node):
     node.wait_gone(10)
     node.script = FOREVER
     node.start()
-    assert node.take_unexplained_ends() == []
+    assert node.take_unexplained_exits() == []
 
 
 def test_allowed_reasons_hold_for_one_round(node):
     node.may_stop("No space left")
-    node.take_unexplained_ends()
-    run_to_its_end(node, "echo No space left on device; exit 1")
-    assert len(node.take_unexplained_ends()) == 1
+    node.take_unexplained_exits()
+    run_until_exit(node, "echo No space left on device; exit 1")
+    assert len(node.take_unexplained_exits()) == 1
 
 
 def test_reasons_allowed_for_one_process_do_not_hold_for_the_next(node):
@@ -122,13 +122,13 @@ def test_reasons_allowed_for_one_process_do_not_hold_for_the_next(node):
     node.wait_gone(10)
     node.start()
     node.wait_gone(10)
-    assert len(node.take_unexplained_ends()) == 1
+    assert len(node.take_unexplained_exits()) == 1
 
 
 def test_a_node_must_exit_with_code_0_at_sigterm(node):
     node.start()
     assert node.stop() != 0
-    assert "signal SIGTERM" in node.take_unexplained_ends()[0]
+    assert "signal SIGTERM" in node.take_unexplained_exits()[0]
 
 
 @pytest.fixture
@@ -169,11 +169,11 @@ def test_histories_are_taken_wherever_a_round_failed(stage):
 
 
 @pytest.mark.slow
-def test_a_client_that_has_ended_fails_its_round(stage):
+def test_a_client_that_has_exited_fails_its_round(stage):
     stage.sites[0].process.kill()
     stage.sites[0].process.wait()
     outcome = rounds.Round(stage, SimpleNamespace(name="none"), 1).play()
-    assert "client site c1 ended" in outcome.problem and "records" not in outcome.histories
+    assert "client site c1 exited" in outcome.problem and "records" not in outcome.histories
 
 
 def test_the_command_that_repeats_a_run_has_every_option():
@@ -189,8 +189,8 @@ def test_the_command_that_repeats_a_run_has_every_option():
     "words, problem",
     [
         ("--hold 5", "needs --producer"),
-        ("--consumer x --brief", "--brief does not go with"),
-        ("--example spool --producer x", "--producer does not go with"),
+        ("--consumer x --brief", "--brief cannot be used with"),
+        ("--example spool --producer x", "--producer cannot be used with"),
     ],
 )
 def test_options_of_rounds_and_of_applications_do_not_mix(words, problem, capsys):

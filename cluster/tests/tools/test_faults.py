@@ -157,8 +157,8 @@ def test_classes_pass_over_the_proxy(known):
 @pytest.mark.parametrize("words", ["full-links --seconds 10", "replace-by-snapshot --gigabytes 0.05"])
 def test_a_short_measurement_ends_with_its_table(known, words):
     """Its times are no test. So the measurement may miss its target for a pause, and nothing else."""
-    if known["thin-links"]:
-        pytest.skip(known["thin-links"])
+    if known["slow-links"]:
+        pytest.skip(known["slow-links"])
     measure = [REPOSITORY / "cluster/dev/measure", *words.split(), "--port-offset", str(next_offset())]
     done = subprocess.run(measure, capture_output=True, text=True, timeout=400)
     assert "elections" in done.stdout, done.stdout + done.stderr
@@ -201,7 +201,7 @@ exec "{require_binary()}" "$@"
         env={**os.environ, "CLUSTER_HOLDFAST": str(program), "CLUSTER_ROOT": str(scratch)},
     )
     assert done.returncode == 1, done.stdout
-    assert re.search(r"node \d ended by itself with signal SIGILL; its log ends:\n.* INFO ", done.stdout), done.stdout
+    assert re.search(r"node \d exited by itself with signal SIGILL; its log ends:\n.* INFO ", done.stdout), done.stdout
     kept = Path(re.search(r"logs: (.*)", done.stdout)[1])
     assert {f"node-{n}.log" for n in (1, 2, 3)} <= set(os.listdir(kept)) and kept.with_suffix(".json.gz").exists()
 
@@ -239,7 +239,7 @@ def test_an_interrupted_run_leaves_nothing_behind(known, number):
         process.send_signal(number)
         output = process.communicate(timeout=180)[0]
         assert process.returncode in (130, -number), output
-        wait_until(lambda: not processes_of(directory), 10, "every process of the suite to end")
+        wait_until(lambda: not processes_of(directory), 10, "every process of the suite to exit")
     finally:
         process.kill()
         process.wait()

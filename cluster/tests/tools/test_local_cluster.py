@@ -105,11 +105,13 @@ def test_the_command_line_reaches_only_the_local_cluster(shell, scratch):
     assert shell("CLUSTER_NAME=other cluster/holdfast --name mine consume notes") == "cut\nkill\n"
     shell("cluster/down")
     with socket.create_server(("127.0.0.1", nodes(scratch)[0].kafka_port)):
-        assert "another program has its ports" in shell("cluster/holdfast topic list", code=1)
+        assert "another program is using its ports" in shell("cluster/holdfast topic list", code=1)
 
 
 def test_no_page_makes_a_topic_with_the_name_of_a_queue_in_the_rabbitmq_guide():
-    pages = [REPOSITORY / "README.md", *REPOSITORY.glob("Sources/Handbook/Use/*.md")]
+    pages = [REPOSITORY / "README.md"]
+    for folder in ("GettingStarted", "Concepts", "Guides", "Reference"):
+        pages += REPOSITORY.glob(f"Sources/Handbook/{folder}/*.md")
     topics = re.findall(r"holdfast (?:produce|topic create) (\w+)", "".join(page.read_text() for page in pages))
     guide = (REPOSITORY / "Sources/Handbook/Guides/RabbitMQClients.md").read_text()
     assert topics and [topic for topic in topics if f'"{topic}"' in guide] == []

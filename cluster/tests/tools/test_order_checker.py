@@ -27,7 +27,7 @@ def test_a_history_gets_its_verdict(stored, consumed, rules):
     assert [words.split()[0] for words in found] == rules
 
 
-def test_a_pause_is_that_of_the_slowest_key_and_a_repeat_does_not_end_it():
+def test_a_pause_is_that_of_the_slowest_key_and_a_duplicate_does_not_end_it():
     events = [Event(CONSUMED, key, second, second) for second in range(20) for key in KEYS[1:]]
     events += [Event(CONSUMED, KEYS[0], step, second) for step, second in ((0, 3), (0, 6), (1, 10))]
     assert [longest_pause(events, CONSUMED, 2, end) for end in (12, 19)] == [7, 9]

@@ -1,4 +1,4 @@
-"""cluster/dev/pauses: clients go on after a machine has fallen silent."""
+"""cluster/dev/pauses: clients go on after a host has become unreachable."""
 
 import os
 import subprocess
@@ -21,7 +21,7 @@ def clients_that_went_on(*options):
 @pytest.mark.long
 @pytest.mark.slow(seconds=80)
 @pytest.mark.timeout(300)
-def test_clients_leave_a_silent_leader():
+def test_clients_leave_an_unreachable_leader():
     assert clients_that_went_on("--only", "librdkafka_producer", "--only", "command_line", "--only", "spool") == [
         "a new leader",
         "librdkafka_producer",
@@ -34,8 +34,10 @@ def test_clients_leave_a_silent_leader():
 @pytest.mark.long
 @pytest.mark.slow(seconds=65)
 @pytest.mark.timeout(300)
-def test_silent_consumers_without_heartbeats_give_their_messages_and_queues_back():
-    assert clients_that_went_on("--silent", "consumers", "--only", "sent-to", "--only", "idle", "--only", "queue") == [
+def test_unreachable_consumers_without_heartbeats_give_their_messages_and_queues_back():
+    assert clients_that_went_on(
+        "--unreachable", "consumers", "--only", "sent-to", "--only", "idle", "--only", "queue"
+    ) == [
         "amqp_holder state=idle",
         "amqp_holder state=sent-to",
         "exclusive_queue",

@@ -40,7 +40,7 @@ class Machine:
             "python3",
             f"""case "$1 $2" in
             --version*) echo Python {version} ;;
-            "-m venv") mkdir -p "$3/bin"; cp "$0" "$3/bin" ;;
+            "-m venv") [ "$3" != --clear ] || shift; mkdir -p "$3/bin"; cp "$0" "$3/bin" ;;
             "-m pip") {pip} ;;
             esac""",
         )
@@ -79,6 +79,7 @@ def machine(scratch):
 def test_a_command_goes_on_to_its_build_if_nothing_is_missing(machine, line, build):
     machine.stub("id", "echo 1000")
     machine.stub("strace", "")
+    machine.stub("micromamba", 'mkdir -p "$4"')
     assert f"would build {build} holdfast" in machine.error_of(f"cluster/{line}")
 
 

@@ -83,7 +83,7 @@ def test_a_record_acknowledged_without_an_offset_must_be_stored():
 
     assert verdict_after(forget_place).good
     verdict = verdict_after(lose)
-    assert verdict.lost == 1 and "is nowhere" in verdict.examples[0], str(verdict)
+    assert verdict.lost == 1 and "is missing" in verdict.examples[0], str(verdict)
 
 
 def test_unacknowledged_records_may_be_stored_or_not():

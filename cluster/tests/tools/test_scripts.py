@@ -48,7 +48,11 @@ def test_scripts_refuse_wrong_arguments_by_name():
 
 
 def test_the_pages_name_every_command_and_folder():
-    pages = "cluster/README.md", "Sources/Handbook/GettingStarted/LocalCluster.md", "Sources/Handbook/Internals/BuildTestDebug.md"
+    pages = (
+        "cluster/README.md",
+        "Sources/Handbook/GettingStarted/LocalCluster.md",
+        "Sources/Handbook/Internals/BuildTestDebug.md",
+    )
     text = "".join((REPOSITORY / page).read_text() for page in pages)
     paths = [*REPOSITORY.glob("cluster/holdfast_cluster/*"), *REPOSITORY.glob("cluster/tests/*")]
     folders = [path for path in paths if path.is_dir() and any(path.glob("*.py"))]
@@ -167,7 +171,7 @@ def test_a_cluster_gets_a_second_shard_and_the_commands_reach_each(scratch):
         assert f"127.0.0.1:{ports.of('rocketmq', 1)};127.0.0.1:{ports.of('rocketmq', 11)}" in check(
             0, "up", "--shards", "2"
         )
-        assert "all 2 nodes run already" in check(0, "up")
+        assert "all 2 nodes are already running" in check(0, "up")
         check(0, "holdfast", "--shard", "1", "topic", "create", "second")
         assert "second" not in check(0, "holdfast", "topic", "list")
         assert "cannot remove" in check(1, "up", "--shards", "1")

@@ -104,8 +104,8 @@ def test_every_link_graph_passes():
 
 @pytest.mark.slow
 def test_empty_nodes_never_make_a_second_cluster():
-    code, words = simulate("--first-start", "--seeds", "1..100")
-    assert code == 0 and "100 first starts, 0 failed" in words, words[-4000:]
+    code, words = simulate("--cluster-bootstrap", "--seeds", "1..100")
+    assert code == 0 and "100 bootstrap runs, 0 failed" in words, words[-4000:]
 
 
 @pytest.mark.slow
@@ -137,7 +137,7 @@ def test_the_continuous_backup_survives_its_schedules():
         (["--seed", "1", "--set", "features = +tls"], "expected some of kafka, amqp"),
         (["--plan", "missing.plan"], "missing.plan"),
         (["--seeds", "1..2", "--print-plan"], "needs --seed"),
-        (["--seed", "1", "--bucket", "--first-start"], "not both"),
+        (["--seed", "1", "--bucket", "--cluster-bootstrap"], "not both"),
         ([], "give one of --seed"),
         (["--seed", "1", "--seeds", "1..2"], "give one of --seed"),
         (["--seeds", "1..2", "--jobs", "0"], "--jobs"),

@@ -1,6 +1,6 @@
 {{- /*
 These Secrets are hooks of the installation, and so no part of a revision. Upgrade, rollback and uninstall leave them
-alone, also after somebody has changed the key. A new installation keeps those that it finds, as it keeps the volumes.
+alone, even after somebody has changed the key. A new installation keeps those that it finds, as it keeps the volumes.
 */}}
 {{- $wanted := dict }}
 {{- if not .Values.keySecret }}

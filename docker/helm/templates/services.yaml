@@ -7,7 +7,7 @@ metadata:
   labels: {{- include "holdfast.nodeLabels" . | nindent 4 }}
 spec:
   clusterIP: None
-  # Nodes must find each other before they can be ready. The web page must answer without a leader, too.
+  # Nodes must find each other before they can be ready. The web UI must answer without a leader, too.
   publishNotReadyAddresses: true
   selector: {{- include "holdfast.nodeLabels" . | nindent 4 }}
   ports:

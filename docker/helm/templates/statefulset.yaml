@@ -38,7 +38,7 @@
 {{- end }}
 {{- $listeners := list }}
 {{- range $protocol, $port := dict "kafka" 9092 "amqp" 5672 "rocketmq" 9876 }}
-{{- $form := "%s:%s=0.0.0.0:%d advertise=%s:%d tls=%t login=true" }}
+{{- $form := "%s:%s=0.0.0.0:%d advertise=%s:%d tls=%t authentication=true" }}
 {{- /* RocketMQ's routes name the Service, so that a client needs no new route when its node fails. */}}
 {{- $inside := eq $protocol "rocketmq" | ternary (include "holdfast.host" $) (print "$(POD_NAME)." $domain) }}
 {{- $listeners = append $listeners (printf $form $protocol "inside" $port $inside $port $tls) }}

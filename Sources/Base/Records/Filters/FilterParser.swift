@@ -134,7 +134,7 @@ struct FilterParser {
     }
 
     private mutating func text() throws(FilterError) -> ByteSlice {
-        guard case .operand(.text(let text)) = token else { throw expected("a text in single quotes") }
+        guard case .operand(.text(let text)) = token else { throw expected("a string in single quotes") }
         try advance()
         return text
     }

@@ -36,7 +36,7 @@ package struct MessageFilter: Equatable, Sendable {
     package init(_ language: Language, _ expression: ByteString) throws(FilterError) {
         let size = expression.count
         let limit = language == .tags ? Self.maximumTagBytes : Self.maximumSQLBytes
-        guard size <= limit else { throw FilterError("the filter has \(size) bytes; the limit is \(limit)") }
+        guard size <= limit else { throw FilterError("the filter is \(size) bytes; the limit is \(limit)") }
         self.language = language
         self.expression = expression
         if language == .sql92 {

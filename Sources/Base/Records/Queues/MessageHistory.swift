@@ -19,7 +19,7 @@ package struct MessageHistory: Equatable, Sendable {
         }
     }
 
-    /// User whose quota pays for the dead letters of the message; empty if the publisher had no quota.
+    /// User whose rate quota pays for the dead letters of the message; empty if the publisher had none.
     package var payer: ByteString = ""
     /// True if the user who chose the routing keys may not write to queues with these names. Dead letters then cannot
     /// reach those queues through the default exchange.

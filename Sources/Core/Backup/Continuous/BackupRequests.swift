@@ -2,7 +2,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
-/// A node's requests to the bucket. Only a few are open at a time, and a failed one is repeated after a pause.
+/// A node's requests to the bucket. Only a few are open at a time, and a failed one is retried after a pause.
 final class BackupRequests {
     /// Maximum number of open requests. Cancelled ones count until they end, because they hold their bytes.
     static let limit = 4
@@ -14,18 +14,18 @@ final class BackupRequests {
     private struct Request {
         /// Sends the request. A success has the call of the request's callback.
         let send: (@escaping (Result<() -> Void, ObjectStoreError>) -> Void) -> Void
-        /// Nil if the request is repeated until it succeeds.
+        /// Nil if the request is retried until it succeeds.
         let giveUp: GiveUp?
         var failures = 0
         var dueTick = 0
     }
 
-    /// Last error of a request that is repeated until it succeeds; nil once all those have succeeded.
+    /// Last error of a request that is retried until it succeeds; nil once all those have succeeded.
     private(set) var failure: ObjectStoreError?
     /// Tick at which `failure` has ceased to be nil.
     private(set) var failingSince = 0
     private var failingCount = 0
-    private var waiting: [Request] = []
+    private var pending: [Request] = []
     private var openCount = 0
     /// Number of calls of `cancelAll`.
     private(set) var generation = 0
@@ -41,7 +41,7 @@ final class BackupRequests {
     /// Drops all requests, and the callbacks from `unlessCancelled`. Open requests may still take effect.
     func cancelAll() {
         generation += 1
-        waiting = []
+        pending = []
         failingCount = 0
     }
 
@@ -81,16 +81,16 @@ final class BackupRequests {
     ) {
         let request = Request(
             send: { done in send { result in done(result.map { value in { then(value) } }) } }, giveUp: giveUp)
-        waiting.append(request)
+        pending.append(request)
         sendDue()
     }
 
     /// Ends the pauses before the next attempts, because the node is about to stop.
-    func retryNow() { for slot in waiting.indices { waiting[slot].dueTick = 0 } }
+    func retryNow() { for slot in pending.indices { pending[slot].dueTick = 0 } }
 
     func sendDue() {
-        while openCount < Self.limit, let slot = waiting.firstIndex(where: { $0.dueTick <= context.ticks }) {
-            let request = waiting.remove(at: slot)
+        while openCount < Self.limit, let slot = pending.firstIndex(where: { $0.dueTick <= context.ticks }) {
+            let request = pending.remove(at: slot)
             openCount += 1
             request.send { [weak self, generation] result in
                 guard let self else { return }
@@ -120,7 +120,7 @@ final class BackupRequests {
             let pause = context.settings.backup.uploadInterval * (1 << min(request.failures, 3))
             retry.dueTick = max(context.tick(in: pause), context.ticks + 1)
             retry.failures += 1
-            waiting.append(retry)
+            pending.append(retry)
         }
     }
 }

@@ -6,16 +6,16 @@ import HoldfastPorts
 
 /// The leader's task that copies the log to the bucket. Its rule: upload, then log it, and only then delete anything.
 ///
-/// The task logs a writer, makes sure that no other cluster uses the history, and then runs a `PartUploader`, a
-/// `BaseKeeper` and a `PackWriter`. After a gap and in a new history, it replaces them.
+/// The task logs a writer, makes sure that no other cluster uses the timeline, and then runs a `PartUploader`, a
+/// `BaseBackupKeeper` and a `RemoteSegmentWriter`. After a gap and in a new timeline, it replaces them.
 final class BackupTask: LeaderBackupTask, CommitWaiter {
     private struct Proposal {
-        let command: HistoryCommand
+        let command: TimelineCommand
         let then: (()) -> Void
     }
 
-    private var workers: (parts: PartUploader, bases: BaseKeeper)?
-    private var packs: PackWriter?
+    private var workers: (parts: PartUploader, baseBackups: BaseBackupKeeper)?
+    private var remoteSegments: RemoteSegmentWriter?
     /// Commands that the leader has not accepted yet, in order.
     private var unsent: [Proposal] = []
     /// Callbacks of the commands that are in the log, in order. The first `appliedCount` of them are due.
@@ -35,26 +35,26 @@ final class BackupTask: LeaderBackupTask, CommitWaiter {
         requests = backup.requests
         context = replica.context
         backup.setLeading(true)
-        guard replica.broker.backups.history != nil else {
-            beginHistory(reason: nil)
+        guard replica.broker.backups.timeline != nil else {
+            beginTimeline(reason: nil)
             return
         }
         log(.addWriter(token: context.entropy.next())) { [unowned self] in
-            checkHistory { [unowned self] in
+            checkTimeline { [unowned self] in
                 prepareWorkers()
-                storeWriter { [unowned self] in checkHistory { [unowned self] in startWorkers() } }
+                storeWriter { [unowned self] in checkTimeline { [unowned self] in startWorkers() } }
             }
         }
     }
 
-    /// The replicated state. The task has logged a history before anything asks for it.
-    var history: BackupHistory {
-        guard let history = replica.broker.backups.history else { fatalError("the backup runs without a history") }
-        return history
+    /// The replicated state. The task has logged a timeline before anything asks for it.
+    var timeline: BackupTimeline {
+        guard let timeline = replica.broker.backups.timeline else { fatalError("the backup runs without a timeline") }
+        return timeline
     }
 
-    /// Whether the writer's object is stored and the history is checked, so that other objects may follow.
-    var isUploading: Bool { packs != nil }
+    /// Whether the writer's object is stored and the timeline is checked, so that other objects may follow.
+    var isUploading: Bool { remoteSegments != nil }
 
     private func prepareFinalUpload() {
         guard isUploading, let parts = workers?.parts else { return }
@@ -74,18 +74,18 @@ final class BackupTask: LeaderBackupTask, CommitWaiter {
             appliedCount -= 1
             sent.removeFirst()(())
         }
-        workers?.bases.makeRoom()
+        workers?.baseBackups.makeRoom()
         prepareFinalUpload()
         if isUploading {
             if let parts = workers?.parts, parts.next < replica.log.firstIndex { skipDeletedEntries() }
-            workers?.bases.tick()
-            workers?.parts.tick(wanted: workers?.bases.wantedMark ?? 0)
-            packs?.tick()
+            workers?.baseBackups.tick()
+            workers?.parts.tick(wanted: workers?.baseBackups.wantedMark ?? 0)
+            remoteSegments?.tick()
         }
         while leader.acceptsProposals, !unsent.isEmpty {
             let proposal = unsent.removeFirst()
             sent.append(proposal.then)
-            let result = leader.propose(.backups(.history(proposal.command)), waiter: self, ticket: 0)
+            let result = leader.propose(.backups(.timeline(proposal.command)), waiter: self, ticket: 0)
             if case .appended(let index) = result {
                 onProposed(index)
                 continue
@@ -98,7 +98,7 @@ final class BackupTask: LeaderBackupTask, CommitWaiter {
     // MARK: The log
 
     /// Proposes `command` in a later tick. `then` runs in the tick after it is applied, unless the work is cancelled.
-    func log(_ command: HistoryCommand, then: @escaping () -> Void) {
+    func log(_ command: TimelineCommand, then: @escaping () -> Void) {
         unsent.append(Proposal(command: command, then: requests.unlessCancelled { (_: ()) in then() }))
     }
 
@@ -111,7 +111,7 @@ final class BackupTask: LeaderBackupTask, CommitWaiter {
     private func cancel() {
         requests.cancelAll()
         workers = nil
-        packs = nil
+        remoteSegments = nil
         unsent = []
     }
 
@@ -119,13 +119,13 @@ final class BackupTask: LeaderBackupTask, CommitWaiter {
         replica.log.firstLiveIndex(of: replica.broker, through: replica.appliedIndex)
     }
 
-    /// Leaves the current history as it is, and begins a new one. A deposed leader cannot commit that.
-    func beginHistory(reason: BackupHistory.Break?) {
+    /// Leaves the current timeline as it is, and begins a new one. A deposed leader cannot commit that.
+    func beginTimeline(reason: BackupTimeline.Break?) {
         cancel()
         backup.verifiedAt = nil
-        let id = HistoryID(context.entropy.next())
+        let id = TimelineID(context.entropy.next())
         log(.begin(id, token: context.entropy.next(), first: firstLiveIndex, reason: reason)) { [unowned self] in
-            context.report(.backup(.historyBegun(id, reason: reason)))
+            context.report(.backup(.timelineBegun(id, reason: reason)))
             storeWriter { [unowned self] in startWorkers() }
         }
     }
@@ -133,50 +133,53 @@ final class BackupTask: LeaderBackupTask, CommitWaiter {
     private func skipDeletedEntries() {
         cancel()
         let first = firstLiveIndex
-        let lost = history.mark + 1
+        let lost = timeline.mark + 1
         log(.skip(first: first)) { [unowned self] in
-            if !history.bases.isEmpty { context.report(.backup(.gap(lost...max(lost, first - 1)))) }
+            if !timeline.baseBackups.isEmpty { context.report(.backup(.gap(lost...max(lost, first - 1)))) }
             startWorkers()
         }
     }
 
-    /// Stores the writer's object, and then the claims on inherited packs.
+    /// Stores the writer's object, and then the claims on inherited remote segments.
     private func storeWriter(then: @escaping () -> Void) {
-        let object = BackupObject.writer(history.writer, after: history.mark)
-        store(([object] + PackClaims.needed(by: history.id, for: replica.broker.packsByPartition))[...], then: then)
+        let object = BackupObject.writer(timeline.writer, after: timeline.mark)
+        store(
+            ([object] + RemoteSegmentClaims.needed(by: timeline.id, for: replica.broker.remoteSegmentsByPartition))[
+                ...], then: then)
     }
 
     private func store(_ objects: ArraySlice<BackupObject>, then: @escaping () -> Void) {
         guard let object = objects.first else { return then() }
-        requests.put(object.name(in: history.id), [BackupObject.placeholder]) { [unowned self] in
+        requests.put(object.name(in: timeline.id), [BackupObject.placeholder]) { [unowned self] in
             store(objects.dropFirst(), then: then)
         }
     }
 
-    /// Calls `then` if the bucket has this cluster's newest base, and nothing of another cluster.
+    /// Calls `then` if the bucket has this cluster's newest base backup, and nothing of another cluster.
     ///
     /// The first check keeps a late clone from writing anything. The second one follows the writer's object: of two
     /// clones that begin at the same time, at least one then finds the other.
-    private func checkHistory(then: @escaping () -> Void) {
-        let id = history.id
+    private func checkTimeline(then: @escaping () -> Void) {
+        let id = timeline.id
         check(id.writersPrefix, after: nil, isWhole: true) { [unowned self] in
-            check(id.partsPrefix, after: id.parts(from: history.mark + 1), isWhole: false) { [unowned self] in
-                checkNewestBase(then: then)
+            check(id.partsPrefix, after: id.parts(from: timeline.mark + 1), isWhole: false) { [unowned self] in
+                checkNewestBaseBackup(then: then)
             }
         }
     }
 
-    /// Calls `then`, unless the bucket lacks the manifest of the newest base. A new history begins in that case.
-    func checkNewestBase(giveUp: BackupRequests.GiveUp? = nil, then: @escaping () -> Void) {
-        guard let newest = history.bases.last else { return then() }
-        let name = BackupObject.manifest(newest.base).name(in: history.id)
+    /// Calls `then`, unless the bucket lacks the manifest of the newest base backup. A new timeline begins in that
+    /// case.
+    func checkNewestBaseBackup(giveUp: BackupRequests.GiveUp? = nil, then: @escaping () -> Void) {
+        guard let newest = timeline.baseBackups.last else { return then() }
+        let name = BackupObject.manifest(newest.base).name(in: timeline.id)
         requests.list(name, giveUp: giveUp) { [unowned self] page in
             guard page.objects.isEmpty else { return then() }
             // The list may lag. It comes first, so that a key that cannot read stops no upload.
             requests.get(name, count: 1, giveUp: giveUp) { [unowned self] bytes in
                 guard bytes == nil else { return then() }
                 context.report(.backup(.missing("the object \(name)")))
-                beginHistory(reason: .damage)
+                beginTimeline(reason: .damage)
             }
         }
     }
@@ -184,11 +187,11 @@ final class BackupTask: LeaderBackupTask, CommitWaiter {
     /// Looks for objects of another cluster in one page of a list; with `isWhole`, also in all later pages.
     private func check(_ prefix: String, after: ListPosition?, isWhole: Bool, then: @escaping () -> Void) {
         requests.list(prefix, after: after) { [unowned self] page in
-            let state = history
+            let state = timeline
             replica.compute(
                 { BackupListing(state.id, page.objects).hasForeignObjects(for: state) },
                 requests.unlessCancelled { [unowned self] (isForeign: Bool) in
-                    if isForeign { return beginHistory(reason: .clone) }
+                    if isForeign { return beginTimeline(reason: .clone) }
                     guard isWhole, let next = page.next else { return then() }
                     check(prefix, after: next, isWhole: true, then: then)
                 })
@@ -197,12 +200,12 @@ final class BackupTask: LeaderBackupTask, CommitWaiter {
 
     private func prepareWorkers() {
         let parts = PartUploader(task: self, backup: backup, replica: replica)
-        let bases = BaseKeeper(task: self, parts: parts, backup: backup, replica: replica)
-        workers = (parts, bases)
+        let baseBackups = BaseBackupKeeper(task: self, parts: parts, backup: backup, replica: replica)
+        workers = (parts, baseBackups)
     }
 
     private func startWorkers() {
         if workers == nil { prepareWorkers() }
-        packs = PackWriter(task: self, leader: leader, backup: backup, replica: replica)
+        remoteSegments = RemoteSegmentWriter(task: self, leader: leader, backup: backup, replica: replica)
     }
 }

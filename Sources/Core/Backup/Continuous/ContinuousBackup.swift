@@ -25,11 +25,11 @@ package final class ContinuousBackup {
     private var isLeading = false
     /// Tick of the next test of access; nil while one runs.
     private var probeTick: Int? = 0
-    /// The history that this follower has last looked for, and the tick of the next search; nil while one runs.
-    private var search: (history: HistoryID?, tick: Int)? = (nil, 0)
-    /// The history of this follower's last witness, and the tick of the next one; nil while one is being stored.
-    private var witness: (history: HistoryID?, tick: Int)? = (nil, 0)
-    /// Set while this follower's bucket lacks the cluster's history.
+    /// The timeline that this follower has last looked for, and the tick of the next search; nil while one runs.
+    private var search: (timeline: TimelineID?, tick: Int)? = (nil, 0)
+    /// The timeline of this follower's last witness, and the tick of the next one; nil while one is being stored.
+    private var witness: (timeline: TimelineID?, tick: Int)? = (nil, 0)
+    /// Set while this follower's bucket lacks the cluster's timeline.
     private var searchFailure: ObjectStoreError?
     /// The last entry whose time was read from the disk, because it was the oldest one that the bucket lacks.
     private var oldest: (index: UInt64, timeMs: Int64?) = (0, nil)
@@ -66,24 +66,25 @@ package final class ContinuousBackup {
         return (failure?.kind == .refused || isOld ? failure : nil) ?? sweepFailure
     }
 
-    /// Age of the oldest change that cannot be restored; zero if all can. Nil until a leader has begun a history.
+    /// Age of the oldest change that cannot be restored; zero if all can. Nil until a leader has begun a timeline.
     package var age: Duration? {
-        guard let history = machine.broker.backups.history else { return nil }
-        if history.exposedSinceMs == nil, history.savedThrough >= machine.appliedIndex { return .zero }
+        guard let timeline = machine.broker.backups.timeline else { return nil }
+        if timeline.exposedSinceMs == nil, timeline.savedThrough >= machine.appliedIndex { return .zero }
         let since =
-            history.exposedSinceMs ?? storage.cache.entry(history.savedThrough + 1)?.timestamp
-            ?? max(oldest.timeMs ?? 0, history.markTimeMs)
+            timeline.exposedSinceMs ?? storage.cache.entry(timeline.savedThrough + 1)?.timestamp
+            ?? max(oldest.timeMs ?? 0, timeline.markTimeMs)
         return .milliseconds(max(clock.agreedMilliseconds - max(since, 0), 0))
     }
 
     /// Whether changes wait for a leader that has uploaded nothing yet. It needs a majority to begin, and can make no
     /// `FinalUpload` before that.
     package var awaitsFirstUpload: Bool {
-        guard let history = machine.broker.backups.history else { return false }
-        return history.mark < history.writer.index && history.savedThrough < machine.appliedIndex
+        guard let timeline = machine.broker.backups.timeline else { return false }
+        return timeline.mark < timeline.writer.index && timeline.savedThrough < machine.appliedIndex
     }
 
-    /// Time since this node has listed the backup, and has read its newest base and sample parts; nil if it never has.
+    /// Time since this node has listed the backup, and has read its newest base backup and sample parts; nil if it
+    /// never has.
     package var verificationAge: Duration? { verifiedAt.map { context.clock.now - $0 } }
 
     /// A number that no other object of this process has in its name.
@@ -107,16 +108,16 @@ package final class ContinuousBackup {
 
     func tick() {
         requests.sendDue()
-        guard let history = machine.broker.backups.history else { return }
-        readTime(of: history.savedThrough + 1)
-        if !isLeading, let tick = probeTick, tick <= context.ticks { probe(history.id) }
-        if !isLeading, let newest = history.bases.last, let search,
-            search.history != history.id || search.tick <= context.ticks
+        guard let timeline = machine.broker.backups.timeline else { return }
+        readTime(of: timeline.savedThrough + 1)
+        if !isLeading, let tick = probeTick, tick <= context.ticks { probe(timeline.id) }
+        if !isLeading, let newest = timeline.baseBackups.last, let search,
+            search.timeline != timeline.id || search.tick <= context.ticks
         {
-            look(for: history.id, newest: newest.base)
+            look(for: timeline.id, newest: newest.base)
         }
-        if !isLeading, let witness, witness.history != history.id || witness.tick <= context.ticks {
-            storeWitness(of: history.id)
+        if !isLeading, let witness, witness.timeline != timeline.id || witness.tick <= context.ticks {
+            storeWitness(of: timeline.id)
         }
     }
 
@@ -131,46 +132,49 @@ package final class ContinuousBackup {
         }
     }
 
-    /// Reads from the newest base, or lists any other. A follower with another bucket than the leader's finds none.
-    private func look(for history: HistoryID, newest: BackupBase) {
+    /// Reads from the newest base backup, or lists any other. A follower with another bucket than the leader's finds
+    /// none.
+    private func look(for timeline: TimelineID, newest: BaseBackup) {
         search = nil
         let finish = { [unowned self] (isFound: Bool) in
             let settings = context.settings.backup
-            let text = "it lacks the cluster's history \(history.text); give all nodes the same object-store settings"
+            let text =
+                "it does not contain the cluster's timeline \(timeline.text); give all nodes the same "
+                + "object-store settings"
             let error = isFound ? nil : ObjectStoreError(.refused, text)
             if let error, error != searchFailure { context.report(.backup(.failing(error))) }
             searchFailure = error
-            search = (history, context.tick(in: isFound ? settings.baseInterval : settings.alarmAge))
+            search = (timeline, context.tick(in: isFound ? settings.baseBackupInterval : settings.alarmAge))
         }
-        requests.get(BackupObject.manifest(newest).name(in: history), count: 1) { [unowned self] bytes in
+        requests.get(BackupObject.manifest(newest).name(in: timeline), count: 1) { [unowned self] bytes in
             if bytes != nil { return finish(true) }
-            requests.list(history.basesPrefix) { finish(!$0.objects.isEmpty) }
+            requests.list(timeline.baseBackupsPrefix) { finish(!$0.objects.isEmpty) }
         }
     }
 
-    /// Shows the leaders that this follower has their bucket, if a topic may get packs.
-    private func storeWitness(of history: HistoryID) {
-        let pause = { [unowned self] (time: Duration) in witness = (history, context.tick(in: time)) }
+    /// Shows the leaders that this follower has their bucket, if a topic may get remote segments.
+    private func storeWitness(of timeline: TimelineID) {
+        let pause = { [unowned self] (time: Duration) in witness = (timeline, context.tick(in: time)) }
         let soon = context.settings.tiering.checkInterval
         guard machine.broker.remoteUsage.topics > 0 else { return pause(soon) }
         witness = nil
-        requests.list(history.writersPrefix) { [unowned self] page in
+        requests.list(timeline.writersPrefix) { [unowned self] page in
             if page.objects.isEmpty { return pause(soon) }
-            let name = BackupObject.witness(node: UInt64(context.node.rawValue)).name(in: history)
+            let name = BackupObject.witness(node: UInt64(context.node.rawValue)).name(in: timeline)
             requests.put(name, [BackupObject.placeholder]) { [unowned self] in
-                pause(context.settings.backup.baseInterval)
+                pause(context.settings.backup.baseBackupInterval)
             }
         }
     }
 
     /// Stores, lists and deletes an object. A wrong key on a follower would otherwise show only when it leads.
-    private func probe(_ history: HistoryID) {
+    private func probe(_ timeline: TimelineID) {
         probeTick = nil
-        let name = BackupObject.probe(context.entropy.next()).name(in: history)
+        let name = BackupObject.probe(context.entropy.next()).name(in: timeline)
         requests.put(name, [BackupObject.placeholder]) { [unowned self] in
             requests.list(name) { [unowned self] _ in
                 requests.delete(name) { [unowned self] in
-                    probeTick = context.tick(in: context.settings.backup.baseInterval)
+                    probeTick = context.tick(in: context.settings.backup.baseBackupInterval)
                 }
             }
         }

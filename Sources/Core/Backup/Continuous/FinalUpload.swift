@@ -17,12 +17,12 @@ package final class FinalUpload {
 
     /// Continues the upload. Returns true once the bucket has all that this node has committed as the leader.
     package func advance() -> Bool {
-        guard let (last, writer) = allowed, let history = writer.history,
-            max(history.savedThrough, storedThrough) < history.lastChange(through: last)
+        guard let (last, writer) = allowed, let timeline = writer.timeline,
+            max(timeline.savedThrough, storedThrough) < timeline.lastChange(through: last)
         else { return true }
         let current = writer.backup.requests.generation
         if exchange(&generation, with: current) == current { return false }
-        writer.read(max(history.mark, storedThrough) + 1...last) { [unowned self] part in
+        writer.read(max(timeline.mark, storedThrough) + 1...last) { [unowned self] part in
             guard let (name, pieces) = part else {
                 generation = nil
                 return

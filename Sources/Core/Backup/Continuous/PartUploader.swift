@@ -7,7 +7,7 @@ import HoldfastRaft
 
 /// Uploads the entries after the mark as parts, and logs the new mark when all parts up to it are stored.
 final class PartUploader {
-    /// Maximum number of parts in memory. One more request remains for the `BaseKeeper`.
+    /// Maximum number of parts in memory. One more request remains for the `BaseBackupKeeper`.
     private static let maximumOpen = BackupRequests.limit - 1
     /// Maximum number of parts after the first one that is not stored yet.
     private static let maximumAhead = 64
@@ -31,10 +31,10 @@ final class PartUploader {
 
     init(task: BackupTask, backup: ContinuousBackup, replica: Replica) {
         self.task = task
-        writer = PartWriter(id: task.history.id, writer: task.history.writer, backup: backup, replica: replica)
+        writer = PartWriter(id: task.timeline.id, writer: task.timeline.writer, backup: backup, replica: replica)
         self.replica = replica
         context = replica.context
-        next = task.history.mark + 1
+        next = task.timeline.mark + 1
     }
 
     /// Last entry that no failure can replace. A relaxed entry is committed before it is flushed, and after a power
@@ -55,7 +55,7 @@ final class PartUploader {
             uploads.count(where: { !$0.isStored }) < Self.maximumOpen
         else { return }
         let last = knownDurable
-        guard next <= last, next <= max(task.history.lastChange(through: replica.appliedIndex), wanted) else { return }
+        guard next <= last, next <= max(task.timeline.lastChange(through: replica.appliedIndex), wanted) else { return }
         isReading = true
         dueTick = context.tick(in: context.settings.backup.uploadInterval)
         writer.read(next...last) { [unowned self] part in

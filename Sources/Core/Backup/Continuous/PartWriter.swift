@@ -6,18 +6,18 @@ import HoldfastPorts
 
 /// Makes parts of the log, and stores them under the name of one writer.
 struct PartWriter {
-    let id: HistoryID
+    let id: TimelineID
     let writer: WriterID
     unowned let backup: ContinuousBackup
     unowned let replica: Replica
 
-    /// The replicated state; nil once another history has begun.
-    var history: BackupHistory? { replica.broker.backups.history.flatMap { $0.id == id ? $0 : nil } }
+    /// The replicated state; nil once another timeline has begun.
+    var timeline: BackupTimeline? { replica.broker.backups.timeline.flatMap { $0.id == id ? $0 : nil } }
 
     /// Stores the removals of a part, and then the part.
     func store(_ name: PartName, _ pieces: [ByteSlice], then: @escaping () -> Void) {
         let putPart = { backup.requests.put(BackupObject.part(name).name(in: id), pieces, then: then) }
-        let removals = history?.removals.filter { (name.first...name.last).contains($0.entry) } ?? []
+        let removals = timeline?.removals.filter { (name.first...name.last).contains($0.entry) } ?? []
         if removals.isEmpty { return putPart() }
         backup.requests.put(BackupObject.removals(name).name(in: id), [RemovalList.encode(removals)], then: putPart)
     }
@@ -33,10 +33,10 @@ struct PartWriter {
         then: @escaping ((PartName, [ByteSlice])?) -> Void
     ) {
         func finish() {
-            guard let done, let history else { return then(nil) }
+            guard let done, let timeline else { return then(nil) }
             var name = PartName(
                 first: entries.lowerBound, last: done.index, timeMs: done.timeMs,
-                stored: history.start..<history.mark + 1, writer: writer, counter: backup.nextCounter())
+                stored: timeline.start..<timeline.mark + 1, writer: writer, counter: backup.nextCounter())
             name.size = UInt64(pieces.reduce(0) { $0 + $1.count })
             then((name, pieces))
         }

@@ -3,8 +3,8 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
 
-/// Reads the newest base and samples of its parts, and checks them as a restore does. A list cannot show that objects
-/// are readable and intact. One object is in memory at a time.
+/// Reads the newest base backup and samples of its parts, and checks them as a restore does. A list cannot show that
+/// objects are readable and intact. One object is in memory at a time.
 struct RestoreCheck {
     /// Gets a description of the first damaged or missing object; nil if all are intact.
     typealias Completion = (String?) -> Void
@@ -12,7 +12,7 @@ struct RestoreCheck {
     /// Number of parts that are drawn at random, besides the newest one.
     private static let randomParts = 3
 
-    let history: HistoryID
+    let timeline: TimelineID
     let base: BackupListing.Base
     unowned let requests: BackupRequests
     unowned let replica: Replica
@@ -37,7 +37,7 @@ struct RestoreCheck {
             }
             readState(base.pieces[...], checksum: 0) { checksum in
                 guard checksum == manifest.stateChecksum else {
-                    return then("an intact state for the base at entry \(base.name.last)")
+                    return then("an intact state for the base backup at entry \(base.name.last)")
                 }
                 readParts(samples[...], then: then)
             }
@@ -67,10 +67,10 @@ struct RestoreCheck {
         _ object: BackupObject, size: UInt64, _ examine: @escaping @Sendable (ByteSlice) -> Value,
         then: @escaping (Value) -> Void
     ) {
-        requests.get(object.name(in: history), count: max(Int(size), 1), giveUp: giveUp) { bytes in
+        requests.get(object.name(in: timeline), count: max(Int(size), 1), giveUp: giveUp) { bytes in
             replica.compute({ examine(bytes ?? .empty) }, requests.unlessCancelled(then))
         }
     }
 
-    private func text(of object: BackupObject) -> String { "an intact copy of the object \(object.name(in: history))" }
+    private func text(of object: BackupObject) -> String { "an intact copy of the object \(object.name(in: timeline))" }
 }

@@ -1,6 +1,6 @@
 import HoldfastBroker
 
-/// The restorable ranges of a history, judged by the names of its objects. A restore must still verify their bytes.
+/// The restorable ranges of a timeline, judged by the names of its objects. A restore must still verify their bytes.
 package struct BackupCatalog: Sendable {
     /// The entries that a reader takes from a part. The part may have more.
     package struct Piece: Equatable, Sendable {
@@ -15,7 +15,7 @@ package struct BackupCatalog: Sendable {
         package let lastMs: Int64
     }
 
-    /// Entries that no part has, from the oldest base on.
+    /// Entries that no part has, from the oldest base backup on.
     package struct Hole: Equatable, Sendable {
         package enum Kind: Sendable {
             /// The entries were stored, and a restore needs them. An object is lost.
@@ -30,7 +30,7 @@ package struct BackupCatalog: Sendable {
         package let kind: Kind
     }
 
-    /// One of the clusters that have written to the history. There are several only if volumes were cloned.
+    /// One of the clusters that have written to the timeline. There are several only if volumes were cloned.
     package struct Branch: Equatable, Sendable {
         /// Last writer of the cluster.
         package let writer: WriterID
@@ -39,11 +39,11 @@ package struct BackupCatalog: Sendable {
         package let lastMs: Int64
     }
 
-    package let history: HistoryID
+    package let timeline: TimelineID
     /// Ascending by writer. With more than one, the operator must choose.
     package let branches: [Branch]
-    /// The bases with a manifest, ascending by `last`. One may lack a piece of its state, or entries.
-    package let bases: [BackupListing.Base]
+    /// The base backups with a manifest, ascending by `last`. One may lack a piece of its state, or entries.
+    package let baseBackups: [BackupListing.Base]
     /// Objects with a `RemovalList`, ascending.
     package let removals: [BackupListing.Part]
     /// All stored entries, each once, ascending.
@@ -54,7 +54,7 @@ package struct BackupCatalog: Sendable {
 
     /// `branch` is the writer of one of the `branches`; nil for the last one.
     package init(_ listing: BackupListing, branch: WriterID? = nil) {
-        history = listing.history
+        timeline = listing.timeline
         let ends = Self.ends(of: listing)
         branches = ends.indices.filter { $0 + 1 == ends.count || ends[$0].last >= ends[$0 + 1].writer.index }
             .map { ends[$0] }
@@ -65,7 +65,7 @@ package struct BackupCatalog: Sendable {
         }
         func limit(_ writer: WriterID) -> UInt64 { writer > branch ?? writer ? 0 : limits[writer] ?? .max }
         let parts = listing.parts.filter { $0.name.first <= limit($0.name.writer) }
-        bases = listing.bases.filter { $0.manifestSize != nil && $0.name.last <= limit($0.name.writer) }
+        baseBackups = listing.baseBackups.filter { $0.manifestSize != nil && $0.name.last <= limit($0.name.writer) }
             .sorted { $0.name.last < $1.name.last }
         removals = listing.removals.filter { $0.name.last <= limit($0.name.writer) }
         pieces = Self.cover(
@@ -80,10 +80,11 @@ package struct BackupCatalog: Sendable {
             .map { Piece(part: $0.part, entries: $0.entries.clamped(to: entries)) }
     }
 
-    /// The last base from which the cluster can be restored at `entry`; nil if `entry` is in none of the `ranges`.
+    /// The last base backup from which the cluster can be restored at `entry`; nil if `entry` is in none of the
+    /// `ranges`.
     package func base(forEntry entry: UInt64) -> BackupListing.Base? {
         let runs = runs
-        return bases.last { $0.name.last <= entry && Self.end(of: $0, runs)?.entry ?? 0 >= entry }
+        return baseBackups.last { $0.name.last <= entry && Self.end(of: $0, runs)?.entry ?? 0 >= entry }
     }
 
     /// The last stored entry of each writer, ascending by writer.
@@ -145,7 +146,7 @@ package struct BackupCatalog: Sendable {
 
     private mutating func findRanges() {
         let runs = runs
-        for base in bases {
+        for base in baseBackups {
             guard let end = Self.end(of: base, runs), end.entry > ranges.last?.entries.upperBound ?? 0 else { continue }
             var start = (entry: base.name.last, timeMs: base.name.timeMs)
             if let last = ranges.last, last.entries.upperBound >= start.entry {
@@ -157,11 +158,11 @@ package struct BackupCatalog: Sendable {
 
     /// `claims` are the `PartName.stored` of the parts.
     private mutating func findHoles(_ claims: [Range<UInt64>]) {
-        guard let oldest = bases.map(\.name.first).min() else { return }
+        guard let oldest = baseBackups.map(\.name.first).min() else { return }
         var ends: [UInt64: UInt64] = [:]
         for claim in claims { ends[claim.lowerBound] = max(ends[claim.lowerBound] ?? 0, claim.upperBound) }
         var needed = OffsetRanges()
-        for name in bases.map(\.name) {
+        for name in baseBackups.map(\.name) {
             let start = ends.keys.filter { $0 <= name.first }.max()
             needed.insert(Int64(name.first)..<Int64(max(name.last + 1, start.flatMap { ends[$0] } ?? 0)))
         }
@@ -173,7 +174,7 @@ package struct BackupCatalog: Sendable {
             needed.remove(stored)
             absent.remove(stored)
         }
-        let lastStart = max(ends.keys.max() ?? 0, bases.last?.name.first ?? 0)
+        let lastStart = max(ends.keys.max() ?? 0, baseBackups.last?.name.first ?? 0)
         func entries(_ range: Range<Int64>) -> ClosedRange<UInt64> {
             UInt64(range.lowerBound)...UInt64(range.upperBound - 1)
         }

@@ -1,7 +1,7 @@
 import HoldfastBroker
 import HoldfastPorts
 
-/// The objects of one history, as a list of the store has shown them. Names of other kinds are ignored.
+/// The objects of one timeline, as a list of the store has shown them. Names of other kinds are ignored.
 package struct BackupListing: Sendable {
     package struct Part: Equatable, Sendable {
         package let name: PartName
@@ -12,15 +12,15 @@ package struct BackupListing: Sendable {
     }
 
     package struct Base: Equatable, Sendable {
-        package let name: BackupBase
-        /// Size of the manifest in bytes; nil while the base is being stored or deleted.
+        package let name: BaseBackup
+        /// Size of the manifest in bytes; nil while the base backup is being stored or deleted.
         package fileprivate(set) var manifestSize: UInt64?
         /// The bytes of the state that each `BackupObject.state` has, in the order of the list.
         package fileprivate(set) var pieces: [Range<UInt64>] = []
 
-        init(name: BackupBase) { self.name = name }
+        init(name: BaseBackup) { self.name = name }
 
-        /// The first object that the base lacks, or whose size is wrong; nil if the base is complete.
+        /// The first object that the base backup lacks, or whose size is wrong; nil if it is complete.
         package var missing: BackupObject? {
             if manifestSize ?? 0 == 0 { return .manifest(name) }
             var next: UInt64 = 0
@@ -29,17 +29,17 @@ package struct BackupListing: Sendable {
         }
     }
 
-    package let history: HistoryID
-    package private(set) var bases: [Base] = []
+    package let timeline: TimelineID
+    package private(set) var baseBackups: [Base] = []
     package private(set) var parts: [Part] = []
-    /// The packs, each with the size of its object in bytes.
-    package private(set) var packs: [(id: PackID, size: UInt64)] = []
+    /// The remote segments, each with the size of its object in bytes.
+    package private(set) var remoteSegments: [(id: RemoteSegmentID, size: UInt64)] = []
     /// Objects with a `RemovalList`. Two of them may have the same removal.
     package private(set) var removals: [Part] = []
     package private(set) var writers: [(id: WriterID, after: UInt64)] = []
     private(set) var probes: [UInt64] = []
-    /// The newest pack that the history needs of each other history. See `PackClaims`.
-    private(set) var claims: [PackID] = []
+    /// The newest remote segment that the timeline needs of each other timeline. See `RemoteSegmentClaims`.
+    private(set) var claims: [RemoteSegmentID] = []
     /// Number and total size in bytes of all objects, also of the ignored ones.
     package private(set) var count = 0
     package private(set) var bytes: UInt64 = 0
@@ -47,10 +47,10 @@ package struct BackupListing: Sendable {
     package private(set) var modifiedMs: Int64 = 0
     /// Name of an object that cannot be read, because of its storage class; nil if there is none.
     private(set) var archived: String?
-    private var slots: [BackupBase: Int] = [:]
+    private var slots: [BaseBackup: Int] = [:]
 
-    package init(_ history: HistoryID, _ objects: [StoredObject] = []) {
-        self.history = history
+    package init(_ timeline: TimelineID, _ objects: [StoredObject] = []) {
+        self.timeline = timeline
         add(objects)
     }
 
@@ -62,17 +62,17 @@ package struct BackupListing: Sendable {
             if object.isArchived { archived = object.name }
             bytes &+= size
             modifiedMs = max(modifiedMs, object.modifiedMs)
-            switch BackupObject(name: object.name, in: history) {
-            case .manifest(let base): bases[slot(of: base)].manifestSize = size
+            switch BackupObject(name: object.name, in: timeline) {
+            case .manifest(let base): baseBackups[slot(of: base)].manifestSize = size
             case .state(let base, let offset):
-                if offset < 1 << 62 { bases[slot(of: base)].pieces.append(offset..<offset + size) }
-            case .pack(let writer, let counter):
-                packs.append((PackID(history: history, writer: writer, counter: counter), size))
+                if offset < 1 << 62 { baseBackups[slot(of: base)].pieces.append(offset..<offset + size) }
+            case .remoteSegment(let writer, let counter):
+                remoteSegments.append((RemoteSegmentID(timeline: timeline, writer: writer, counter: counter), size))
             case .part(let name): parts.append(Part(name: name, size: size))
             case .removals(let name): removals.append(Part(name: name, size: size))
             case .writer(let id, let after): writers.append((id, after))
             case .probe(let token): probes.append(token)
-            case .claim(let pack): claims.append(pack)
+            case .claim(let segment): claims.append(segment)
             case .witness, nil: break
             }
         }
@@ -80,13 +80,13 @@ package struct BackupListing: Sendable {
 
     /// Adds the next pages of the list, which were parsed on their own.
     mutating func add(_ later: BackupListing) {
-        for base in later.bases {
+        for base in later.baseBackups {
             let slot = slot(of: base.name)
-            bases[slot].manifestSize = bases[slot].manifestSize ?? base.manifestSize
-            bases[slot].pieces += base.pieces
+            baseBackups[slot].manifestSize = baseBackups[slot].manifestSize ?? base.manifestSize
+            baseBackups[slot].pieces += base.pieces
         }
         parts += later.parts
-        packs += later.packs
+        remoteSegments += later.remoteSegments
         removals += later.removals
         writers += later.writers
         probes += later.probes
@@ -100,33 +100,33 @@ package struct BackupListing: Sendable {
     /// Whether `holdfast restore` has stored these objects, and no cluster. There is nothing to restore or to verify.
     package var hasOnlyClaims: Bool { count > 0 && count == claims.count }
 
-    /// Whether these are the packs that `holdfast backup prune` has left for other histories.
-    package var hasOnlyPacks: Bool { count > 0 && count == packs.count }
+    /// Whether these are the remote segments that `holdfast backup prune` has left for other timelines.
+    package var hasOnlyRemoteSegments: Bool { count > 0 && count == remoteSegments.count }
 
-    package func base(_ name: BackupBase) -> Base? { slots[name].map { bases[$0] } }
+    package func base(_ name: BaseBackup) -> Base? { slots[name].map { baseBackups[$0] } }
 
-    private mutating func slot(of base: BackupBase) -> Int {
+    private mutating func slot(of base: BaseBackup) -> Int {
         if let slot = slots[base] { return slot }
-        slots[base] = bases.count
-        bases.append(Base(name: base))
-        return bases.count - 1
+        slots[base] = baseBackups.count
+        baseBackups.append(Base(name: base))
+        return baseBackups.count - 1
     }
 
-    /// Whether an object comes from another cluster with this history: from a clone of the volumes.
+    /// Whether an object comes from another cluster with this timeline: from a clone of the volumes.
     ///
     /// The other cluster has a writer that `state` does not know, or its leader still uploads as a writer that `state`
     /// has replaced. A deposed leader also finds an unknown writer, but it cannot log its conclusion.
     /// A state without a manifest may be ahead of the log: a power failure can take back its relaxed entries.
-    package func hasForeignObjects(for state: BackupHistory) -> Bool {
+    package func hasForeignObjects(for state: BackupTimeline) -> Bool {
         let known = state.writers
         func isForeign(_ writer: WriterID, last: UInt64) -> Bool {
-            if known.count == BackupHistory.maximumWriters, writer.index < known[0].index { return false }
+            if known.count == BackupTimeline.maximumWriters, writer.index < known[0].index { return false }
             guard let slot = known.lastIndex(of: writer) else { return true }
             return slot + 1 < known.count && last >= known[slot + 1].index
         }
         return writers.contains { isForeign($0.id, last: 0) }
-            || bases.contains { isForeign($0.name.writer, last: $0.manifestSize == nil ? 0 : $0.name.last) }
+            || baseBackups.contains { isForeign($0.name.writer, last: $0.manifestSize == nil ? 0 : $0.name.last) }
             || parts.contains { isForeign($0.name.writer, last: $0.name.last) }
-            || packs.contains { isForeign($0.id.writer, last: 0) }
+            || remoteSegments.contains { isForeign($0.id.writer, last: 0) }
     }
 }

@@ -9,8 +9,8 @@ package struct PartName: Hashable, Sendable {
     package let last: UInt64
     /// Timestamp of entry `last`, in milliseconds since 1970.
     package let timeMs: Int64
-    /// Entries that were stored before this part was named: from the history's `start` through its mark. A reader tells
-    /// a lost object from a gap by it.
+    /// Entries that were stored before this part was named: from the timeline's `start` through its mark. A reader
+    /// tells a lost object from a gap by it.
     package let stored: Range<UInt64>
     package let writer: WriterID
     package let counter: UInt64
@@ -27,62 +27,65 @@ package struct PartName: Hashable, Sendable {
     }
 }
 
-/// An object of a history. Its name says all that a reader needs to choose it:
+/// An object of a timeline. Its name says all that a reader needs to choose it:
 ///
-///     HISTORY/bases/LAST-FIRST-TIME-LENGTH-WRITER-COUNTER/manifest
-///     HISTORY/bases/LAST-FIRST-TIME-LENGTH-WRITER-COUNTER/state-OFFSET
-///     HISTORY/claims/OTHER-INDEX-TOKEN-COUNTER
-///     HISTORY/packs/INDEX-TOKEN-COUNTER
-///     HISTORY/parts/FIRST-LAST-TIME-STORED-STORED-WRITER-COUNTER[-SIZE]
-///     HISTORY/probes/TOKEN
-///     HISTORY/removals/(as for a part)
-///     HISTORY/witnesses/NODE
-///     HISTORY/writers/AFTER-WRITER
+///     TIMELINE/bases/LAST-FIRST-TIME-LENGTH-WRITER-COUNTER/manifest
+///     TIMELINE/bases/LAST-FIRST-TIME-LENGTH-WRITER-COUNTER/state-OFFSET
+///     TIMELINE/claims/OTHER-INDEX-TOKEN-COUNTER
+///     TIMELINE/packs/INDEX-TOKEN-COUNTER
+///     TIMELINE/parts/FIRST-LAST-TIME-STORED-STORED-WRITER-COUNTER[-SIZE]
+///     TIMELINE/probes/TOKEN
+///     TIMELINE/removals/(as for a part)
+///     TIMELINE/witnesses/NODE
+///     TIMELINE/writers/AFTER-WRITER
 ///
 /// A writer is INDEX-TOKEN. Numbers are decimal. The first one has 20 digits, so that a list is sorted by it.
 package enum BackupObject: Hashable, Sendable {
-    /// A `BackupManifest`. It is stored after the state and the entries of its base, and deleted before them.
-    case manifest(BackupBase)
-    /// The bytes of a base's state from `offset` on.
-    case state(BackupBase, offset: UInt64)
-    /// The history needs this pack of another history, and may need the earlier ones. See `PackClaims`.
-    case claim(PackID)
-    /// A `Pack`. It is no part of the backup: it has the only copy of its records.
-    case pack(WriterID, counter: UInt64)
+    /// A `BackupManifest`. It is stored after the state and the entries of its base backup, and deleted before them.
+    case manifest(BaseBackup)
+    /// The bytes of a base backup's state from `offset` on.
+    case state(BaseBackup, offset: UInt64)
+    /// The timeline needs this remote segment of another timeline, and may need the earlier ones. See
+    /// `RemoteSegmentClaims`.
+    case claim(RemoteSegmentID)
+    /// A `RemoteSegment`. It is no part of the backup: it has the only copy of its records.
+    case remoteSegment(WriterID, counter: UInt64)
     case part(PartName)
     /// A follower's test of its access. It means nothing.
     case probe(UInt64)
     /// The `RemovalList` of a part's entries. Most parts have none.
     case removals(PartName)
-    /// A follower has found the history in its own bucket. See `BucketCheck`.
+    /// A follower has found the timeline in its own bucket. See `BucketCheck`.
     case witness(node: UInt64)
-    /// A leader stores it before anything else. The leader continues the history after the entry `after`.
+    /// A leader stores it before anything else. The leader continues the timeline after the entry `after`.
     case writer(WriterID, after: UInt64)
 
     /// Content of the objects that have only a name.
     package static let placeholder = ByteSlice(utf8: "holdfast\n")
 
-    package func name(in history: HistoryID) -> String {
+    package func name(in timeline: TimelineID) -> String {
         switch self {
-        case .manifest(let base): history.prefix + "bases/" + Self.text(base) + "/manifest"
+        case .manifest(let base): timeline.prefix + "bases/" + Self.text(base) + "/manifest"
         case .state(let base, let offset):
-            history.prefix + "bases/" + Self.text(base) + "/state-" + ObjectName.text([offset])
-        case .claim(let pack):
-            history.claimsPrefix(on: pack.history) + "-\(pack.writer.index)-\(pack.writer.token)-\(pack.counter)"
-        case .pack(let writer, let counter): PackID(history: history, writer: writer, counter: counter).name
-        case .part(let part): history.partsPrefix + Self.text(part)
-        case .probe(let token): history.prefix + "probes/" + ObjectName.text([token])
-        case .removals(let part): history.prefix + "removals/" + Self.text(part)
-        case .witness(let node): history.prefix + "witnesses/" + ObjectName.text([node])
+            timeline.prefix + "bases/" + Self.text(base) + "/state-" + ObjectName.text([offset])
+        case .claim(let segment):
+            timeline.claimsPrefix(on: segment.timeline)
+                + "-\(segment.writer.index)-\(segment.writer.token)-\(segment.counter)"
+        case .remoteSegment(let writer, let counter):
+            RemoteSegmentID(timeline: timeline, writer: writer, counter: counter).name
+        case .part(let part): timeline.partsPrefix + Self.text(part)
+        case .probe(let token): timeline.prefix + "probes/" + ObjectName.text([token])
+        case .removals(let part): timeline.prefix + "removals/" + Self.text(part)
+        case .witness(let node): timeline.prefix + "witnesses/" + ObjectName.text([node])
         case .writer(let writer, let after):
-            history.writersPrefix + ObjectName.text([after, writer.index, writer.token])
+            timeline.writersPrefix + ObjectName.text([after, writer.index, writer.token])
         }
     }
 
-    /// Parses a name; nil if no object of `history` can have it.
-    package init?(name: String, in history: HistoryID) {
+    /// Parses a name; nil if no object of `timeline` can have it.
+    package init?(name: String, in timeline: TimelineID) {
         let path = name.utf8.split(separator: UInt8(ascii: "/"), maxSplits: 4).map { Substring($0) }
-        guard path.count >= 3, let object = Self.parse(path), object.name(in: history) == name else { return nil }
+        guard path.count >= 3, let object = Self.parse(path), object.name(in: timeline) == name else { return nil }
         self = object
     }
 
@@ -93,7 +96,7 @@ package enum BackupObject: Hashable, Sendable {
         switch (path[1], numbers.count, path.count) {
         case ("bases", 7, 4):
             guard numbers[..<5].allSatisfy({ $0 < 1 << 62 }), numbers[1] <= numbers[0] + 1 else { return nil }
-            let base = BackupBase(
+            let base = BaseBackup(
                 first: numbers[1], last: numbers[0], timeMs: Int64(numbers[2]), stateLength: numbers[3],
                 writer: WriterID(index: numbers[4], token: numbers[5]), counter: numbers[6])
             return UInt64(path[3].dropFirst("state-".count)).map { .state(base, offset: $0) } ?? .manifest(base)
@@ -107,8 +110,8 @@ package enum BackupObject: Hashable, Sendable {
             return path[1] == "parts" ? .part(part) : .removals(part)
         case ("claims", 4, 3):
             let writer = WriterID(index: numbers[1], token: numbers[2])
-            return .claim(PackID(history: HistoryID(numbers[0]), writer: writer, counter: numbers[3]))
-        case ("packs", 3, 3): return .pack(WriterID(index: numbers[0], token: numbers[1]), counter: numbers[2])
+            return .claim(RemoteSegmentID(timeline: TimelineID(numbers[0]), writer: writer, counter: numbers[3]))
+        case ("packs", 3, 3): return .remoteSegment(WriterID(index: numbers[0], token: numbers[1]), counter: numbers[2])
         case ("probes", 1, 3): return .probe(numbers[0])
         case ("witnesses", 1, 3): return .witness(node: numbers[0])
         case ("writers", 3, 3):
@@ -118,7 +121,7 @@ package enum BackupObject: Hashable, Sendable {
         }
     }
 
-    private static func text(_ base: BackupBase) -> String {
+    private static func text(_ base: BaseBackup) -> String {
         let time = UInt64(clamping: base.timeMs)
         return ObjectName.text([
             base.last, base.first, time, base.stateLength, base.writer.index, base.writer.token, base.counter,
@@ -134,22 +137,22 @@ package enum BackupObject: Hashable, Sendable {
     }
 }
 
-extension HistoryID {
+extension TimelineID {
     package init?(text: some StringProtocol) {
-        guard let value = UInt64(text, radix: 16), HistoryID(value).text == text else { return nil }
+        guard let value = UInt64(text, radix: 16), TimelineID(value).text == text else { return nil }
         self.init(value)
     }
 
-    /// The history that an object belongs to; nil if its name has none.
+    /// The timeline that an object belongs to; nil if its name has none.
     package init?(ofObject name: String) { self.init(text: name.prefix { $0 != "/" }) }
 
-    /// A list that continues after this name leaves out the rest of the history.
+    /// A list that continues after this name leaves out the rest of the timeline.
     package var endOfNames: String { prefix + "~" }
-    var basesPrefix: String { prefix + "bases/" }
+    var baseBackupsPrefix: String { prefix + "bases/" }
     var partsPrefix: String { prefix + "parts/" }
     var writersPrefix: String { prefix + "writers/" }
 
-    func claimsPrefix(on other: HistoryID) -> String { prefix + "claims/" + ObjectName.text([other.rawValue]) }
+    func claimsPrefix(on other: TimelineID) -> String { prefix + "claims/" + ObjectName.text([other.rawValue]) }
 
     /// A list from this position begins with the parts whose first entry is `first` or later.
     func parts(from first: UInt64) -> ListPosition { ListPosition(partsPrefix + ObjectName.text([first])) }

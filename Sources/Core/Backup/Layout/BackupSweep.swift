@@ -1,49 +1,51 @@
 import HoldfastBroker
 
-/// The plan of a *sweep*: which objects of a history are garbage, which are missing, and which parts to merge.
+/// The plan of a *sweep*: which objects of a timeline are garbage, which are missing, and which parts to merge.
 package struct BackupSweep: Sendable {
-    /// Manifests of the bases that are not kept. All must be deleted before any of `garbage`, so that no reader takes
-    /// an expired base for a damaged one.
+    /// Manifests of the base backups that are not kept. All must be deleted before any of `garbage`, so that no reader
+    /// takes an expired base backup for a damaged one.
     package private(set) var manifests: [BackupObject] = []
     package private(set) var garbage: [BackupObject] = []
-    /// Describes the first thing that a kept base lacks; nil if nothing is missing.
+    /// Describes the first thing that a kept base backup lacks; nil if nothing is missing.
     package private(set) var damage: String?
-    /// Whether the newest base cannot be restored through the mark.
+    /// Whether the newest base backup cannot be restored through the mark.
     package private(set) var isNewestDamaged = false
     /// Whether a lagging list may explain the `damage`; false if parts with a wrong size explain all of it.
     private(set) var mayBeLate = false
-    /// The objects of the newest base; nil if it is incomplete, or if a gap follows it.
+    /// The objects of the newest base backup; nil if it is incomplete, or if a gap follows it.
     private(set) var newest: BackupListing.Base?
     /// The parts that stay and end at the mark or before, ascending.
     private(set) var settled: [BackupListing.Part] = []
     /// The settled parts that make other parts garbage. They must be read before those are deleted.
     private(set) var covering: Set<PartName> = []
 
-    /// Plans the sweep of a cluster's history. `state` must be from before the list began.
-    package init(_ listing: BackupListing, _ state: BackupHistory) {
-        self.init(listing, keeping: state.bases, from: state.floor, mark: state.mark, writer: state.writer)
+    /// Plans the sweep of a cluster's timeline. `state` must be from before the list began.
+    package init(_ listing: BackupListing, _ state: BackupTimeline) {
+        self.init(listing, keeping: state.baseBackups, from: state.threshold, mark: state.mark, writer: state.writer)
     }
 
-    /// Keeps `bases` with their entries, all entries from `floor` on, and the object of `writer`. The entries of a base
-    /// without an `end` must be there through `mark`.
+    /// Keeps `baseBackups` with their entries, all entries from `threshold` on, and the object of `writer`. The entries
+    /// of a base backup without an `end` must be there through `mark`.
     package init(
-        _ listing: BackupListing, keeping bases: [KeptBase], from floor: UInt64, mark: UInt64, writer: WriterID
+        _ listing: BackupListing, keeping baseBackups: [KeptBaseBackup], from threshold: UInt64, mark: UInt64,
+        writer: WriterID
     ) {
         var needed = OffsetRanges()
-        needed.insert(Self.entries(floor, through: 1 << 62))
-        for kept in bases { needed.insert(Self.entries(kept.base.first, through: kept.end ?? 1 << 62)) }
+        needed.insert(Self.entries(threshold, through: 1 << 62))
+        for kept in baseBackups { needed.insert(Self.entries(kept.base.first, through: kept.end ?? 1 << 62)) }
         func isNeeded(_ part: PartName) -> Bool {
             let entries = Self.entries(part.first, through: part.last)
             return needed.ranges.contains { $0.overlaps(entries) }
         }
-        let names = Set(bases.map(\.base))
-        for base in listing.bases where !names.contains(base.name) {
-            // The manifest of an earlier writer's last base may still arrive. It must find its state.
-            if base.manifestSize == nil, base.name.writer < writer, base.name.last > bases.last?.base.last ?? .max {
+        let names = Set(baseBackups.map(\.base))
+        for base in listing.baseBackups where !names.contains(base.name) {
+            // The manifest of an earlier writer's last base backup may still arrive. It must find its state.
+            if base.manifestSize == nil, base.name.writer < writer, base.name.last > baseBackups.last?.base.last ?? .max
+            {
                 continue
             }
-            // The writer may still log a base that it has begun after the newest one.
-            let newest = bases.last?.base
+            // The writer may still log a base backup that it has begun after the newest one.
+            let newest = baseBackups.last?.base
             if base.name.writer == writer, newest?.writer != writer || base.name.counter > newest?.counter ?? 0 {
                 continue
             }
@@ -54,11 +56,11 @@ package struct BackupSweep: Sendable {
         garbage += (listing.removals.map(\.name).filter { !isNeeded($0) }).map { .removals($0) }
         garbage += listing.probes.map { .probe($0) }
         dropCovered(listing.parts.filter { isNeeded($0.name) && $0.name.last <= mark && $0.hasRightSize })
-        let active = Set(listing.parts.map(\.name.writer) + listing.bases.map(\.name.writer))
+        let active = Set(listing.parts.map(\.name.writer) + listing.baseBackups.map(\.name.writer))
         for old in listing.writers where old.id < writer && !active.contains(old.id) {
             garbage.append(.writer(old.id, after: old.after))
         }
-        findDamage(listing, bases, mark: mark)
+        findDamage(listing, baseBackups, mark: mark)
     }
 
     /// Ranges of at least four consecutive small parts, each of which fits one part of `partBytes`. None begins before
@@ -101,19 +103,19 @@ package struct BackupSweep: Sendable {
         }
     }
 
-    private mutating func findDamage(_ listing: BackupListing, _ bases: [KeptBase], mark: UInt64) {
+    private mutating func findDamage(_ listing: BackupListing, _ baseBackups: [KeptBaseBackup], mark: UInt64) {
         let truncated = listing.parts.filter { !$0.hasRightSize }.map(\.name)
         var stored = OffsetRanges()
         for part in listing.parts where part.hasRightSize {
             stored.insert(Self.entries(part.name.first, through: part.name.last))
         }
-        for kept in bases {
+        for kept in baseBackups {
             var absent = OffsetRanges()
             absent.insert(Self.entries(kept.base.first, through: kept.end ?? mark))
             for range in stored.ranges { absent.remove(range) }
             let object = (listing.base(kept.base) ?? BackupListing.Base(name: kept.base)).missing
             let problem =
-                object.map { "the object \($0.name(in: listing.history))" }
+                object.map { "the object \($0.name(in: listing.timeline))" }
                 ?? Array(absent.ranges).first.map { "the part with entries \($0.lowerBound) to \($0.upperBound - 1)" }
             for part in truncated { absent.remove(Self.entries(part.first, through: part.last)) }
             if object != nil || !absent.isEmpty { mayBeLate = true }

@@ -48,7 +48,7 @@ package struct ClusterImage {
     /// Reads the entries from `first` to `last` again.
     package func forEachEntry(_ body: (LogEntry) throws -> Void) throws { try entries.forEachEntry(from: first, body) }
 
-    /// Writes the image to `disk` as the data directory of a new cluster's founder. Replaces any existing log and
+    /// Writes the image to `disk` as the data directory of a new cluster's initial voter. Replaces any existing log and
     /// identity. After a crash, the directory holds the old node or the new node, or `finishInterrupted` can complete
     /// the new node. `progress` is called with the index of each copied entry.
     ///
@@ -95,10 +95,10 @@ package struct ClusterImage {
         try disk.removeDurably([NodeIdentity.draftFileName])
     }
 
-    /// First configuration of the new cluster: `founders` are the members, and the cluster level is kept.
-    private func configuration(of founders: Membership) -> GroupConfiguration {
+    /// First configuration of the new cluster: `initialVoters` are the members, and the cluster level is kept.
+    private func configuration(of initialVoters: Membership) -> GroupConfiguration {
         // A damaged configuration entry may have raised the cluster level, so with damage the broker's level is used.
-        GroupConfiguration(membership: founders, level: damage.isEmpty ? configuration.level : state.level)
+        GroupConfiguration(membership: initialVoters, level: damage.isEmpty ? configuration.level : state.level)
     }
 
     private func writeLog(

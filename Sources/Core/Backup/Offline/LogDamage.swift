@@ -5,20 +5,23 @@ import HoldfastBytes
 package struct LogDamage {
     /// Log indexes of all damaged entries that were read.
     var entries = OffsetRanges()
+    /// Whether a follower has deleted records, and lacks the entries that have made them obsolete.
+    package internal(set) var hasDeletedRecords = false
     /// Indexes of the damaged entries whose commands are lost, and which no snapshot covers.
     var unknown = OffsetRanges()
     /// One sentence for each range of lost records, and for each topic that has lost its name.
     var losses: [String] = []
-    /// Number of intact packs whose records are among the losses, because a partition cannot have a hole.
-    package internal(set) var droppedPacks = 0
-    /// Whether a lost entry may have moved some of the lost records to a pack. The bucket was not searched for it.
+    /// Number of intact remote segments whose records are among the losses, because a partition cannot have a hole.
+    package internal(set) var droppedRemoteSegments = 0
+    /// Whether a lost entry may have moved some of the lost records to a remote segment. The bucket was not searched
+    /// for it.
     package internal(set) var needsBucket = false
     /// Whether a transaction may lack a part, and cannot be aborted any more.
     package private(set) var hasPartialTransactions = false
     /// One sentence for each committed transaction that may lack a part.
     private(set) var transactions: [String] = []
 
-    package var isEmpty: Bool { entries.isEmpty }
+    package var isEmpty: Bool { entries.isEmpty && !hasDeletedRecords }
     /// Whether nobody needs the damaged data any more.
     package var isHarmless: Bool { unknown.isEmpty && losses.isEmpty }
 
@@ -27,13 +30,16 @@ package struct LogDamage {
 
     private var entryLines: [String] {
         if isEmpty { return [] }
-        let heading = "damaged: " + Self.words(Array(entries.ranges), singular: "entry", plural: "entries")
-        if isHarmless { return [heading + "; nothing in there is needed any more"] }
+        let heading =
+            hasDeletedRecords
+            ? "incomplete: this node was catching up, and had deleted records that its leader had deleted or moved"
+            : "damaged: " + Self.words(Array(entries.ranges), singular: "entry", plural: "entries")
+        if isHarmless { return [heading + "; nothing in it is needed any more"] }
         if unknown.isEmpty { return [heading] + losses }
         let named = Self.words(Array(unknown.ranges), singular: "entry", plural: "entries")
         return [heading] + losses + [
             "lost: the unknown contents of \(named). These may be the last "
-                + "records of a partition, acks, offsets of groups, settings, rights, or the end of a transaction. If "
+                + "records of a partition, acks, group offsets, settings, permissions, or the end of a transaction. If "
                 + "a topic was created there, the next new topic may have its records"
         ]
     }
@@ -47,7 +53,7 @@ package struct LogDamage {
             let markers = commit.end.table.items.map { "; it ends at offset \($0.baseOffset) of \(text($0.key))" }
             transactions.append(
                 "\(commit.canAbort ? "aborted" : "partial"): the transaction '\(commit.end.name)' that entry "
-                    + "\(commit.index) has committed may lack a part\(markers.joined())")
+                    + "\(commit.index) committed may be incomplete\(markers.joined())")
         }
         let unknown = keys.filter(broken.hasUnknownTransaction)
         transactions += unknown.map { "partial: the lost records of \(text($0)) may belong to committed transactions" }

@@ -44,9 +44,7 @@ struct OffsetGapFinder {
     mutating func add(_ command: Command, at index: UInt64) {
         if index > snapshotIndex { addSnapshotOffsets() }
         for row in command.rows { record(row.key, row.offsets, at: index) }
-        var rows = command.rows
-        if case .records(.replace(let replacement)) = command { rows = replacement.table.items }
-        for row in rows {
+        for row in command.storedRows {
             let positions = missing[row.key]?.enumerated().filter { $0.element.entries.contains(index) }.map(\.offset)
             for position in positions ?? [] {
                 missing[row.key]?[position].offsets.remove(row.offsets)
@@ -113,5 +111,12 @@ struct OffsetGapFinder {
         }
         missing[gap.key] = spans
         return parts
+    }
+}
+
+extension Command {
+    /// Rows of all batches in the command: those that it appends, moves or compacts.
+    var storedRows: [ProduceItem] {
+        if case .records(.replace(let replacement)) = self { replacement.table.items } else { rows }
     }
 }

@@ -28,7 +28,7 @@ struct RepairedLog {
     /// Result of applying all entries.
     private struct Replay {
         var state: Broker
-        var packs = PackRecovery(nil)
+        var remoteSegments = RemoteSegmentRecovery(nil)
         var skipped = SkippedCommands()
         /// Payloads for the skipped entries that have records.
         var fillings: [UInt64: ByteSlice] = [:]
@@ -40,7 +40,7 @@ struct RepairedLog {
     private(set) var damage = LogDamage()
     /// Report for the operator about the skipped entries.
     private(set) var skipReport: [String] = []
-    private var packs: PackRecovery
+    private var remoteSegments: RemoteSegmentRecovery
     private let source: Source
     private let request: SkipRequest
     private let observer: ApplyObserver?
@@ -60,12 +60,13 @@ struct RepairedLog {
     private var unnamedTopics: [UInt64] = []
 
     /// Reads all entries from `first` on, and applies those after `index` to `snapshot`. Throws a `BackupError` if
-    /// later entries depend on a lost or skipped one. `bucket` is searched for the packs of lost entries.
+    /// later entries depend on a lost or skipped one. `bucket` is searched for the remote segments of lost entries.
     init(
         _ source: @escaping Source, from first: UInt64, snapshot: Broker, at index: UInt64,
-        skipping request: SkipRequest = SkipRequest(), observer: ApplyObserver? = nil, bucket: (any WaitingStore)? = nil
+        skipping request: SkipRequest = SkipRequest(), observer: ApplyObserver? = nil,
+        bucket: (any BlockingStore)? = nil
     ) throws {
-        packs = PackRecovery(bucket)
+        remoteSegments = RemoteSegmentRecovery(bucket)
         self.source = source
         state = snapshot
         snapshotIndex = index
@@ -73,6 +74,33 @@ struct RepairedLog {
         self.observer = observer
         if request.entries.isEmpty, try applyIfIntact(from: first) { return }
         try repair(from: first)
+    }
+
+    /// Gives up the records that an intact log has deleted although its state still has them. A follower that is behind
+    /// deletes what its leader has deleted, so it may lack the entries that have deleted or moved these records.
+    mutating func giveUpDeletedRecords(before first: UInt64, snapshot: Broker) throws {
+        guard damage.isEmpty, request.entries.isEmpty, try !deletedRecords(before: first).isEmpty else { return }
+        state = snapshot
+        damage.hasDeletedRecords = true
+        try repair(from: first)
+    }
+
+    /// Finds the records of `state` that are stored before entry `first`. The state knows only a range of entries for
+    /// old records, so the log shows where the remaining ones begin.
+    private func deletedRecords(before first: UInt64) throws -> [PartitionOffsets] {
+        var spans = Dictionary(grouping: state.records(before: first), by: \.records.key)
+        guard let last = spans.values.joined().map(\.entries.upperBound).max() else { return [] }
+        try forEachEntry(from: first) { entry in
+            guard entry.kind.isCommand, entry.index <= last else { return }
+            for row in try observing(entry, { try Command.decode(entry.payload[0]) }).storedRows {
+                for (number, span) in (spans[row.key] ?? []).enumerated()
+                where span.entries.contains(entry.index) && span.records.offsets.overlaps(row.offsets) {
+                    let before = span.records.offsets.clamped(to: Int64.min..<row.offsets.lowerBound)
+                    spans[row.key]?[number].records = PartitionOffsets(row.key, before)
+                }
+            }
+        }
+        return spans.sorted { $0.key < $1.key }.flatMap(\.value).map(\.records).filter { !$0.offsets.isEmpty }
     }
 
     private mutating func repair(from first: UInt64) throws {
@@ -261,7 +289,7 @@ struct RepairedLog {
     /// Takes over the result of `applying`. Throws if it is not usable without the skipped entries.
     private mutating func adopt(_ replay: Replay, from first: UInt64) throws {
         state = replay.state
-        packs = replay.packs
+        remoteSegments = replay.remoteSegments
         if request.entries.isEmpty { return }
         guard replay.dependents.isEmpty else {
             let all = SkipRequest(request.entries + replay.dependents).entries.map(\.text).joined(separator: ",")
@@ -311,7 +339,7 @@ struct RepairedLog {
     }
 
     private func applying(to snapshot: Broker) throws -> Replay {
-        var replay = Replay(state: snapshot, packs: packs)
+        var replay = Replay(state: snapshot, remoteSegments: remoteSegments)
         // The last lost entry so far, and the next topic number after it.
         var loss: (entry: Position, number: UInt32)?
         // False if the order in which the topics were created is uncertain. Topics get sequential ids, so a lost topic
@@ -321,14 +349,15 @@ struct RepairedLog {
             if damage.unknown.contains(Int64(entry.index)) {
                 if let loss, loss.number != replay.state.nextTopicNumber { isOrderKnown = false }
                 prepare(&replay.state, forLost: entry.index)
-                replay.packs.onLost(entry.index, in: replay.state)
+                replay.remoteSegments.onLost(entry.index, in: replay.state)
                 loss = (Position(index: entry.index, term: entry.term), replay.state.nextTopicNumber)
             }
             try Self.adoptLevel(of: entry, in: &replay.state)
             if request.contains(entry.index) { return try observing(entry) { skip(entry, in: &replay) } }
             guard entry.kind.isCommand else { return }
             if loss != nil {
-                try replay.packs.prepare(&replay.state, for: observing(entry) { try Command.decode(entry.payload[0]) })
+                try replay.remoteSegments.prepare(
+                    &replay.state, for: observing(entry) { try Command.decode(entry.payload[0]) })
             }
             let (rows, result) = try observing(entry) { try apply(entry, in: &replay, isAfterLoss: loss != nil) }
             guard let lost = loss?.entry else { return }
@@ -378,11 +407,11 @@ struct RepairedLog {
         _ = state.applyUnlogged(.topics(.addPartitions(topic: key.topic, total: key.partition + 1)))
     }
 
-    /// Moves the start of each partition past the records that no entry, substitute or pack has. Returns the
+    /// Moves the start of each partition past the records that no entry, substitute or remote segment has. Returns the
     /// losses. Such records were moved by a `lost` entry, or lay before `first`: the node has deleted their entries
     /// because of a command that is lost now.
     private mutating func deleteUnreadableRecords(near lost: [UInt64], before first: UInt64) throws -> [String] {
-        var unreadable = state.records(before: first)
+        var unreadable = try deletedRecords(before: first)
         let deleted = Set(unreadable.map(\.key))
         for (stored, _) in state.records(near: lost) {
             guard let ranges = unplaced[stored.key]?.ranges else { continue }
@@ -394,12 +423,12 @@ struct RepairedLog {
         }
         var losses: [String] = []
         for (key, end) in ends.sorted(by: { $0.key < $1.key }) {
-            while let holeEnd = try packs.cover(key, before: end, in: &state) {
+            while let holeEnd = try remoteSegments.cover(key, before: end, in: &state) {
                 var offsets = OffsetRanges()
                 offsets.insert((state.partition(key)?.logStartOffset ?? 0)..<holeEnd)
                 if let loss = giveUp(offsets, of: key) { losses.append(loss) }
-                damage.droppedPacks += state.partition(key)?.packs.count ?? 0
-                if deleted.contains(key), packs.needsBucket(for: key, in: state) { damage.needsBucket = true }
+                damage.droppedRemoteSegments += state.partition(key)?.remoteSegments.count ?? 0
+                if deleted.contains(key), remoteSegments.needsBucket(for: key, in: state) { damage.needsBucket = true }
                 _ = state.applyUnlogged(.records(.delete(key, before: holeEnd)))
                 if state.partition(key)?.logStartOffset != holeEnd { break }
             }

@@ -24,11 +24,11 @@ package struct SurvivingNode {
 
     /// Opens the log as the node does at startup, checks all needed entries, and applies them in memory. Blocks. With
     /// `mayLoseEnd`, the log is opened even if its last entries are unreadable. `onOpened` gets the node and the end of
-    /// its log, before any entry is applied. `bucket` is searched for the packs of lost entries.
+    /// its log, before any entry is applied. `bucket` is searched for the remote segments of lost entries.
     package init(
         _ disk: any Disk, settings: LogStoreSettings, entropy: any Entropy, mayLoseEnd: Bool = true,
         skipping request: SkipRequest = SkipRequest(), observer: ApplyObserver? = nil,
-        bucket: (any WaitingStore)? = nil,
+        bucket: (any BlockingStore)? = nil,
         onOpened: (NodeID, Position) throws -> Void = { _, _ in }
     ) throws {
         identity = try Node.readIdentity(disk).identity
@@ -50,10 +50,12 @@ package struct SurvivingNode {
             while let found = try replay.find(term: { log.term(at: $0) ?? log.lastTerm }) { try body(found) }
         }
         let first = log.firstLiveIndex(of: machine.broker, through: machine.appliedIndex)
+        var entries = try RepairedLog(
+            source, from: first, snapshot: machine.broker, at: machine.appliedIndex, skipping: request,
+            observer: observer, bucket: bucket)
+        try entries.giveUpDeletedRecords(before: first, snapshot: machine.broker)
         image = ClusterImage(
-            try RepairedLog(
-                source, from: first, snapshot: machine.broker, at: machine.appliedIndex, skipping: request,
-                observer: observer, bucket: bucket),
+            entries,
             configuration: restored.configurations.newest, oldest: first, last: log.lastIndex, term: log.lastTerm)
         lostCommitCount = log.lostCommitCount
         isDamaged = !image.damage.isEmpty || !recovered.damaged.isEmpty

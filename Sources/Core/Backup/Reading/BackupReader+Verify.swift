@@ -3,23 +3,23 @@ import HoldfastBytes
 import HoldfastLogStore
 
 extension BackupReader {
-    /// Reads every object of the history, and applies the entries after each base. Of the packs, it reads those of the
-    /// last entry. Afterwards, `problems` names all damaged and missing objects. Returns the manifest of the newest
-    /// intact base.
+    /// Reads every object of the timeline, and applies the entries after each base backup. Of the remote segments, it
+    /// reads those of the last entry. Afterwards, `problems` names all damaged and missing objects. Returns the
+    /// manifest of the newest intact base backup.
     package func verify() throws -> BackupManifest? {
-        try requireBase()
-        let bases = catalog.bases
+        try requireBaseBackup()
+        let baseBackups = catalog.baseBackups
         var newest: (manifest: BackupManifest, state: Broker?)?
         var checked: Range<UInt64> = 0..<0
         var end: LogPoint?
-        for (number, base) in bases.enumerated() {
+        for (number, base) in baseBackups.enumerated() {
             let known = problems.count
             if let (manifest, state) = try read(base) {
                 if let end, end.index == manifest.last.index, end != manifest.last {
-                    report("damaged: the object \(name(.manifest(base.name))) belongs to another history")
+                    report("damaged: the object \(name(.manifest(base.name))) belongs to another timeline")
                 }
                 let start = checked.contains(base.name.first) ? checked.upperBound : base.name.first
-                let limit = bases.dropFirst(number + 1).first?.name.last ?? .max
+                let limit = baseBackups.dropFirst(number + 1).first?.name.last ?? .max
                 let entries = start..<max(start, min(reach(of: base.name), limit) + 1)
                 let result = try replay(entries, on: state, after: manifest.last)
                 checked = base.name.first..<entries.upperBound
@@ -27,16 +27,16 @@ extension BackupReader {
                 end = result.end
             }
             guard problems.count > known else { continue }
-            // A base may expire while it is being read.
+            // A base backup may expire while it is being read.
             try listAgain()
             if listing.base(base.name)?.manifestSize == nil { keepProblems(known) }
         }
         try checkNewestParts()
         try checkOtherParts()
         _ = try removals(limit: .max)
-        if let state = newest?.state, let history = state.backups.history, history.id == catalog.history {
-            try checkBases(of: history)
-            try checkPacks(of: state)
+        if let state = newest?.state, let timeline = state.backups.timeline, timeline.id == catalog.timeline {
+            try checkBaseBackups(of: timeline)
+            try checkRemoteSegments(of: state)
         }
         return newest?.manifest
     }
@@ -62,7 +62,7 @@ extension BackupReader {
                     payload: entry.payload.first ?? .empty, changes: &changes)
             }
         } catch let error as ForeignEntryError {
-            report("damaged: entry \(error.index) in the object \(error.object) belongs to another history")
+            report("damaged: entry \(error.index) in the object \(error.object) belongs to another timeline")
             isIntact = false
         }
         return isIntact ? (state, end) : (nil, nil)
@@ -70,13 +70,13 @@ extension BackupReader {
 
     private func checkNewestParts() throws {
         func end() -> UInt64 {
-            max(catalog.pieces.last?.entries.upperBound ?? 0, catalog.bases.last.map { reach(of: $0.name) } ?? 0)
+            max(catalog.pieces.last?.entries.upperBound ?? 0, catalog.baseBackups.last.map { reach(of: $0.name) } ?? 0)
         }
         guard let mark = mark(beyond: end()) else { return }
         // The parts may have arrived during the list.
         try listAgain()
         guard mark > end() else { return }
-        report("missing: the objects with the entries \(end() + 1) to \(mark) in \(catalog.history.partsPrefix)")
+        report("missing: the objects with the entries \(end() + 1) to \(mark) in \(catalog.timeline.partsPrefix)")
     }
 
     /// Checks the parts that no restore would read today, such as those that a larger part covers.
@@ -92,14 +92,15 @@ extension BackupReader {
         }
     }
 
-    /// Checks that the bases that the log names exist. Those before the oldest listed one may have expired since.
-    private func checkBases(of history: BackupHistory) throws {
-        let isMissing = { [self] (base: BackupBase) in
-            base.last > catalog.bases.first?.name.last ?? 0 && listing.base(base)?.manifestSize == nil
+    /// Checks that the base backups that the log names exist. Those before the oldest listed one may have expired
+    /// since.
+    private func checkBaseBackups(of timeline: BackupTimeline) throws {
+        let isMissing = { [self] (base: BaseBackup) in
+            base.last > catalog.baseBackups.first?.name.last ?? 0 && listing.base(base)?.manifestSize == nil
         }
-        guard history.bases.map(\.base).contains(where: isMissing) else { return }
+        guard timeline.baseBackups.map(\.base).contains(where: isMissing) else { return }
         try listAgain()
-        for base in history.bases.map(\.base) where isMissing(base) {
+        for base in timeline.baseBackups.map(\.base) where isMissing(base) {
             report("missing: the object \(name(.manifest(base)))")
         }
     }

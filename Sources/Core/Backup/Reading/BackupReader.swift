@@ -4,17 +4,17 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
 
-/// Thrown if intact entries of a history do not form one log.
+/// Thrown if intact entries of a timeline do not form one log.
 struct ForeignEntryError: Error, CustomStringConvertible {
     let index: UInt64
     let object: String
 
-    var description: String { "the backup is damaged: entry \(index) in \(object) belongs to another history" }
+    var description: String { "the backup is damaged: entry \(index) in \(object) belongs to another timeline" }
 }
 
-/// Reads the bases and entries of one history, and checks them. It never changes the store. All calls block.
+/// Reads the base backups and entries of one timeline, and checks them. It never changes the store. All calls block.
 ///
-/// The cluster may sweep the history meanwhile, so a missing object makes the reader list again. It takes the entries
+/// The cluster may sweep the timeline meanwhile, so a missing object makes the reader list again. It takes the entries
 /// of a damaged part from other parts if it can.
 package final class BackupReader {
     /// Maximum number of consecutive missing entries that a restore can leave out.
@@ -40,11 +40,11 @@ package final class BackupReader {
     private var excluded: Set<ByteString> = []
     private var knownProblems: Set<ByteString> = []
 
-    init(_ downloads: Downloads, _ history: HistoryID, objects: [StoredObject], branch: WriterID?) {
+    init(_ downloads: Downloads, _ timeline: TimelineID, objects: [StoredObject], branch: WriterID?) {
         self.downloads = downloads
         self.objects = objects
         self.branch = branch
-        listing = BackupListing(history, objects)
+        listing = BackupListing(timeline, objects)
         catalog = BackupCatalog(listing, branch: branch)
     }
 
@@ -54,7 +54,7 @@ package final class BackupReader {
     /// Removes the copies of all downloaded parts.
     package func removeCopies() throws { try downloads.removeCopies() }
 
-    func name(_ object: BackupObject) -> String { object.name(in: catalog.history) }
+    func name(_ object: BackupObject) -> String { object.name(in: catalog.timeline) }
 
     func report(_ problem: String) {
         if knownProblems.insert(ByteString(problem)).inserted { problems.append(problem) }
@@ -63,7 +63,7 @@ package final class BackupReader {
     func reportMissing(_ entries: ClosedRange<UInt64>) {
         let range = Int64(entries.lowerBound)..<Int64(entries.upperBound) + 1
         let named = LogDamage.words([range], singular: "entry", plural: "entries")
-        report("missing: the object with \(named) in \(catalog.history.partsPrefix)")
+        report("missing: the object with \(named) in \(catalog.timeline.partsPrefix)")
     }
 
     /// Takes back the problems after the first `count`.
@@ -73,8 +73,8 @@ package final class BackupReader {
     }
 
     func listAgain() throws {
-        objects = try downloads.store.list(prefix: catalog.history.prefix)
-        listing = BackupListing(catalog.history, objects)
+        objects = try downloads.store.list(prefix: catalog.timeline.prefix)
+        listing = BackupListing(catalog.timeline, objects)
         catalog = catalog(without: excluded)
     }
 
@@ -96,18 +96,18 @@ package final class BackupReader {
 
     private func catalog(without names: Set<ByteString>) -> BackupCatalog {
         BackupCatalog(
-            BackupListing(catalog.history, objects.filter { !names.contains(ByteString($0.name)) }), branch: branch)
+            BackupListing(catalog.timeline, objects.filter { !names.contains(ByteString($0.name)) }), branch: branch)
     }
 
-    // MARK: Bases
+    // MARK: Base backups
 
-    /// Reads a base. Returns nil, and reports why, if it is damaged or incomplete.
+    /// Reads a base backup. Returns nil, and reports why, if it is damaged or incomplete.
     func read(_ base: BackupListing.Base) throws -> (manifest: BackupManifest, state: Broker)? {
         guard let manifest = try manifest(of: base) else { return nil }
         return try state(of: base, manifest).map { (manifest, $0) }
     }
 
-    /// Reads the manifest of a base. Returns nil, and reports why, if it is damaged or missing.
+    /// Reads the manifest of a base backup. Returns nil, and reports why, if it is damaged or missing.
     func manifest(of base: BackupListing.Base) throws -> BackupManifest? {
         let object = name(.manifest(base.name))
         guard let bytes = try downloads.read(object, before: []) else {
@@ -123,13 +123,13 @@ package final class BackupReader {
             return nil
         }
         guard manifest.describes(base.name) else {
-            report("damaged: the object \(object) describes another base")
+            report("damaged: the object \(object) describes another base backup")
             return nil
         }
         return manifest
     }
 
-    /// Reads the state of a base. Returns nil, and reports why, if it is damaged or incomplete.
+    /// Reads the state of a base backup. Returns nil, and reports why, if it is damaged or incomplete.
     func state(of base: BackupListing.Base, _ manifest: BackupManifest) throws -> Broker? {
         let all = base.pieces.map { name(.state(base.name, offset: $0.lowerBound)) }
         var names = all[...]
@@ -155,7 +155,7 @@ package final class BackupReader {
     // MARK: Entries
 
     /// Passes the entries of `range` to `body`, in order. A missing entry is passed as a damaged one. `anchor` is the
-    /// last entry of a base. The checksum chain is fully verified only when the call returns.
+    /// last entry of a base backup. The checksum chain is fully verified only when the call returns.
     func forEachEntry(in range: Range<UInt64>, anchor: LogPoint, _ body: (SalvagedEntry) throws -> Void) throws {
         if range.isEmpty { return }
         let last = range.upperBound - 1

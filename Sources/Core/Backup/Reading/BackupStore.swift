@@ -6,7 +6,7 @@ import HoldfastPorts
 import HoldfastRaft
 
 /// A bucket or a directory, for a command that may wait for it.
-package protocol WaitingStore: AnyObject {
+package protocol BlockingStore: AnyObject {
     /// Waits for the bytes of an object.
     typealias Download = () throws -> ByteSlice
 
@@ -18,27 +18,28 @@ package protocol WaitingStore: AnyObject {
     func delete(_ name: String) throws(ObjectStoreError)
 }
 
-/// The histories in a bucket or a directory, as one list has shown them.
+/// The timelines in a bucket or a directory, as one list has shown them.
 package struct BackupStore {
     /// Names of the manifest in the layout of earlier builds.
     private static let oldManifests: [Substring] = ["manifest", "manifest.unfinished"]
 
-    let store: any WaitingStore
+    let store: any BlockingStore
     /// Ascending by id.
-    package private(set) var histories: [BackupListing] = []
-    /// The claims of restores and the packs of pruned histories, ascending by id. They are not among the `histories`.
+    package private(set) var timelines: [BackupListing] = []
+    /// The claims of restores and the remote segments of pruned timelines, ascending by id. They are not among the
+    /// `timelines`.
     package private(set) var remnants: [BackupListing] = []
-    /// Name of an object that belongs to no history.
+    /// Name of an object that belongs to no timeline.
     private(set) var foreignName: String?
-    private var objects: [HistoryID: [StoredObject]] = [:]
+    private var objects: [TimelineID: [StoredObject]] = [:]
 
-    /// Lists the store, or only `history`. Throws if it has only a backup in the layout of another build.
-    package init(_ store: any WaitingStore, only history: HistoryID? = nil) throws {
+    /// Lists the store, or only `timeline`. Throws if it has only a backup in the layout of another build.
+    package init(_ store: any BlockingStore, only timeline: TimelineID? = nil) throws {
         self.store = store
         var oldManifest: String?
-        for object in try store.list(prefix: history?.prefix ?? "") {
-            // A folder of somebody else may look like a history. Its files must never be deleted.
-            if let id = HistoryID(ofObject: object.name), BackupObject(name: object.name, in: id) != nil {
+        for object in try store.list(prefix: timeline?.prefix ?? "") {
+            // A folder of somebody else may look like a timeline. Its files must never be deleted.
+            if let id = TimelineID(ofObject: object.name), BackupObject(name: object.name, in: id) != nil {
                 objects[id, default: []].append(object)
             } else {
                 if Self.isOldManifest(object.name) { oldManifest = oldManifest ?? object.name }
@@ -52,10 +53,10 @@ package struct BackupStore {
                     + "directory")
         }
         let listings = objects.keys.sorted().map { BackupListing($0, objects[$0] ?? []) }
-        histories = listings.filter { !$0.hasOnlyClaims && !$0.hasOnlyPacks }
-        remnants = listings.filter { $0.hasOnlyClaims || $0.hasOnlyPacks }
-        if let history, listings.isEmpty {
-            throw BackupError("there is no history \(history.text); 'holdfast backup list' shows the histories")
+        timelines = listings.filter { !$0.hasOnlyClaims && !$0.hasOnlyRemoteSegments }
+        remnants = listings.filter { $0.hasOnlyClaims || $0.hasOnlyRemoteSegments }
+        if let timeline, listings.isEmpty {
+            throw BackupError("there is no timeline \(timeline.text); 'holdfast backup list' shows the timelines")
         }
     }
 
@@ -67,47 +68,47 @@ package struct BackupStore {
 
     /// Whether a directory holds backups, complete or not.
     package static func exists(on disk: any Disk) throws(DiskError) -> Bool {
-        try disk.list("").contains { HistoryID(text: $0.name) != nil || oldManifests.contains($0.name[...]) }
+        try disk.list("").contains { TimelineID(text: $0.name) != nil || oldManifests.contains($0.name[...]) }
     }
 
-    /// Throws if the store has no history.
-    package func requireHistory() throws(BackupError) {
-        if histories.isEmpty { throw BackupError("it holds no backup; check the directory, or the bucket's prefix") }
+    /// Throws if the store has no timeline.
+    package func requireTimeline() throws(BackupError) {
+        if timelines.isEmpty { throw BackupError("it contains no backup; check the directory, or the bucket's prefix") }
     }
 
-    /// Opens the only history for a restore. Throws if the operator must choose a history or a branch: the newest one
+    /// Opens the only timeline for a restore. Throws if the operator must choose a timeline or a branch: the newest one
     /// may belong to a drill or to an empty cluster. `copies` keeps the downloaded parts.
     package func reader(branch: WriterID? = nil, copies: (any Disk)? = nil) throws -> BackupReader {
-        try requireHistory()
-        guard histories.count == 1 else {
-            let names = histories.prefix(20).map(\.history.text).joined(separator: ", ")
+        try requireTimeline()
+        guard timelines.count == 1 else {
+            let names = timelines.prefix(20).map(\.timeline.text).joined(separator: ", ")
             throw BackupError(
-                "several clusters have written here, with the histories \(names). Choose one with --history; "
-                    + "'holdfast backup list' shows their times, and 'holdfast status' the history of a running cluster"
+                "several clusters have written here, with the timelines \(names). Choose one with --timeline; "
+                    + "'holdfast backup list' shows their times, and 'holdfast status' a running cluster's timeline"
             )
         }
-        let branches = BackupCatalog(histories[0]).branches
+        let branches = BackupCatalog(timelines[0]).branches
         if branch.map({ !branches.map(\.writer).contains($0) }) ?? (branches.count > 1) {
             let choices = branches.map { "\($0.writer.text) (to entry \($0.last))" }.joined(separator: ", ")
             let reason =
-                branch == nil ? "clones of one cluster have written to this history" : "there is no such branch"
+                branch == nil ? "clones of one cluster have written to this timeline" : "there is no such branch"
             throw BackupError("\(reason). Choose one with --branch: \(choices)")
         }
-        return try reader(of: histories[0].history, branch: branch, copies: copies)
+        return try reader(of: timelines[0].timeline, branch: branch, copies: copies)
     }
 
-    package func reader(of history: HistoryID, branch: WriterID?, copies: (any Disk)? = nil) throws -> BackupReader {
-        BackupReader(try Downloads(store, copies: copies), history, objects: objects[history] ?? [], branch: branch)
+    package func reader(of timeline: TimelineID, branch: WriterID?, copies: (any Disk)? = nil) throws -> BackupReader {
+        BackupReader(try Downloads(store, copies: copies), timeline, objects: objects[timeline] ?? [], branch: branch)
     }
 
-    /// The newest entry of `cluster` that any history has, even after a damaged or missing object; nil if there is
-    /// none. It reads the newest intact manifest and at most one part of each history.
-    package func newestPoint(of cluster: ClusterID) throws -> (history: HistoryID, last: Position, timeMs: Int64)? {
-        var points: [(history: HistoryID, last: Position, timeMs: Int64)] = []
-        for id in histories.map(\.history) {
+    /// The newest entry of `cluster` that any timeline has, even after a damaged or missing object; nil if there is
+    /// none. It reads the newest intact manifest and at most one part of each timeline.
+    package func newestPoint(of cluster: ClusterID) throws -> (timeline: TimelineID, last: Position, timeMs: Int64)? {
+        var points: [(timeline: TimelineID, last: Position, timeMs: Int64)] = []
+        for id in timelines.map(\.timeline) {
             let reader = try reader(of: id, branch: nil)
-            var intact: (base: BackupBase, manifest: BackupManifest)?
-            for base in reader.catalog.bases.reversed() where intact == nil {
+            var intact: (base: BaseBackup, manifest: BackupManifest)?
+            for base in reader.catalog.baseBackups.reversed() where intact == nil {
                 intact = try reader.manifest(of: base).map { (base.name, $0) }
             }
             guard let (base, manifest) = intact, manifest.cluster == cluster else { continue }
@@ -122,12 +123,12 @@ package struct BackupStore {
         return points.max { $0.last.index < $1.last.index }
     }
 
-    /// Time of a history's oldest object by the store's clock, in milliseconds since 1970.
-    package func firstWrittenMs(of history: HistoryID) -> Int64 { objects[history]?.map(\.modifiedMs).min() ?? 0 }
+    /// Time of a timeline's oldest object by the store's clock, in milliseconds since 1970.
+    package func firstWrittenMs(of timeline: TimelineID) -> Int64 { objects[timeline]?.map(\.modifiedMs).min() ?? 0 }
 
-    /// Names of all objects of a history. The manifests come first, because they must be deleted first.
-    package func names(in history: HistoryID) -> [String] {
-        let names = (objects[history] ?? []).map(\.name)
+    /// Names of all objects of a timeline. The manifests come first, because they must be deleted first.
+    package func names(in timeline: TimelineID) -> [String] {
+        let names = (objects[timeline] ?? []).map(\.name)
         return names.filter { $0.hasSuffix("/manifest") } + names.filter { !$0.hasSuffix("/manifest") }
     }
 }

@@ -14,7 +14,7 @@ final class Downloads {
     static let windowObjectBytes = 2 * BackupSettings().partBytes
     private static let suffix = ".part"
 
-    let store: any WaitingStore
+    let store: any BlockingStore
     /// Whether each copy is removed when it is read, and no new one is made.
     var isLastReading = false
     /// Nil if all parts get a copy.
@@ -22,9 +22,9 @@ final class Downloads {
     private let disk: (any Disk)?
     /// File names of the copies. The value is true if an earlier run has made the copy.
     private var copies: [ByteString: Bool] = [:]
-    private var open: [(name: String, isCopy: Bool, wait: WaitingStore.Download)] = []
+    private var open: [(name: String, isCopy: Bool, wait: BlockingStore.Download)] = []
 
-    init(_ store: any WaitingStore, copies disk: (any Disk)?) throws {
+    init(_ store: any BlockingStore, copies disk: (any Disk)?) throws {
         self.store = store
         self.disk = disk
         for file in try disk?.list("") ?? [] where Self.isCopy(file.name) { copies[ByteString(file.name)] = true }
@@ -67,7 +67,7 @@ final class Downloads {
     }
 
     /// Begins to read an object from its copy, or else from the store.
-    private func start(_ name: String, count: Int) -> WaitingStore.Download {
+    private func start(_ name: String, count: Int) -> BlockingStore.Download {
         let file = Self.file(of: name)
         guard let disk, copies[file] != nil else { return store.startDownload(name, count: count) }
         return disk.startRead(file.description, count: count)

@@ -5,7 +5,7 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastReplication
 
-/// The cluster after one entry of a history: the last base before that entry, with the later entries applied.
+/// The cluster after one entry of a timeline: the last base backup before that entry, with the later entries applied.
 package final class RestorePoint {
     package enum Target: Equatable, Sendable {
         case newest
@@ -16,7 +16,7 @@ package final class RestorePoint {
 
     /// Its `damage` lists the damaged and missing entries. The reader's `problems` name their objects.
     package var image: ClusterImage
-    /// Id of the cluster that has written the history.
+    /// Id of the cluster that has written the timeline.
     package let cluster: ClusterID
     package let last: LogPoint
     /// Says why the point is earlier than the target and than some known entries; nil if it is not.
@@ -33,7 +33,7 @@ package final class RestorePoint {
     package init(_ target: Target, from reader: BackupReader) throws {
         self.reader = reader
         var end = try Self.limit(of: target, reader)
-        let (first, manifest, state) = try Self.readBase(before: end.baseLast, reaching: end.entry, reader)
+        let (first, manifest, state) = try Self.readBaseBackup(before: end.baseLast, reaching: end.entry, reader)
         let anchor = manifest.last
         var isReached = target == .entry(end.entry)
         if case .time(let time) = target, let later = try Self.firstEntry(after: time, anchor, end.entry, reader) {
@@ -71,9 +71,9 @@ package final class RestorePoint {
     }
 
     /// Id for a cluster that is restored here. `inputs` are the other things that must be equal on all its nodes. Nodes
-    /// that restore a growing history at different entries get different ids, and refuse each other.
+    /// that restore a growing timeline at different entries get different ids, and refuse each other.
     ///
-    /// The first entry counts, too. Two bases may give different ones, and the new checksum chain begins there.
+    /// The first entry counts, too. Two base backups may give different ones, and the new checksum chain begins there.
     package func newCluster(inputs: String) -> ClusterID {
         let checksum = CRC32C.checksum(ByteSlice(utf8: "\(image.first) \(last.index) \(inputs)"))
         return ClusterID(high: cluster.high ^ last.chain, low: cluster.low &+ UInt64(checksum) &+ 1)
@@ -106,13 +106,13 @@ package final class RestorePoint {
         }
         guard let mark = reader.mark(beyond: end) else { return nil }
         return "the restore ends at entry \(end), because the objects with the later entries are missing. "
-            + "The cluster had entries up to \(mark) at least"
+            + "The cluster had entries up to at least \(mark)"
     }
 
-    /// The last entry of the newest base that fits the target, and the last entry that the target may need.
+    /// The last entry of the newest base backup that fits the target, and the last entry that the target may need.
     private static func limit(of target: Target, _ reader: BackupReader) throws -> (baseLast: UInt64, entry: UInt64) {
-        try reader.requireBase()
-        let fitting = reader.catalog.bases.map(\.name).last { base in
+        try reader.requireBaseBackup()
+        let fitting = reader.catalog.baseBackups.map(\.name).last { base in
             switch target {
             case .newest: true
             case .entry(let index): base.last <= index
@@ -130,21 +130,22 @@ package final class RestorePoint {
         }
         let named = ranges.isEmpty ? "no entry" : ranges.suffix(10).joined(separator: "; ")
         let more = ranges.count > 10 ? ". 'holdfast backup list' shows the earlier ranges" : ""
-        throw BackupError("the backup lacks that point; it can restore \(named)\(more)")
+        throw BackupError("the backup does not cover that point; it can restore \(named)\(more)")
     }
 
-    /// Reads the base that ends at `baseLast`. If that is damaged, an earlier base with all entries up to it will do.
-    private static func readBase(before baseLast: UInt64, reaching end: UInt64, _ reader: BackupReader) throws
+    /// Reads the base backup that ends at `baseLast`. If that is damaged, an earlier base backup with all entries up to
+    /// it will do.
+    private static func readBaseBackup(before baseLast: UInt64, reaching end: UInt64, _ reader: BackupReader) throws
         -> (first: UInt64, BackupManifest, Broker)
     {
-        var next = reader.catalog.bases.last { $0.name.last == baseLast }
+        var next = reader.catalog.baseBackups.last { $0.name.last == baseLast }
         while let base = next {
             if let (manifest, state) = try reader.read(base) { return (base.name.first, manifest, state) }
             reader.exclude(reader.name(.manifest(base.name)))
             next = reader.catalog.base(forEntry: baseLast)
         }
         throw BackupError(
-            "the backup is damaged: no base for entry \(end) is intact. \(reader.advice(before: baseLast))")
+            "the backup is damaged: no base backup for entry \(end) is intact. \(reader.advice(before: baseLast))")
     }
 
     private struct LaterEntry: Error {
@@ -167,15 +168,15 @@ package final class RestorePoint {
 }
 
 extension BackupReader {
-    /// Throws unless the history has a base. Lists again first if parts seem lost: a part may arrive after its page of
-    /// the list was read, and before a later page that depends on it.
-    func requireBase() throws {
+    /// Throws unless the timeline has a base backup. Lists again first if parts seem lost: a part may arrive after its
+    /// page of the list was read, and before a later page that depends on it.
+    func requireBaseBackup() throws {
         if catalog.holes.contains(where: { $0.kind == .damage }) { try listAgain() }
-        guard catalog.bases.isEmpty else { return }
-        let missing = listing.bases.last.map { " (\(name(.manifest($0.name))) is missing)" } ?? ""
+        guard catalog.baseBackups.isEmpty else { return }
+        let missing = listing.baseBackups.last.map { " (\(name(.manifest($0.name))) is missing)" } ?? ""
         throw BackupError(
-            "the backup is incomplete: history \(catalog.history.text) has no complete base\(missing). If 'holdfast "
-                + "backup' was interrupted, run it again")
+            "the backup is incomplete: timeline \(catalog.timeline.text) has no complete base backup\(missing). "
+                + "If 'holdfast backup' was interrupted, run it again")
     }
 
     /// Names the newest restorable point before a damaged or missing entry.
@@ -183,7 +184,7 @@ extension BackupReader {
         let copy = "Another copy of the backup may be intact"
         guard let range = catalog.ranges.last(where: { $0.entries.lowerBound < entry }) else { return copy }
         let last = min(range.entries.upperBound, entry - 1)
-        return "To restore what lies before the damage, use --until-entry \(last). \(copy)"
+        return "To restore everything before the damage, use --until-entry \(last). \(copy)"
     }
 
     /// The highest mark in the objects of the leaders, if it is after `end`. Only it shows lost newest parts.
@@ -193,7 +194,7 @@ extension BackupReader {
 
     /// The last entry of the run that follows `base`. Entries that were stored and are lost do not end the run: a
     /// restore must name them.
-    func reach(of base: BackupBase) -> UInt64 {
+    func reach(of base: BaseBackup) -> UInt64 {
         let spans = catalog.pieces.map(\.entries) + catalog.holes.filter { $0.kind == .damage }.map(\.entries)
         var end = base.last
         for span in spans.sorted(by: { $0.lowerBound < $1.lowerBound }) where span.lowerBound <= end + 1 {
@@ -204,49 +205,54 @@ extension BackupReader {
 }
 
 extension RestorePoint {
-    /// Passes the verified batches of each pack to `body`, in order. The next pack is downloaded meanwhile. Throws
-    /// `BackupError` if a pack is missing or damaged.
-    package func forEachPack(of packs: [Pack], _ body: (Pack, _ batches: ByteSlice) throws -> Void) throws {
+    /// Passes the verified batches of each remote segment to `body`, in order. The next segment is downloaded
+    /// meanwhile. Throws `BackupError` if a segment is missing or damaged.
+    package func forEachRemoteSegment(
+        of segments: [RemoteSegment], _ body: (RemoteSegment, _ batches: ByteSlice) throws -> Void
+    ) throws {
         let store = reader.downloads.store
-        let start = { (pack: Pack) in store.startDownload(pack.id.name, count: pack.objectByteCount) }
-        var next = packs.first.map(start)
-        for (number, pack) in packs.enumerated() {
-            let download = next ?? start(pack)
-            next = packs.dropFirst(number + 1).first.map(start)
+        let start = { (segment: RemoteSegment) in store.startDownload(segment.id.name, count: segment.objectByteCount) }
+        var next = segments.first.map(start)
+        for (number, segment) in segments.enumerated() {
+            let download = next ?? start(segment)
+            next = segments.dropFirst(number + 1).first.map(start)
             let bytes: ByteSlice
             do {
                 bytes = try download()
             } catch let error as ObjectStoreError where error.kind == .notFound {
-                throw Self.lack(of: pack, "missing")
+                throw Self.lack(of: segment, "missing")
             }
-            guard bytes.count == pack.objectByteCount,
-                let index = Result(catching: { try PackIndex(decoding: bytes.dropFirst(pack.byteCount), of: pack) })
-                    .value,
-                PackIndex.areIntact(index.rows[...], in: bytes)
-            else { throw Self.lack(of: pack, "damaged") }
-            try body(pack, bytes.slice(0, pack.byteCount))
+            guard bytes.count == segment.objectByteCount,
+                let index = Result(catching: {
+                    try RemoteSegmentIndex(decoding: bytes.dropFirst(segment.byteCount), of: segment)
+                })
+                .value,
+                RemoteSegmentIndex.areIntact(index.rows[...], in: bytes)
+            else { throw Self.lack(of: segment, "damaged") }
+            try body(segment, bytes.slice(0, segment.byteCount))
         }
     }
 
-    /// Throws `BackupError` if the store lacks one of the packs. It only lists them.
-    package func requirePacks(_ packs: [Pack]) throws {
-        var listed: Set<HistoryID> = []
+    /// Throws `BackupError` if the store lacks one of the remote segments. It only lists them.
+    package func requireRemoteSegments(_ segments: [RemoteSegment]) throws {
+        var listed: Set<TimelineID> = []
         var names: Set<ByteString> = []
-        for pack in packs {
-            let name = pack.id.name
-            if listed.insert(pack.id.history).inserted {
+        for segment in segments {
+            let name = segment.id.name
+            if listed.insert(segment.id.timeline).inserted {
                 let folder = name.prefix(through: name.lastIndex(of: "/") ?? name.startIndex)
                 for object in try reader.downloads.store.list(prefix: String(folder)) {
                     names.insert(ByteString(object.name))
                 }
             }
-            guard names.contains(ByteString(name)) else { throw Self.lack(of: pack, "missing") }
+            guard names.contains(ByteString(name)) else { throw Self.lack(of: segment, "missing") }
         }
     }
 
-    private static func lack(of pack: Pack, _ problem: String) -> BackupError {
+    private static func lack(of segment: RemoteSegment, _ problem: String) -> BackupError {
         BackupError(
-            "the pack \(pack.id.name) with the offsets \(pack.baseOffset) to \(pack.endOffset - 1) is \(problem). Only "
-                + "the cluster's bucket has packs; --without-packs restores the later records")
+            "the remote segment \(segment.id.name) with the offsets \(segment.baseOffset) to \(segment.endOffset - 1) "
+                + "is \(problem). Only the cluster's bucket has remote segments; "
+                + "--without-remote-segments restores the later records")
     }
 }

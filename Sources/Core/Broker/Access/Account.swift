@@ -24,7 +24,7 @@ package struct Account: Equatable, Sendable {
 }
 
 /// Regular expressions for the queues and exchanges that a user may use in a virtual host. An empty one matches none.
-package struct Permission: Equatable, Sendable {
+package struct VirtualHostPermission: Equatable, Sendable {
     package let user: ByteString
     package let host: ByteString
     package let configure: ByteString
@@ -74,7 +74,7 @@ extension Account: BinaryCodable {
     }
 }
 
-extension Permission: BinaryCodable {
+extension VirtualHostPermission: BinaryCodable {
     package func encode(into writer: inout ByteWriter) { writer.write(user, ShortName(host), configure, write, read) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {

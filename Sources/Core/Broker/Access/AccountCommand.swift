@@ -9,7 +9,7 @@ package enum AccountCommand: Equatable, Sendable {
     /// Replaces the pending credentials that have the same salt. The list has the order of `ScramMechanism.allCases`.
     case completeCredentials(user: ByteString, [ScramCredential])
     /// Does nothing if the user does not exist.
-    case setPermission(Permission)
+    case setPermission(VirtualHostPermission)
     case deletePermission(user: ByteString, host: ByteString)
 }
 

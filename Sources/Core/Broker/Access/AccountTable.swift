@@ -7,7 +7,7 @@ package struct AccountTable: Sendable {
     /// Accounts, sorted by name.
     private var accounts: [Account] = []
     /// Permissions, sorted by user and then by virtual host.
-    package private(set) var permissions: [Permission] = []
+    package private(set) var permissions: [VirtualHostPermission] = []
 
     package fileprivate(set) subscript(name: ByteString) -> Account? {
         get { accounts[range(ofAccount: name)].first }
@@ -16,9 +16,9 @@ package struct AccountTable: Sendable {
 
     package func hasTag(_ tag: ByteString, user: ByteString) -> Bool { self[user]?.tags.contains(tag) == true }
 
-    package func permissions(of user: ByteString) -> ArraySlice<Permission> { permissions[range(of: user)] }
+    package func permissions(of user: ByteString) -> ArraySlice<VirtualHostPermission> { permissions[range(of: user)] }
 
-    package func permission(of user: ByteString, in host: ByteString) -> Permission? {
+    package func permission(of user: ByteString, in host: ByteString) -> VirtualHostPermission? {
         permissions[range(of: user, in: host)].first
     }
 
@@ -36,7 +36,7 @@ package struct AccountTable: Sendable {
         return start..<start + (isKnown ? 1 : 0)
     }
 
-    fileprivate mutating func set(_ new: Permission) -> ApplyResult {
+    fileprivate mutating func set(_ new: VirtualHostPermission) -> ApplyResult {
         let old = range(of: new.user, in: new.host)
         let limit = Self.maximumPermissions
         if old.isEmpty, permissions.count >= limit { return .refused(.tooMany("permissions", limit: limit)) }

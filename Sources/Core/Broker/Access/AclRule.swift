@@ -17,7 +17,7 @@ package enum AclOperation: UInt8, CaseIterable, Sendable {
     case describeTokens = 14
     case twoPhaseCommit = 15
 
-    /// True if the right to this operation includes the right to `other`.
+    /// True if permission for this operation includes permission for `other`.
     func implies(_ other: AclOperation) -> Bool {
         if self == .all || self == other { return true }
         switch other {

@@ -9,7 +9,7 @@ package struct Principal: Hashable, Comparable, Sendable {
         case cluster
     }
 
-    /// A client without a login.
+    /// An unauthenticated client.
     package static let anonymous = user("ANONYMOUS")
     /// Owner of what the nodes make for themselves, and of what the operator makes with the cluster's key.
     package static let cluster = Principal(.cluster, "")

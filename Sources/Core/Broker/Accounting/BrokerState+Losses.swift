@@ -4,7 +4,7 @@ import HoldfastBytes
 package struct ClusterLosses: Equatable, Sendable {
     /// Losses of all queues, and the messages that have reached no queue.
     package fileprivate(set) var queues = QueueLosses()
-    /// Sum of `MessageAccount.missed` over all groups.
+    /// Sum of `MessageCounts.missed` over all groups.
     package fileprivate(set) var missed: Int64 = 0
     /// Offsets that groups have skipped, including those that they have read after a reset.
     package fileprivate(set) var skipped: Int64 = 0
@@ -81,7 +81,7 @@ extension BrokerState {
             return
         }
         losses.queues.drop(messageCount(ofQueue: number), .deleted)
-        if let list = directory.waitingLists.list(of: number) {
+        if let list = directory.pendingLists.list(of: number) {
             losses.queues.drop(messageCount(ofQueue: list), .deleted)
         }
         losses.recent.remove(.queue(number))
@@ -91,10 +91,10 @@ extension BrokerState {
     mutating func deleteRecords(_ key: PartitionKey, before offset: Int64) -> ApplyResult {
         let start = logStart(of: key)
         let messages = messageCount(ofQueue: key.topic)
-        let formerPacks = packs(of: key)
+        let formerSegments = remoteSegments(of: key)
         let result = directory.deleteRecords(key, before: offset)
         directory.dropSettled(of: key.topic)
-        retirePacks(formerPacks, of: key)
+        retireRemoteSegments(formerSegments, of: key)
         var purged = QueueLosses()
         purged.drop(messages - messageCount(ofQueue: key.topic), .purged)
         if !purged.isEmpty { add(purged, failed: 0, toQueue: key.topic) }

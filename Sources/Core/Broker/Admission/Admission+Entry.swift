@@ -11,7 +11,7 @@ extension Admission {
     }
 
     /// Adds checked batches to the log entry that is being filled. `producer` has sent the first batch.
-    /// `filtered` has the same batches without their repeats, if the topic has deduplication.
+    /// `filtered` has the same batches without their duplicates, if the topic has deduplication.
     mutating func append(
         _ field: ByteSlice, firstHeader first: RecordBatchHeader, followingHeaders following: [RecordBatchHeader],
         from producer: Sender,
@@ -26,11 +26,12 @@ extension Admission {
         if openPartitions.isEmpty { openBytes = ProduceTable.headerSize }
         if pending[pendingIndex].open.isEmpty { openPartitions.append(pendingIndex) }
         if !settings.usesAsyncFlush { isOpenRelaxed = false }
-        let bytes = filtered?.batches[0].bytesWithoutRepeats ?? field.slice(0, first.totalLength)
+        let bytes = filtered?.batches[0].bytesWithoutDuplicates ?? field.slice(0, first.totalLength)
         append(bytes, header: first, from: producer, to: pendingIndex, settings: settings)
         var position = first.totalLength
         for (number, header) in following.enumerated() {
-            let bytes = filtered?.batches[number + 1].bytesWithoutRepeats ?? field.slice(position, header.totalLength)
+            let bytes =
+                filtered?.batches[number + 1].bytesWithoutDuplicates ?? field.slice(position, header.totalLength)
             append(bytes, header: header, from: Sender(), to: pendingIndex, settings: settings)
             position += header.totalLength
         }

@@ -83,7 +83,7 @@ extension Admission {
             index: pendingIndex.flatMap { pending[$0].entry(holding: batch.baseOffset) })
     }
 
-    /// Decides the outcome of a repeated batch that is older than its producer's last five. Clients treat the error
+    /// Decides the outcome of a duplicate batch that is older than its producer's last five. Clients treat the error
     /// `duplicateSequence` as success, so the original batch must be applied first. Its log entry is unknown, so the
     /// response waits until all accepted batches of the partition are applied.
     private func outcomeOfOldDuplicate(

@@ -65,7 +65,7 @@ package struct Admission: Sendable {
     /// - `now`: the log's time, in milliseconds since 1970.
     /// - `time`: range that certainly contains the current time. If nil, `now` is used.
     /// - `mayJoin`: whether a transactional batch adds its partition to the transaction (KIP-890).
-    /// - `produced`: the message ids in `batches`. If nil, no record counts as a repeat or as an original.
+    /// - `produced`: the message ids in `batches`. If nil, no record counts as a duplicate or as an original.
     /// - `limits`: the limits for new producers and for transactions that grow. If nil, there are none.
     package mutating func admit(
         _ batches: ByteSlice, to key: PartitionKey, broker: Broker, now: Int64, time: ClosedRange<Int64>? = nil,
@@ -108,7 +108,7 @@ package struct Admission: Sendable {
         var filtered: ProducedIDs?
         if let produced {
             do {
-                filtered = try removingRepeats(
+                filtered = try removingDuplicates(
                     from: produced, maximumBytes: settings.maximumMessageBytes, now: time ?? clock...clock, broker)
             } catch {
                 return .rejected(error)

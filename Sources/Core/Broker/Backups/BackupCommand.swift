@@ -9,13 +9,13 @@ package enum BackupCommand: Equatable, Sendable {
     case endRestore(topic: UInt32)
     /// Ends the `ExpiryHold`.
     case resumeExpiry
-    case history(HistoryCommand)
+    case timeline(TimelineCommand)
 }
 
 extension BackupCommand {
     enum Kind: UInt8 {
         case recordBackup = 130
-        case saveRestore, endRestore, resumeExpiry, history
+        case saveRestore, endRestore, resumeExpiry, timeline
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -24,7 +24,7 @@ extension BackupCommand {
         case .saveRestore(let progress): writer.command(Kind.saveRestore, progress)
         case .endRestore(let topic): writer.command(Kind.endRestore, topic)
         case .resumeExpiry: writer.command(Kind.resumeExpiry)
-        case .history(let command): writer.command(Kind.history, command)
+        case .timeline(let command): writer.command(Kind.timeline, command)
         }
     }
 
@@ -34,7 +34,7 @@ extension BackupCommand {
         case .saveRestore: self = .saveRestore(try reader.read())
         case .endRestore: self = .endRestore(topic: try reader.read())
         case .resumeExpiry: self = .resumeExpiry
-        case .history: self = .history(try reader.read())
+        case .timeline: self = .timeline(try reader.read())
         }
     }
 }

@@ -14,17 +14,17 @@ package struct BackupState: Sendable {
     /// Time of the old cluster's last entry, minus its own `downtime`. It is 0 in a cluster that was never restored.
     private var stoppedAt: Int64 = 0
     /// State of the continuous backup; nil until a leader with a bucket has begun one.
-    package internal(set) var history: BackupHistory?
+    package internal(set) var timeline: BackupTimeline?
 
     init() {}
 
     /// Total time between backups and their restores, in milliseconds.
     private var downtime: Int64 { max(restoredAt - stoppedAt, 0) }
 
-    /// Marks the state as restored. `clock` is the time of its last entry. The new cluster begins a history of its
+    /// Marks the state as restored. `clock` is the time of its last entry. The new cluster begins a timeline of its
     /// own, so it never changes the old cluster's objects.
     mutating func restart(after clock: Int64) {
-        history = nil
+        timeline = nil
         if restoredAt != .max { stoppedAt = max(clock - downtime, 0) }
         restoredAt = .max
     }
@@ -44,7 +44,7 @@ package struct BackupState: Sendable {
             restores.insert(progress, at: restores.lowerBound { $0.topic < progress.topic })
         case .endRestore(let topic): restores.removeAll { $0.topic == topic || directory.slot($0.topic) == nil }
         case .resumeExpiry: expiryHold = nil
-        case .history(let command): BackupHistory.apply(command, to: &history, index: index, clock: clock)
+        case .timeline(let command): BackupTimeline.apply(command, to: &timeline, index: index, clock: clock)
         }
         return .done
     }
@@ -97,14 +97,14 @@ package struct ExpiryHold: Equatable, Sendable {
     package let firstNewTopic: UInt32
     /// Last leader epoch of the backup.
     package let lastEpoch: Int32
-    /// Whether the backup has messages that enter their queues later: delayed ones, half ones, or a waiting list.
+    /// Whether the backup has messages that enter their queues later: delayed ones, half ones, or a pending list.
     /// Such messages look like new ones when they arrive.
     let hasPendingMessages: Bool
 }
 
 extension BackupState: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(last, restores, expiryHold, restoredAt, stoppedAt, history)
+        writer.write(last, restores, expiryHold, restoredAt, stoppedAt, timeline)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -113,7 +113,7 @@ extension BackupState: BinaryCodable {
         expiryHold = try reader.read()
         restoredAt = try reader.nonNegative()
         stoppedAt = try reader.nonNegative()
-        history = try reader.read()
+        timeline = try reader.read()
         if !restores.isAscending({ $0.topic < $1.topic }) { throw .badValue("order of restores", 0) }
     }
 }

@@ -12,7 +12,7 @@ extension Broker {
                     $0["message-ttl"] ?? $0["expires"] ?? $0["max-age"] != nil
                 }
             }.map(\.name))
-        let hasPending = (internalQueues + directory.waitingLists.numbers).contains { size(ofTopic: $0).records > 0 }
+        let hasPending = (internalQueues + directory.pendingLists.numbers).contains { size(ofTopic: $0).records > 0 }
         let names = topicNumbers.compactMap { number -> QueueName? in
             guard let queue = queue(ofTopic: number), let partition = partition(PartitionKey(queue: number)) else {
                 return nil

@@ -7,10 +7,10 @@ package enum ConfigCatalog {
     package static let secondBrokerName: ByteString = "holdfast.second.broker.name"
     /// Name of the setting with which retention waits for the groups of a topic.
     package static let keepUnreadName: ByteString = "holdfast.retention.keep.unread"
-    /// Name of the setting with which a topic keeps its old records in the bucket (KIP-405).
+    /// Name of the setting that enables tiered storage for a topic (KIP-405).
     package static let remoteStorageName: ByteString = "remote.storage.enable"
     static let deleteOnDisableName: ByteString = "remote.log.delete.on.disable"
-    /// Names of all settings for old records in the bucket. A stream takes them, too.
+    /// Names of all settings for tiered storage. A stream takes them, too.
     package static let tieringNames: [ByteString] = [
         "local.retention.bytes", "local.retention.ms", "remote.log.copy.disable", deleteOnDisableName,
         remoteStorageName,
@@ -20,106 +20,139 @@ package enum ConfigCatalog {
     package static let ofTopics: [ConfigDefinition] = [
         ConfigDefinition(
             name: "cleanup.policy", type: .list, defaultValue: "delete", rule: .listOf(["delete", "compact"]),
-            documentation: "What happens to old records: deleted by retention, the last of each key kept, both, or "
-                + "nothing, if it is empty."),
+            documentation: """
+                How old records are removed: delete applies retention, and compact keeps the latest record of each \
+                key. Both can be combined; an empty value disables both.
+                """),
         ConfigDefinition(
             name: "delete.retention.ms", type: .long, defaultValue: "86400000", rule: .integer(0...Int64.max),
-            documentation: "How long delete markers of a compacted topic are kept."),
+            documentation: """
+                Minimum time that a compacted topic keeps tombstones. They are kept at most twice as long.
+                """),
         ConfigDefinition(
             name: "flush.messages", type: .long, defaultValue: "9223372036854775807", rule: .integer(1...Int64.max),
-            documentation: "Any value but the default overrules holdfast.flush=async, so each record is flushed."),
+            documentation: "Any non-default value overrides holdfast.flush=async, so every record is flushed."),
         ConfigDefinition(
             name: "flush.ms", type: .long, defaultValue: "9223372036854775807", rule: .integer(0...Int64.max),
-            documentation: "A value below 10 overrules holdfast.flush=async, so each record is flushed."),
+            documentation: "A value below 10 overrides holdfast.flush=async, so every record is flushed."),
         ConfigDefinition(
             name: "holdfast.acks.leader", type: .string, defaultValue: "deny", rule: .oneOf(["deny", "allow"]),
-            documentation: "Whether acks=1 is answered once the leader alone has a record on disk, which a change of "
-                + "leader may lose; without it, acks=1 waits for the majority."),
+            documentation: """
+                With allow, acks=1 is acknowledged once the leader has the record on disk, so a failover can lose it. \
+                With deny, acks=1 waits for a majority.
+                """),
         ConfigDefinition(
             name: DedupSettings.idName, type: .string, defaultValue: "", rule: .shortText,
-            documentation: "Header or property that has a message's id for deduplication. If empty: message-id, or "
-                + "else UNIQ_KEY."),
+            documentation: """
+                Header or property that holds the message id for deduplication. If empty, message-id is used, or else \
+                UNIQ_KEY.
+                """),
         ConfigDefinition(
             name: DedupSettings.windowName, type: .long, defaultValue: "0",
             rule: .integer(0...MessageProperties.maximumLifetime),
-            documentation: "Time in milliseconds in which a message with a known id is acknowledged, but not stored "
-                + "again; 0 turns deduplication off."),
+            documentation: """
+                Deduplication window of a topic or queue. Within it, a duplicate is acknowledged but not stored. 0 \
+                disables deduplication.
+                """),
         ConfigDefinition(
             name: "holdfast.flush", type: .string, defaultValue: "sync", rule: .oneOf(["sync", "async"]),
-            documentation: "Whether a record is acknowledged once a majority has it on disk, or in memory and up to "
-                + "10 ms later on disk; async loses records if a majority of the machines crashes at once."),
+            documentation: """
+                With sync, a record is acknowledged once a majority has it on disk. With async, it is acknowledged \
+                from memory and flushed within 10 ms, so it can be lost if a majority of the hosts crash at the same \
+                time.
+                """),
         ConfigDefinition(
             name: SubscriptionSettings.messageTypeName, type: .string, defaultValue: "normal",
             rule: .oneOf(["normal", "fifo"]),
-            documentation: "With fifo, RocketMQ's gRPC and POP consumers get the messages of each partition in order. "
-                + "Only such a topic takes the FIFO messages of gRPC producers."),
+            documentation: """
+                With fifo, RocketMQ gRPC and POP consumers receive each partition in order. Only fifo topics accept \
+                FIFO messages from gRPC producers.
+                """),
         ConfigDefinition(
             name: keepUnreadName, type: .string, defaultValue: "false", rule: .oneOf(["false", "true"]),
-            documentation: "Whether retention keeps a record until all groups of the topic have read it. A group that "
-                + "has stopped can then fill the disks. A compacted topic refuses it."),
+            documentation: """
+                Whether retention keeps a record until all groups have read it. A group that has never committed does \
+                not count, and a stopped group can fill the disks. Not allowed on compacted topics.
+                """),
         ConfigDefinition(
             name: secondBrokerName, type: .string, defaultValue: "false", rule: .oneOf(["false", "true"]),
-            documentation: "Whether RocketMQ's producers get each partition at a second node, too. They retry there "
-                + "at once, but keys lose their order. A FIFO topic ignores it."),
+            documentation: """
+                Whether RocketMQ routes also list each partition on a second node. Producers retry there immediately, \
+                but ordering by key is lost. Ignored for FIFO topics.
+                """),
         ConfigDefinition(
             name: "local.retention.bytes", type: .long, defaultValue: "-2", rule: .integer(-2...Int64.max),
-            documentation: "With remote.storage.enable: bytes of a partition on the nodes' disks above which its "
-                + "oldest records move to the bucket; -1 for no limit, -2 for retention.bytes."),
+            documentation: """
+                Local size of a partition above which its oldest records move to tiered storage; -1 for no limit, -2 \
+                to use retention.bytes. Requires remote.storage.enable.
+                """),
         ConfigDefinition(
             name: "local.retention.ms", type: .long, defaultValue: "-2", rule: .integer(-2...Int64.max),
-            documentation: "With remote.storage.enable: age in milliseconds above which records move to the bucket; "
-                + "-1 for no limit, -2 for retention.ms."),
+            documentation: """
+                Age at which records move to tiered storage; -1 for no limit, -2 to use retention.ms. Requires \
+                remote.storage.enable.
+                """),
         ConfigDefinition(
             name: "max.compaction.lag.ms", type: .long, defaultValue: "9223372036854775807",
             rule: .integer(1...Int64.max),
-            documentation: "The longest a record of a compacted topic stays uncompacted."),
+            documentation: "Maximum time that a record in a compacted topic remains uncompacted."),
         ConfigDefinition(
             name: "max.message.bytes", type: .int, defaultValue: "1048588", rule: .integer(0...2_147_483_647),
-            documentation: "Largest record batch accepted, in bytes, after compression."),
+            documentation: "Maximum size of a record batch, after compression."),
         ConfigDefinition(
             name: "message.timestamp.after.max.ms", type: .long, defaultValue: "3600000", rule: .integer(0...Int64.max),
-            documentation: "How far a producer's timestamp may lie ahead of now, in milliseconds."),
+            documentation: "Records with a timestamp further in the future than this are rejected."),
         ConfigDefinition(
             name: "message.timestamp.before.max.ms", type: .long, defaultValue: "9223372036854775807",
             rule: .integer(0...Int64.max),
-            documentation: "How far a producer's timestamp may lie behind now, in milliseconds."),
+            documentation: "Records with a timestamp further in the past than this are rejected."),
         ConfigDefinition(
             name: "message.timestamp.type", type: .string, defaultValue: "CreateTime",
             rule: .oneOf(["CreateTime", "LogAppendTime"]),
-            documentation: "Whether records carry the producer's time or the time the leader took them."),
+            documentation: "Whether timestamps are set by the producer (CreateTime) or the leader (LogAppendTime)."),
         ConfigDefinition(
             name: "min.cleanable.dirty.ratio", type: .double, defaultValue: "0.5", rule: .ratio,
-            documentation: "Share of uncompacted records at which a compacted topic is cleaned."),
+            documentation: "Fraction of uncompacted records above which a partition is compacted."),
         ConfigDefinition(
             name: "min.compaction.lag.ms", type: .long, defaultValue: "0", rule: .integer(0...Int64.max),
-            documentation: "The shortest a record of a compacted topic stays uncompacted."),
+            documentation: "Minimum time that a record in a compacted topic remains uncompacted."),
         ConfigDefinition(
             name: "min.insync.replicas", type: .int, defaultValue: "1", rule: .integer(1...2_147_483_647),
-            documentation: "Nodes that have a record on disk before acks=all or a confirm; at least a majority."),
+            documentation: """
+                Number of nodes that must have a record on disk before acks=all, a publisher confirm or a RocketMQ \
+                send succeeds. A majority is always required. Queues use the value of their policy or the cluster.
+                """),
         ConfigDefinition(
             name: "remote.log.copy.disable", type: .boolean, defaultValue: "false", rule: .boolean,
-            documentation: "Whether no more records move to the bucket. Those that are there stay readable."),
+            documentation: "Stops moving records to tiered storage. Records that are already there remain readable."),
         ConfigDefinition(
             name: deleteOnDisableName, type: .boolean, defaultValue: "false", rule: .boolean,
-            documentation: "Whether remote.storage.enable may be turned off, which deletes the records in the bucket."),
+            documentation: "Allows turning off remote.storage.enable, which deletes the records in tiered storage."),
         ConfigDefinition(
             name: remoteStorageName, type: .boolean, defaultValue: "false", rule: .boolean,
-            documentation: "Whether records move to the bucket after their local retention. The bucket is then their "
-                + "only copy. Queues other than streams, compacted topics and clusters without a bucket refuse it."),
+            documentation: """
+                Enables tiered storage: records move to the bucket after their local retention, and the bucket then \
+                has the only copy. Requires object-store. Not allowed on compacted topics, or on queues other than \
+                streams.
+                """),
         ConfigDefinition(
             name: "retention.bytes", type: .long, defaultValue: "-1", rule: .integer(-1...Int64.max),
-            documentation: "Bytes of a partition above which its oldest records go; -1 for no limit."),
+            documentation: "Size of a partition above which its oldest records are deleted; -1 for no limit."),
         ConfigDefinition(
             name: "retention.ms", type: .long, defaultValue: "604800000", rule: .integer(-1...Int64.max),
-            documentation: "Age in milliseconds above which records go; -1 for no limit."),
+            documentation: "Age at which records are deleted; -1 for no limit."),
         ConfigDefinition(
             name: "segment.bytes", type: .int, defaultValue: "1073741824", rule: .integer(14...2_147_483_647),
-            documentation: "Compaction does not wait for segment.ms if so many bytes of the partition follow. "
-                + "Otherwise kept for tools: all topics share the segments of one log."),
+            documentation: """
+                Compaction does not wait for segment.ms once this many newer bytes are in the partition. Does not \
+                affect log segments, which all topics share.
+                """),
         ConfigDefinition(
             name: "segment.ms", type: .long, defaultValue: "10000", rule: .integer(1...Int64.max),
-            documentation: "How long compaction leaves a partition's newest records alone, in milliseconds. "
-                + "Otherwise kept for tools: all topics share the segments of one log."),
+            documentation: """
+                How long the newest records of a partition are exempt from compaction. Does not affect log segments, \
+                which all topics share.
+                """),
     ]
 
     /// Pairs of setting names. The value of the broker setting is the default for the topic setting.

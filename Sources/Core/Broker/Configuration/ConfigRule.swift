@@ -31,7 +31,7 @@ package enum ConfigRule: Hashable, Sendable {
         case .listOf(let values): "a comma-separated list of " + values.joined(separator: ", ").description
         case .ratio: "a number from 0 to 1"
         case .version: "a version such as 3.0 or 3.0-IV1"
-        case .shortText: "a text of at most 255 bytes without control characters"
+        case .shortText: "a string of at most 255 bytes without control characters"
         case .delays: "1 to 64 times of at most 12 hours, such as '500ms 10s 5m 2h'"
         case .offsetReset: "earliest, latest, or a duration such as by_duration:P1DT12H"
         case .replicas: "* or a comma-separated list of PARTITION:BROKER"

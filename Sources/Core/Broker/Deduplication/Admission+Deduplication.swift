@@ -29,9 +29,9 @@ extension Admission {
         broker.state.dedup.shared(topic).flatMap { original(of: id, in: $0) { _, _ in true } }
     }
 
-    /// Finds the message that `id` repeats. If there is none, adds `id` to `earlier`. `now` is the plausible time, in
-    /// milliseconds since 1970. The `Admission` does not change: `mutating` only keeps a caller in another module from
-    /// copying it for each message.
+    /// Finds the message that `id` duplicates. If there is none, adds `id` to `earlier`. `now` is the plausible time,
+    /// in milliseconds since 1970. The `Admission` does not change: `mutating` only keeps a caller in another module
+    /// from copying it for each message.
     package mutating func original(
         of id: NewID, in topic: UInt32, earlier: inout EarlierIDs, now: ClosedRange<Int64>, _ broker: Broker
     ) -> Original? {
@@ -46,13 +46,13 @@ extension Admission {
         func isInherited(_ serial: Int64) -> Bool {
             window.value.wasStored(serial, by: inheritedIDClock) && serial < inheritedSerials[topic] ?? 0
         }
-        func isRepeat(of time: IDTime, serial: Int64?) -> Bool {
+        func isDuplicate(of time: IDTime, serial: Int64?) -> Bool {
             // The window's own clock is exact for two direct messages of one term, so no wall clock is asked.
             if let serial, !id.time.hasWaited, !time.hasWaited, !isInherited(serial) { return true }
             return id.time.isWithin(window.value.settings.milliseconds, of: time, now: now)
         }
-        if let found = original(of: id.digest, in: window, where: isRepeat) { return found }
-        guard let time = earlier?.updateValue(id.time, forKey: id.digest), isRepeat(of: time, serial: nil) else {
+        if let found = original(of: id.digest, in: window, where: isDuplicate) { return found }
+        guard let time = earlier?.updateValue(id.time, forKey: id.digest), isDuplicate(of: time, serial: nil) else {
             return nil
         }
         earlier?[id.digest] = time
@@ -77,8 +77,8 @@ extension Admission {
         return commits ? .accepted : nil
     }
 
-    /// Positions of the repeats in a batch; nil if another producer's open transaction has one of its ids.
-    package func repeats(
+    /// Positions of the duplicates in a batch; nil if another producer's open transaction has one of its ids.
+    package func duplicates(
         in batch: ProducedIDs.Batch, of topic: UInt32, earlier: inout EarlierIDs, now: ClosedRange<Int64>,
         _ broker: Broker
     ) -> [UInt32]? {
@@ -95,21 +95,22 @@ extension Admission {
         return positions
     }
 
-    /// Turns the repeats into gaps. `maximumBytes` is the topic's limit for a batch.
-    func removingRepeats(
+    /// Turns the duplicates into gaps. `maximumBytes` is the topic's limit for a batch.
+    func removingDuplicates(
         from produced: ProducedIDs, maximumBytes: Int, now: ClosedRange<Int64>, _ broker: Broker
     ) throws(BrokerError) -> ProducedIDs {
         var result = produced
         let topic = produced.hasher.topic
         var earlier: EarlierIDs = produced.count > 1 ? Dictionary(minimumCapacity: 2 * produced.count) : nil
         for number in produced.batches.indices {
-            guard let positions = repeats(in: produced.batches[number], of: topic, earlier: &earlier, now: now, broker)
+            guard
+                let positions = duplicates(in: produced.batches[number], of: topic, earlier: &earlier, now: now, broker)
             else { throw .originalInTransaction }
             if !positions.isEmpty, broker.state.refusesGaps(in: topic) { throw .queueFull }
             // Compression can give a larger batch than the producer's.
-            let size = produced.batches[number].bytesWithoutRepeats.count
+            let size = produced.batches[number].bytesWithoutDuplicates.count
             if size > maximumBytes { throw .messageTooLarge(size: size, limit: maximumBytes) }
-            if positions == produced.batches[number].repeats { continue }
+            if positions == produced.batches[number].duplicates { continue }
             if produced.batches[number].needsCompression(toRemove: positions) { throw .entryFull }
             do { try result.batches[number].remove(positions) } catch { throw .unreadableRecords }
         }

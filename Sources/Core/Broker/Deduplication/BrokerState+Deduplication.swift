@@ -39,7 +39,8 @@ extension BrokerState {
     }
 
     /// Error if the command would give a compacted topic its record keys as ids; otherwise nil. Each update and each
-    /// tombstone of a key would be taken for a repeat. `apply` checks this, because two commands may each be harmless.
+    /// tombstone of a key would be taken for a duplicate. `apply` checks this, because two commands may each be
+    /// harmless.
     func keysAsIDsRefusal(of command: Command) -> BrokerError? {
         switch command {
         case .topics(.create(let name, _, _, let overrides, _)):
@@ -69,7 +70,7 @@ extension BrokerState {
         return .invalidConfig(
             name: DedupSettings.idName, value: source.name,
             expected: "the name of a header while topic '\(topic)' is compacted, because the updates and tombstones of "
-                + "a key would be dropped as repeats")
+                + "a key would be dropped as duplicates")
     }
 
     /// Makes a topic's window agree with its settings, after the topic was created, changed or deleted.
@@ -82,11 +83,11 @@ extension BrokerState {
         let refusing = Set(rejected.map(\.key))
         let stored = refusing.isEmpty ? ids.groups : ids.groups.filter { !refusing.contains($0.key) }
         dedup.add(stored, ids.stamp)
-        for group in stored where group.repeatCount > 0 {
+        for group in stored where group.duplicateCount > 0 {
             guard let slot = directory.slot(group.key.topic), case let partition = Int(group.key.partition),
                 partition < directory.topics[slot].partitions.count
             else { continue }
-            directory.topics[slot].partitions[partition].hasRemovedRepeats = true
+            directory.topics[slot].partitions[partition].hasRemovedDuplicates = true
         }
         for group in stored where !group.gaps.isEmpty {
             guard let slot = directory.slot(group.key.topic),

@@ -52,8 +52,8 @@ package struct DedupWindow: Sendable {
     private var cancelled = OffsetRanges()
     /// Arrival time of the newest id that the memory limit has removed; nil once that id would have expired.
     private var evictedTime: Int64?
-    /// Number of repeats since deduplication was turned on.
-    package private(set) var repeatCount: UInt64 = 0
+    /// Number of duplicates since deduplication was turned on.
+    package private(set) var duplicateCount: UInt64 = 0
 
     init(_ settings: DedupSettings, owner: Principal) {
         self.settings = settings
@@ -87,7 +87,7 @@ package struct DedupWindow: Sendable {
 
     mutating func add(_ group: LoggedIDs.Group, _ stamp: DedupStamp) {
         let now = stamp.clock
-        repeatCount &+= UInt64(group.repeatCount)
+        duplicateCount &+= UInt64(group.duplicateCount)
         if group.originals.isEmpty { return }
         let start = list.serials.upperBound
         let end = list.serials.upperBound + Int64(group.originals.count)
@@ -150,7 +150,7 @@ package struct DedupWindow: Sendable {
 
     func encode(into snapshot: inout SnapshotWriter) {
         list.encode(into: &snapshot)
-        snapshot.writer.write(repeatCount, cancelled, evictedTime, UInt32(periods.count))
+        snapshot.writer.write(duplicateCount, cancelled, evictedTime, UInt32(periods.count))
         for period in periods { snapshot.writer.write(period.startTime, period.lastTime, period.end) }
         snapshot.writer.write(UInt32(openRanges.count))
         for range in openRanges {
@@ -162,7 +162,7 @@ package struct DedupWindow: Sendable {
     /// Fills an empty window from a snapshot.
     mutating func restore(from reader: inout ByteReader) throws(DecodeError) {
         list = try IDList(from: &reader)
-        repeatCount = try reader.read()
+        duplicateCount = try reader.read()
         cancelled = try reader.read()
         evictedTime = try reader.read() as Bool ? try reader.count() : nil
         for _ in 0..<(try reader.uint32()) {

@@ -16,7 +16,7 @@ package struct DedupWindows: Sendable {
     }
 
     /// The windows of one owner that have ids.
-    private struct Share {
+    private struct OwnerUsage {
         var bytes = 0
         var topicsBySize = Ranking<UInt32>()
     }
@@ -30,15 +30,15 @@ package struct DedupWindows: Sendable {
 
     /// Values from the last entry about ids; nil before the first.
     package private(set) var stamp: DedupStamp?
-    /// Number of repeats since the cluster was created.
-    package private(set) var repeatCount: UInt64 = 0
+    /// Number of duplicates since the cluster was created.
+    package private(set) var duplicateCount: UInt64 = 0
     /// Number of ids that the memory limit has removed since the cluster was created.
     package private(set) var evictedCount: UInt64 = 0
     package private(set) var idCount = 0
     /// Memory charged for all windows, in bytes.
     package private(set) var bytes = 0
     private var windowOfTopic: [UInt32: CopyOnWrite<DedupWindow>] = [:]
-    private var shareOfOwner: [Principal: Share] = [:]
+    private var usageOfOwner: [Principal: OwnerUsage] = [:]
     private var ownersBySize = Ranking<Principal>()
     private var topicsByDueTime = Ranking<UInt32>()
     private var shortened = Ranking<UInt32>()
@@ -87,7 +87,7 @@ package struct DedupWindows: Sendable {
         let before = bytes
         self.stamp = stamp
         for group in groups {
-            repeatCount &+= UInt64(group.repeatCount)
+            duplicateCount &+= UInt64(group.duplicateCount)
             update(group.key.topic) { $0.add(group, stamp) }
         }
         evict(above: max(Int(stamp.limit), before - Self.maximumFreedBytes))
@@ -107,7 +107,7 @@ package struct DedupWindows: Sendable {
     /// Shortens the largest window of the largest owner, in steps. So a busy topic takes no ids from a quiet one.
     private mutating func evict(above limit: Int) {
         while bytes > limit, let owner = ownersBySize.ranks.last?.key,
-            let topic = shareOfOwner[owner]?.topicsBySize.ranks.last?.key
+            let topic = usageOfOwner[owner]?.topicsBySize.ranks.last?.key
         {
             let before = idCount
             let excess = (bytes - limit - 1) / DedupWindow.bytesPerID
@@ -140,17 +140,17 @@ package struct DedupWindows: Sendable {
         bytes = bytes + new.bytes - old.bytes
         topicsByDueTime.move(topic, from: old.due, to: new.due)
         shortened.move(topic, from: old.shortened, to: new.shortened)
-        var share = shareOfOwner.removeValue(forKey: owner) ?? Share()
-        share.topicsBySize.move(topic, from: rank(old.bytes), to: rank(new.bytes))
-        ownersBySize.move(owner, from: rank(share.bytes), to: rank(share.bytes + new.bytes - old.bytes))
-        share.bytes += new.bytes - old.bytes
-        if share.bytes > 0 { shareOfOwner[owner] = share }
+        var owned = usageOfOwner.removeValue(forKey: owner) ?? OwnerUsage()
+        owned.topicsBySize.move(topic, from: rank(old.bytes), to: rank(new.bytes))
+        ownersBySize.move(owner, from: rank(owned.bytes), to: rank(owned.bytes + new.bytes - old.bytes))
+        owned.bytes += new.bytes - old.bytes
+        if owned.bytes > 0 { usageOfOwner[owner] = owned }
     }
 
     // MARK: Snapshots
 
     func encode(into snapshot: inout SnapshotWriter) {
-        snapshot.writer.write(stamp, repeatCount, evictedCount, UInt32(windowOfTopic.count))
+        snapshot.writer.write(stamp, duplicateCount, evictedCount, UInt32(windowOfTopic.count))
         for topic in windowOfTopic.keys.sorted() {
             snapshot.writer.write(topic)
             self[topic]?.encode(into: &snapshot)
@@ -161,7 +161,7 @@ package struct DedupWindows: Sendable {
 
     init(from reader: inout ByteReader, _ directory: TopicDirectory) throws(DecodeError) {
         stamp = try reader.read()
-        repeatCount = try reader.read()
+        duplicateCount = try reader.read()
         evictedCount = try reader.read()
         for _ in 0..<(try reader.uint32()) {
             let topic = try reader.uint32()

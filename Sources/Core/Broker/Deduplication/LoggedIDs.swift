@@ -32,7 +32,7 @@ extension DedupStamp: BinaryCodable {
     }
 }
 
-/// The originals and the repeats of one log entry.
+/// The originals and the duplicates of one log entry.
 struct LoggedIDs: Equatable, Sendable {
     /// Messages of one partition and one transaction.
     struct Group: Equatable, Sendable {
@@ -42,8 +42,8 @@ struct LoggedIDs: Equatable, Sendable {
         /// Offset from which the positions count.
         var baseOffset: Int64 = 0
         var originals: [RecordID] = []
-        var repeatCount: UInt32 = 0
-        /// Positions of the repeats that have left a gap in a queue.
+        var duplicateCount: UInt32 = 0
+        /// Positions of the duplicates that have left a gap in a queue.
         var gaps: [UInt32] = []
 
         /// Whether the originals have their times in the log. Without them, all are `IDTime.direct`.
@@ -68,7 +68,7 @@ extension LoggedIDs: BinaryCodable {
 
 extension LoggedIDs.Group: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
-        writer.write(key, producer, baseOffset, repeatCount, gaps, hasTimes, UInt32(originals.count))
+        writer.write(key, producer, baseOffset, duplicateCount, gaps, hasTimes, UInt32(originals.count))
         for id in originals {
             writer.uint64(id.digest.low)
             writer.uint64(id.digest.high)
@@ -81,7 +81,7 @@ extension LoggedIDs.Group: BinaryCodable {
         key = try reader.read()
         producer = try reader.int64()
         baseOffset = try reader.int64()
-        repeatCount = try reader.uint32()
+        duplicateCount = try reader.uint32()
         gaps = try reader.read()
         hasTimes = try reader.read()
         let count = Int(try reader.uint32())

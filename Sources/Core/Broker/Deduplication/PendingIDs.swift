@@ -5,8 +5,8 @@ import HoldfastRecords
 package struct PendingIDs: Sendable {
     /// Values for the next entry. The leader sets them before each entry if `needsStamp` is true.
     package var stamp: DedupStamp?
-    /// Number of repeats in the batches that this leader has admitted.
-    package private(set) var repeatCount = 0
+    /// Number of duplicates in the batches that this leader has admitted.
+    package private(set) var duplicateCount = 0
     /// Ids of messages that the queues have accepted, but not proposed yet.
     private(set) var reservedIDs: [IDDigest: IDTime] = [:]
     /// Ids in the open entry and in the sealed ones, except those of transactions.
@@ -15,10 +15,10 @@ package struct PendingIDs: Sendable {
     private(set) var producerOfID: [IDDigest: (producer: Int64, time: IDTime)] = [:]
     private var openGroups: [LoggedIDs.Group] = []
     private var sealed = Deque<(index: UInt64, groups: [LoggedIDs.Group])>()
-    /// Number of repeats that the queues have dropped since their last entry, by topic.
-    private var repeatsOfTopic: [UInt32: UInt32] = [:]
+    /// Number of duplicates that the queues have dropped since their last entry, by topic.
+    private var duplicatesOfTopic: [UInt32: UInt32] = [:]
 
-    package var needsStamp: Bool { !openGroups.isEmpty || !reservedIDs.isEmpty || !repeatsOfTopic.isEmpty }
+    package var needsStamp: Bool { !openGroups.isEmpty || !reservedIDs.isEmpty || !duplicatesOfTopic.isEmpty }
 
     /// Whether one of `ids` is reserved. Its entry must be proposed before these batches are admitted.
     package func hasReserved(anyOf ids: ProducedIDs) -> Bool {
@@ -28,8 +28,8 @@ package struct PendingIDs: Sendable {
     /// Makes a message that the queues have accepted the original for its id.
     package mutating func reserve(_ id: NewID) { reservedIDs[id.digest] = id.time }
 
-    /// Counts a repeat that the queues have dropped.
-    package mutating func countRepeat(in topic: UInt32) { repeatsOfTopic[topic, default: 0] &+= 1 }
+    /// Counts a duplicate that the queues have dropped.
+    package mutating func countDuplicate(in topic: UInt32) { duplicatesOfTopic[topic, default: 0] &+= 1 }
 
     /// Adds the ids of admitted batches that begin at `offset`. Returns the growth of the entry, in bytes.
     mutating func add(_ ids: ProducedIDs, to key: PartitionKey, at offset: Int64, isQueue: Bool) -> Int {
@@ -45,7 +45,7 @@ package struct PendingIDs: Sendable {
             if shift == 0 { group.originals.reserveCapacity(batch.ids.count) }
             var next = 0
             for id in batch.ids {
-                if next < batch.repeats.count, batch.repeats[next] == id.position {
+                if next < batch.duplicates.count, batch.duplicates[next] == id.position {
                     next += 1
                     if isQueue { group.gaps.append(shift + id.position) }
                 } else {
@@ -55,8 +55,8 @@ package struct PendingIDs: Sendable {
                     if producer >= 0 { producerOfID[id.digest] = (producer, id.time) }
                 }
             }
-            group.repeatCount += UInt32(next)
-            repeatCount += next
+            group.duplicateCount += UInt32(next)
+            duplicateCount += next
             growth += group.encodedSize
             openGroups.append(group)
         }
@@ -83,13 +83,13 @@ package struct PendingIDs: Sendable {
 
     /// Returns the ids for the entry at `index`; nil if it has none.
     mutating func seal(index: UInt64) -> LoggedIDs? {
-        guard let stamp, !openGroups.isEmpty || !repeatsOfTopic.isEmpty else { return nil }
-        for (topic, count) in repeatsOfTopic.sorted(by: { $0.key < $1.key }) {
-            openGroups.append(LoggedIDs.Group(key: PartitionKey(queue: topic), repeatCount: count))
+        guard let stamp, !openGroups.isEmpty || !duplicatesOfTopic.isEmpty else { return nil }
+        for (topic, count) in duplicatesOfTopic.sorted(by: { $0.key < $1.key }) {
+            openGroups.append(LoggedIDs.Group(key: PartitionKey(queue: topic), duplicateCount: count))
         }
         defer {
             openGroups = []
-            repeatsOfTopic = [:]
+            duplicatesOfTopic = [:]
         }
         sealed.append((index, openGroups))
         return LoggedIDs(stamp: stamp, groups: openGroups)

@@ -9,13 +9,13 @@ package struct ProducedIDs: Sendable {
         /// The decompressed records.
         fileprivate let body: ByteSlice
         var ids: [RecordID] = []
-        /// Positions of the records that `bytesWithoutRepeats` lacks, ascending.
-        var repeats: [UInt32] = []
-        fileprivate(set) var bytesWithoutRepeats: ByteSlice
+        /// Positions of the records that `bytesWithoutDuplicates` lacks, ascending.
+        var duplicates: [UInt32] = []
+        fileprivate(set) var bytesWithoutDuplicates: ByteSlice
 
         /// Whether `remove` would have to compress records, which takes too long for the event loop.
         package func needsCompression(toRemove positions: [UInt32]) -> Bool {
-            header.codec != CompressionCodec.none && positions != repeats && !positions.isEmpty
+            header.codec != CompressionCodec.none && positions != duplicates && !positions.isEmpty
                 && positions.count < header.recordCount
         }
 
@@ -23,10 +23,10 @@ package struct ProducedIDs: Sendable {
         package mutating func remove(
             _ positions: [UInt32], compress: (ByteSlice, CompressionCodec) throws -> ByteSlice = { body, _ in body }
         ) throws {
-            if positions == repeats { return }
+            if positions == duplicates { return }
             if positions.isEmpty || positions.count == header.recordCount {
-                bytesWithoutRepeats = positions.isEmpty ? bytes : RecordBatch.emptied(bytes)
-                repeats = positions
+                bytesWithoutDuplicates = positions.isEmpty ? bytes : RecordBatch.emptied(bytes)
+                duplicates = positions
                 return
             }
             var records = RecordIterator(header: header, body: body)
@@ -44,10 +44,10 @@ package struct ProducedIDs: Sendable {
             }
             let codec = header.codec ?? .none
             let count = header.recordCount - Int32(positions.count)
-            bytesWithoutRepeats = RecordBatch.changing(
+            bytesWithoutDuplicates = RecordBatch.changing(
                 bytes, body: try compress(kept.finish(), codec), codec, recordCount: count,
                 maxTimestamp: min(latest, header.maxTimestamp))
-            repeats = positions
+            duplicates = positions
         }
     }
 
@@ -59,7 +59,7 @@ package struct ProducedIDs: Sendable {
     package init(_ hasher: IDHasher) { self.hasher = hasher }
 
     /// Upper bound for the stored size of the batches, in bytes.
-    package var maximumBytes: Int { batches.reduce(0) { $0 + max($1.bytes.count, $1.bytesWithoutRepeats.count) } }
+    package var maximumBytes: Int { batches.reduce(0) { $0 + max($1.bytes.count, $1.bytesWithoutDuplicates.count) } }
 
     /// Reads the ids of the next batch, which is valid. `body` has its decompressed records.
     package mutating func add(_ bytes: ByteSlice, _ header: RecordBatchHeader, body: ByteSlice) throws(RecordError) {
@@ -71,6 +71,6 @@ package struct ProducedIDs: Sendable {
             ids.append(RecordID(hasher.digest(id), time: time, position: position))
         }
         count += ids.count
-        batches.append(Batch(header: header, bytes: bytes, body: body, ids: ids, bytesWithoutRepeats: bytes))
+        batches.append(Batch(header: header, bytes: bytes, body: body, ids: ids, bytesWithoutDuplicates: bytes))
     }
 }

@@ -18,7 +18,7 @@ package struct GroupPosition: Equatable, Sendable {
     package private(set) var missed: Int64 = 0
     /// False if the group has no commit here, and has running Kafka consumers that may have begun at the end.
     package private(set) var isKnown = true
-    /// Gaps before the position. Only `GroupRecord.accountedPositions` sets this.
+    /// Gaps before the position. Only `GroupRecord.countedPositions` sets this.
     package fileprivate(set) var note: PartitionNote?
 
     /// Same as `offset`, except after a commit beyond the partition's end.
@@ -62,11 +62,11 @@ package struct GroupPosition: Equatable, Sendable {
     }
 
     /// Number of the offsets that wait for their first delivery. Deleted records do not count.
-    package func waitingCount(in partition: PartitionState) -> Int64 {
+    package func backlog(in partition: PartitionState) -> Int64 {
         max(partition.endOffset - max(next, partition.logStartOffset), 0)
     }
 
-    package func lag(in partition: PartitionState) -> Int64 { waitingCount(in: partition) + Int64(unsettledCount) }
+    package func lag(in partition: PartitionState) -> Int64 { backlog(in: partition) + Int64(unsettledCount) }
 }
 
 /// Place at which a group begins to read a partition.
@@ -192,9 +192,9 @@ package struct GroupRecord {
         return all.sorted { $0.key < $1.key }
     }
 
-    /// Positions for the group's account, sorted by partition. A group that has committed in a topic also gets one at
-    /// the start of each other partition that has had records.
-    package var accountedPositions: [GroupPosition] {
+    /// Positions for the group's message counts, sorted by partition. A group that has committed in a topic also gets
+    /// one at the start of each other partition that has had records.
+    package var countedPositions: [GroupPosition] {
         let isKnown = broker.group(named: name)?.memberCount ?? 0 == 0
         let own = positions
         let stored = broker.state.offsets[name]

@@ -57,13 +57,13 @@ extension Broker {
         case .queues: body(directory.queueUsage)
         case .queueGaps: body(directory.gapUsage)
         case .metadata: body(directory.metadataUsage)
-        case .largeRequests, .waitingRequests, .proxyMemory, .amqpMemory, .unreadResponses, .unsettled: break
+        case .largeRequests, .pendingRequests, .proxyMemory, .amqpMemory, .unreadResponses, .unsettled: break
         case .routing: body(state.routing.bindings.usage)
         case .deduplication: body(state.dedup.usage)
         // These two count by the numbers of owners.
         case .producerIDs, .producerStates: break
-        case .groupMembers, .halfMessages, .locks, .waitingTakes, .transactionRoutes, .shareSessions, .heartbeats,
-            .producerGroups, .pulls, .takeMemory, .waitingOffsets, .sendBacks, .patternMatches, .renewals,
+        case .groupMembers, .halfMessages, .locks, .pendingTakes, .transactionRoutes, .shareSessions, .heartbeats,
+            .producerGroups, .pulls, .takeMemory, .pendingOffsets, .sendBacks, .patternMatches, .renewals,
             .offsetWaiters, .grpcRequests:
             break
         }

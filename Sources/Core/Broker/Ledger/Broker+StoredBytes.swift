@@ -20,8 +20,8 @@ extension Broker {
         while position < directory.topics.count {
             if left <= 0 { return position }
             let topic = directory.topics[position]
-            // A waiting list has no owner, and counts as a part of its target.
-            let list = waitingList(of: topic.number).flatMap(directory.slot)
+            // A pending list has no owner, and counts as a part of its target.
+            let list = pendingList(of: topic.number).flatMap(directory.slot)
             let bytes = topic.storedBytes + (list.map { directory.topics[$0].storedBytes } ?? 0)
             if bytes > 0, let owner = topic.ownerOfRecords { sum.add(Int(bytes), of: topic, to: owner) }
             left -= 1 + topic.partitions.count

@@ -1,12 +1,12 @@
-/// A table that clients can fill. Each has a limit, of which a user gets a share (`ResourceLimits`).
+/// A table that clients can fill. Each has a limit, of which a user gets a quota (`ResourceLimits`).
 package enum Resource: UInt8, CaseIterable, Sendable {
     case topics, groupTopics, partitions, groups, groupSettings, producerIDs, producerStates, transactions
     case subscriptions, subscribedPartitions, queues, routing, deduplication
     case deletedTopics, queueGaps
-    case groupMembers, halfMessages, locks, waitingTakes, transactionRoutes, patternMatches
-    case shareSessions, heartbeats, producerGroups, pulls, takeMemory, waitingOffsets, offsetWaiters
+    case groupMembers, halfMessages, locks, pendingTakes, transactionRoutes, patternMatches
+    case shareSessions, heartbeats, producerGroups, pulls, takeMemory, pendingOffsets, offsetWaiters
     case sendBacks, renewals
-    case largeRequests, waitingRequests, proxyMemory, amqpMemory, unreadResponses, unsettled, metadata, grpcRequests
+    case largeRequests, pendingRequests, proxyMemory, amqpMemory, unreadResponses, unsettled, metadata, grpcRequests
 
     package enum Unit: String, Sendable {
         case count, bytes
@@ -67,7 +67,7 @@ package enum Resource: UInt8, CaseIterable, Sendable {
             memory("group-members", .leader, mebibytes: 256, "members of classic groups and share groups")
         case .halfMessages: count("half-messages", per: .leader, 200_000, "open half messages")
         case .locks: count("locks", per: .leader, 100_000, "locks of partitions")
-        case .waitingTakes: count("waiting-takes", per: .leader, 100_000, "consumers that wait at a subscription")
+        case .pendingTakes: count("pending-takes", per: .leader, 100_000, "consumers that wait at a subscription")
         case .transactionRoutes:
             memory("transaction-routes", .leader, mebibytes: 256, "routes of open AMQP transactions")
         case .patternMatches:
@@ -77,17 +77,17 @@ package enum Resource: UInt8, CaseIterable, Sendable {
         case .producerGroups: count("producer-groups", per: .node, 20_000, "RocketMQ producer groups")
         case .pulls: count("pulls", per: .node, 100_000, "pulls without a response")
         case .takeMemory: memory("take-memory", .node, mebibytes: 32, "waiting POP and gRPC consumers")
-        case .waitingOffsets:
-            count("waiting-offsets", per: .node, 100_000, "RocketMQ offsets on their way to the leader")
+        case .pendingOffsets:
+            count("pending-offsets", per: .node, 100_000, "RocketMQ offsets on their way to the leader")
         case .offsetWaiters:
-            count("offset-waiters", per: .node, 100_000, "RocketMQ requests that wait for their offsets")
+            count("offset-waiters", per: .node, 100_000, "RocketMQ requests waiting for their offsets")
         case .sendBacks: count("send-backs", per: .node, 80_000, "send-backs that are not stored yet")
         case .renewals: count("renewals", per: .node, 400_000, "messages in unfinished batches of gRPC push consumers")
         case .largeRequests:
             memory(
                 "large-requests", .node, mebibytes: 256, "large requests that arrive or wait for their turn",
                 setting: "arriving-request-bytes")
-        case .waitingRequests: memory("waiting-requests", .node, mebibytes: 320, "RocketMQ requests that wait")
+        case .pendingRequests: memory("pending-requests", .node, mebibytes: 320, "pending RocketMQ requests")
         case .proxyMemory: memory("proxy-memory", .node, mebibytes: 128, "sends and calls on their way to the leader")
         case .amqpMemory:
             memory("amqp-memory", .node, mebibytes: 256, "AMQP channels with their messages and consumers")

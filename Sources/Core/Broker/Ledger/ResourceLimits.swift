@@ -18,7 +18,7 @@ package struct ResourceUse: Sendable {
     }
 }
 
-/// The limit of each resource, and the rule that shares it.
+/// The limit of each resource, and the rule that gives each owner a quota of it.
 ///
 /// An owner may use at most as much as stays free. So the first owner can get half of a limit, the second a quarter,
 /// and so on. Another owner always finds room (dynamic thresholds; Choudhury and Hahne, 1998).
@@ -36,19 +36,19 @@ package struct ResourceLimits: Sendable {
         set { limits[Int(resource.rawValue)] = newValue }
     }
 
-    /// Whether `owner` gets only a share of each limit.
-    package func hasShare(_ owner: Principal) -> Bool { areRulesEnforced || owner != .anonymous && owner != .cluster }
+    /// Whether `owner` has a quota, and so gets only a part of each limit.
+    package func hasQuota(_ owner: Principal) -> Bool { areRulesEnforced || owner != .anonymous && owner != .cluster }
 
     /// Largest amount that `owner` may have, while the others keep theirs.
-    package func share(of resource: Resource, for owner: Principal, _ use: ResourceUse) -> Int {
+    package func quota(of resource: Resource, for owner: Principal, _ use: ResourceUse) -> Int {
         let rest = max(self[resource] - (use.total - use.own), 0)
-        return hasShare(owner) ? (rest + 1) / 2 : rest
+        return hasQuota(owner) ? (rest + 1) / 2 : rest
     }
 
     /// Error if `owner` may not add `amount` to the resource; otherwise nil.
     package func refusal(_ amount: Int, of resource: Resource, for owner: Principal, _ use: ResourceUse) -> BrokerError?
     {
-        if amount <= 0 || amount <= share(of: resource, for: owner, use) - use.own { return nil }
-        return .exhausted(resource, limit: self[resource], isShare: hasShare(owner))
+        if amount <= 0 || amount <= quota(of: resource, for: owner, use) - use.own { return nil }
+        return .exhausted(resource, limit: self[resource], isQuota: hasQuota(owner))
     }
 }

@@ -18,7 +18,7 @@ extension Broker {
     /// it.
     ///
     /// If the result is `.sealed`, the offset index for `offset` is on disk: read it, and call `OffsetIndex.locate`.
-    /// If it is `.packed`, the batches are in the bucket.
+    /// If it is `.remote`, the batches are in the bucket.
     package func locate(
         _ key: PartitionKey, from offset: Int64, before limit: Int64 = .max, maximumBytes: Int,
         into ranges: inout [StoredRange]
@@ -45,8 +45,8 @@ extension Broker {
     }
 
     /// Finds the records that may be stored in log entries before `index`.
-    package func records(before index: UInt64) -> [PartitionOffsets] {
-        records { $0.firstIndex < index }.map(\.records)
+    package func records(before index: UInt64) -> [(records: PartitionOffsets, entries: ClosedRange<UInt64>)] {
+        records { $0.firstIndex < index }
     }
 
     private func records(

@@ -5,7 +5,7 @@ extension Broker {
     /// is the current time in milliseconds since 1970; if it is nil, only `retention.bytes` counts.
     ///
     /// As in Kafka, the oldest records are deleted first, in groups. A group is all batches of the partition in one old
-    /// log segment, a few adjacent batches in a recent segment, or a pack. A group is deleted in two cases:
+    /// log segment, a few adjacent batches in a recent segment, or a remote segment. A group is deleted in two cases:
     ///
     /// - Without the group, the partition still has at least `retention.bytes` bytes.
     /// - All its records are older than `retention.ms`. Unlike in Kafka, they must also have been *stored* for that
@@ -113,9 +113,10 @@ extension PartitionState {
         }
     }
 
-    /// Size in bytes of the first group in the log, if a pack also has some of its batches. They must not count twice.
-    private var packedByteCount: Int64 {
-        guard let end = packs.last?.endOffset else { return 0 }
+    /// Size in bytes of the first group in the log, if a remote segment also has some of its batches. They must not
+    /// count twice.
+    private var overlapByteCount: Int64 {
+        guard let end = remoteSegments.last?.endOffset else { return 0 }
         var bytes: Int64 = 0
         forEachBatchGroup { group in
             if group.baseOffset < end { bytes = group.byteCount }
@@ -129,17 +130,17 @@ extension PartitionState {
     fileprivate func retentionStart(
         _ limit: RetentionLimit, visit: (BatchGroup, UInt64, Int64) -> Void = { _, _, _ in }
     ) -> Int64 {
-        var kept = byteCount - sharedByteCount - packedByteCount + remoteByteCount
-        for pack in packs {
-            kept -= Int64(pack.byteCount)
-            let allowed = limit.bytes.saturatingAdding(limit.transactions?.overheadBytes(from: pack.endOffset) ?? 0)
-            guard limit.isTooOld(pack.maxTimestamp, through: pack.storedIndex) || kept >= allowed else {
-                return max(logStartOffset, pack.baseOffset)
+        var kept = byteCount - sharedByteCount - overlapByteCount + remoteByteCount
+        for segment in remoteSegments {
+            kept -= Int64(segment.byteCount)
+            let allowed = limit.bytes.saturatingAdding(limit.transactions?.overheadBytes(from: segment.endOffset) ?? 0)
+            guard limit.isTooOld(segment.maxTimestamp, through: segment.storedIndex) || kept >= allowed else {
+                return max(logStartOffset, segment.baseOffset)
             }
-            visit(BatchGroup(pack), pack.storedIndex, kept)
+            visit(BatchGroup(segment), segment.storedIndex, kept)
         }
         var start = endOffset
-        var before = packs.last?.endOffset ?? .min
+        var before = remoteSegments.last?.endOffset ?? .min
         forEachBatchGroup { group in
             let byteCount = group.baseOffset < before ? 0 : group.byteCount
             before = group.endOffset
@@ -160,10 +161,10 @@ extension PartitionState {
 }
 
 extension PartitionState.BatchGroup {
-    fileprivate init(_ pack: Pack) {
+    fileprivate init(_ segment: RemoteSegment) {
         self.init(
-            baseOffset: pack.baseOffset, endOffset: pack.endOffset, firstIndex: pack.storedIndex,
-            lastIndex: pack.storedIndex, maxTimestamp: pack.maxTimestamp, byteCount: Int64(pack.byteCount),
+            baseOffset: segment.baseOffset, endOffset: segment.endOffset, firstIndex: segment.storedIndex,
+            lastIndex: segment.storedIndex, maxTimestamp: segment.maxTimestamp, byteCount: Int64(segment.byteCount),
             savedBytes: 0)
     }
 }

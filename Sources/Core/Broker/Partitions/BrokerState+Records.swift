@@ -18,7 +18,8 @@ extension BrokerState {
         case .expireIDs(let stamp):
             dedup.expire(stamp)
             return .done
-        case .addPack(let key, let pack, let generation): return add(pack, to: key, generation: generation)
+        case .addRemoteSegment(let key, let segment, let generation):
+            return add(segment, to: key, generation: generation)
         }
     }
 

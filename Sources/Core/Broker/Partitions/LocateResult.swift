@@ -8,8 +8,8 @@ package enum LocateResult: Hashable, Sendable {
     case atEnd
     /// Nothing was appended: the offset index for `offset` is not in memory, but on disk.
     case sealed(SealedIndexLocation)
-    /// Nothing was appended: `offset` is before the local start, in this pack.
-    case packed(Pack)
+    /// Nothing was appended: `offset` is before the local start, in this remote segment.
+    case remote(RemoteSegment)
     case outOfRange(logStart: Int64, end: Int64)
     case unknownPartition
 }

@@ -5,8 +5,8 @@ extension PartitionState {
         snapshot.writer.write(logStartOffset, endOffset, offsetIndexDigest.value, leaderEpochs)
         producers.encode(into: &snapshot)
         transactions.encode(into: &snapshot)
-        snapshot.writer.write(generation, storedBefore, cleaning, hasRemovedRepeats, committedEnd)
-        snapshot.list(packs)
+        snapshot.writer.write(generation, storedBefore, cleaning, hasRemovedDuplicates, committedEnd)
+        snapshot.list(remoteSegments)
         snapshot.writer.write(UInt8(moved.count))
         for run in moved {
             snapshot.writer.int64(run.endOffset)
@@ -29,9 +29,9 @@ extension PartitionState {
         if generation > UInt64(Int64.max) { throw .badValue("replacements", -1) }
         storedBefore = try reader.read()
         cleaning = try reader.read()
-        hasRemovedRepeats = try reader.read()
+        hasRemovedDuplicates = try reader.read()
         committedEnd = try reader.int64()
-        try restorePacks(from: &reader)
+        try restoreRemoteSegments(from: &reader)
         let start = try restoreMoved(from: &reader)
         index = try PartitionIndex(from: &reader, end: endOffset)
         try Self.require(index, from: start, end: endOffset)

@@ -21,18 +21,18 @@ package struct PartitionState: Sendable {
     var storedBefore = StorageMarks()
     package internal(set) var cleaning = CleaningState()
     /// Whether deduplication has ever removed records here. The batches that it has emptied outlive its window.
-    package internal(set) var hasRemovedRepeats = false
-    /// The packs with the offsets from the log start to the local start, ascending and without gaps. The first one may
-    /// also have deleted records.
-    package internal(set) var packs: [Pack] = []
-    /// Size of the batches in `packs`, in bytes.
+    package internal(set) var hasRemovedDuplicates = false
+    /// The remote segments with the offsets from the log start to the local start, ascending and without gaps. The
+    /// first one may also have deleted records.
+    package internal(set) var remoteSegments: [RemoteSegment] = []
+    /// Size of the batches in `remoteSegments`, in bytes.
     package internal(set) var remoteByteCount: Int64 = 0
     /// True if this partition is in `TopicDirectory.unsealed`, because part of its offset index may be in memory.
     var isInUnsealedList = false
 
     init() {}
 
-    /// Size of the batches in the log, in bytes. It may differ between nodes: some deleted or packed batches still
+    /// Size of the batches in the log, in bytes. It may differ between nodes: some deleted or remote batches still
     /// count (`PartitionIndex.byteCount`).
     package var byteCount: Int64 { moved.reduce(index.byteCount) { $0 + $1.index.byteCount } }
 
@@ -63,8 +63,8 @@ package struct PartitionState: Sendable {
 
     /// Finds the first batches that may have a record at or after `offset` with this timestamp or a later one.
     package func search(reaching timestamp: Int64, from offset: Int64) -> TimeSearch {
-        if let pack = pack(reaching: timestamp, from: offset) {
-            return .packed(pack, from: max(offset, logStartOffset, pack.baseOffset))
+        if let segment = remoteSegment(reaching: timestamp, from: offset) {
+            return .remote(segment, from: max(offset, logStartOffset, segment.baseOffset))
         }
         let offset = max(offset, localStartOffset)
         for number in run(holding: offset)..<runCount {
@@ -80,8 +80,9 @@ package struct PartitionState: Sendable {
     /// Largest timestamp in the partition, or the largest below `limit` if given. It may come from a deleted record. To
     /// find the next smaller timestamp, pass the result as `limit`.
     package func maxTimestamp(below limit: Int64? = nil) -> Int64? {
-        let packed = packs.lazy.map(\.maxTimestamp).filter { timestamp in limit.map { timestamp < $0 } ?? true }.max()
-        return ((0..<runCount).map { run($0).maxTimestamp(below: limit) } + [packed]).compactMap { $0 }.max()
+        let remote = remoteSegments.lazy.map(\.maxTimestamp).filter { timestamp in limit.map { timestamp < $0 } ?? true
+        }.max()
+        return ((0..<runCount).map { run($0).maxTimestamp(below: limit) } + [remote]).compactMap { $0 }.max()
     }
 
     /// Finds where a leader epoch ends in this partition. See `LeaderEpochs.end(of:current:end:)`.
@@ -101,7 +102,7 @@ package struct PartitionState: Sendable {
             return .outOfRange(logStart: logStartOffset, end: endOffset)
         }
         if offset >= min(limit, endOffset) { return .atEnd }
-        if !packs.isEmpty, let pack = pack(holding: offset) { return .packed(pack) }
+        if !remoteSegments.isEmpty, let segment = remoteSegment(holding: offset) { return .remote(segment) }
         let number = run(holding: offset)
         let end = runEnd(number)
         let offsetIndex = run(number)
@@ -116,8 +117,8 @@ package struct PartitionState: Sendable {
         if target < 0 || target > endOffset { return nil }
         if target > logStartOffset {
             logStartOffset = target
-            if !packs.isEmpty { trimPacks(before: target) }
-            if packs.isEmpty { trimIndexes(before: target) }
+            if !remoteSegments.isEmpty { trimRemoteSegments(before: target) }
+            if remoteSegments.isEmpty { trimIndexes(before: target) }
             cleaning.trim(before: target)
             leaderEpochs.trim(before: target)
             transactions.trim(before: target)

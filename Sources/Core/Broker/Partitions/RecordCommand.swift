@@ -11,9 +11,9 @@ package enum RecordCommand: Equatable, Sendable {
     case replace(Replacement)
     /// Removes message ids whose time is over from the deduplication windows.
     case expireIDs(DedupStamp)
-    /// Moves the oldest local records to a pack, which the leader has stored and read back. `generation` is the
-    /// partition's from before the leader read the batches.
-    case addPack(PartitionKey, Pack, generation: UInt64)
+    /// Moves the oldest local records to a remote segment, which the leader has stored and read back. `generation` is
+    /// the partition's from before the leader read the batches.
+    case addRemoteSegment(PartitionKey, RemoteSegment, generation: UInt64)
 }
 
 extension RecordCommand {
@@ -21,7 +21,7 @@ extension RecordCommand {
         case delete = 7
         case expireIDs = 70
         case expire = 77
-        case addPack = 139
+        case addRemoteSegment = 139
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -31,7 +31,8 @@ extension RecordCommand {
         case .delete(let key, let offset): writer.command(Kind.delete, key, offset)
         case .expire(let key, let offset): writer.command(Kind.expire, key, offset)
         case .expireIDs(let stamp): writer.command(Kind.expireIDs, stamp)
-        case .addPack(let key, let pack, let generation): writer.command(Kind.addPack, key, pack, generation)
+        case .addRemoteSegment(let key, let segment, let generation):
+            writer.command(Kind.addRemoteSegment, key, segment, generation)
         }
     }
 
@@ -40,7 +41,8 @@ extension RecordCommand {
         case .delete: self = .delete(try reader.read(), before: try reader.read())
         case .expire: self = .expire(try reader.read(), before: try reader.nonNegative())
         case .expireIDs: self = .expireIDs(try reader.read())
-        case .addPack: self = .addPack(try reader.read(), try reader.read(), generation: try reader.read())
+        case .addRemoteSegment:
+            self = .addRemoteSegment(try reader.read(), try reader.read(), generation: try reader.read())
         }
     }
 }

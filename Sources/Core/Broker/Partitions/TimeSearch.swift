@@ -4,7 +4,8 @@ package enum TimeSearch: Hashable, Sendable {
     case found(StoredRange)
     /// The next part of the offset index is on disk. The caller must read and search that part, then continue after it.
     case sealed(SealedIndexLocation)
-    /// The pack may have the record. The caller must search it from the given offset on, then continue at its end.
-    case packed(Pack, from: Int64)
+    /// The remote segment may have the record. The caller must search it from the given offset on, then continue at its
+    /// end.
+    case remote(RemoteSegment, from: Int64)
     case none
 }

@@ -35,7 +35,7 @@ extension TopicDirectory {
         expireDeletedTopics(through: index)
         for slot in slots.positions(in: range) {
             for partition in topics[slot].partitions.indices {
-                // The producers of open transactions stay: a batch that such a producer repeats would be stored twice.
+                // The producers of open transactions stay: a batch that such a producer retries would be stored twice.
                 let open = topics[slot].partitions[partition].transactions.open
                 guard topics[slot].partitions[partition].producers.hasExpired(through: index, keeping: open) else {
                     continue

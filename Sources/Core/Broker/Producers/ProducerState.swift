@@ -2,7 +2,7 @@ import HoldfastBytes
 
 /// State of an idempotent producer in one partition (KIP-98). It has a fixed size, so that changes allocate no memory.
 package struct ProducerState: Sendable {
-    /// Number of batches to remember. Clients have at most five batches in flight, so they repeat only the last five.
+    /// Number of batches to remember. Clients have at most five batches in flight, so they retry only the last five.
     package static let windowSize = 5
 
     struct Batch: Hashable, Sendable {

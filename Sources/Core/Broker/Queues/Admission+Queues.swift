@@ -38,8 +38,9 @@ extension Admission {
         for batch in batches {
             let key = batch.key
             let base = endOffset(of: key, broker)
-            if !batch.ids.isEmpty, let target = broker.target(ofWaitingList: key.topic) {
-                // The ids go into the target's window now. Messages that leave a list together are then no repeats.
+            if !batch.ids.isEmpty, let target = broker.target(ofPendingList: key.topic) {
+                // The ids go into the target's window now. Messages that leave a list together then do not count as
+                // duplicates.
                 var admitted = batch
                 admitted.key = PartitionKey(queue: target)
                 ids.add(admitted, at: endOffset(of: admitted.key, broker))

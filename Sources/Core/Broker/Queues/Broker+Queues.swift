@@ -10,7 +10,7 @@ extension Broker {
     package var queueCount: Int { directory.queueCount - directory.hiddenQueueCount }
     /// Number of ranges in the attempt tables of all queues. The leader limits it.
     package var attemptCount: Int { directory.attemptTotal }
-    /// Topic numbers of the internal queues, ascending, without the waiting lists.
+    /// Topic numbers of the internal queues, ascending, without the pending lists.
     package var internalQueues: [UInt32] { directory.internalQueues }
     package var exclusiveQueues: ExclusiveQueues { _read { yield directory.exclusiveQueues } }
     /// Numbers of all topics that may be queues of clients. The exclusive queues come last.
@@ -50,7 +50,7 @@ extension Broker {
     /// exact, it is the timestamp of a later record in the same log segment.
     package func firstTimestamp(of key: PartitionKey) -> (time: Int64, isExact: Bool)? {
         guard let partition = partition(key) else { return nil }
-        if let pack = partition.packs.first { return (pack.maxTimestamp, false) }
+        if let segment = partition.remoteSegments.first { return (segment.maxTimestamp, false) }
         let run = partition.run(0)
         return run.checkpoints.first.map { ($0.maxTimestamp, false) } ?? run.first.map { ($0.maxTimestamp, true) }
     }

@@ -22,9 +22,9 @@ extension BrokerState {
                 let done = step.moves.filter { $0.targets.contains { hasTaken($0, refusing) } }
                 let streamStart = logStart(ofStreamWithGroups: step.queue)
                 if step.queue != QueueUpdate.Step.noQueue { changes.insert(PartitionKey(queue: step.queue)) }
-                let formerPacks = packs(of: PartitionKey(queue: step.queue))
+                let formerSegments = remoteSegments(of: PartitionKey(queue: step.queue))
                 directory.apply(step, moved: done.map(\.offsets))
-                retirePacks(formerPacks, of: PartitionKey(queue: step.queue))
+                retireRemoteSegments(formerSegments, of: PartitionKey(queue: step.queue))
                 countLosses(of: step, moves: done)
                 if done.first?.cause == .restore { countRestored(update.table, inQueue: step.queue) }
                 if let streamStart { countMissed(in: PartitionKey(queue: step.queue), from: streamStart) }

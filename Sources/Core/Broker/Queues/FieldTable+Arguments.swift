@@ -12,7 +12,7 @@ extension FieldTable {
                 result.fields.append(field)
                 continue
             }
-            if earlier != field.value { throw field.invalid(expected: "one value, but it is given with two") }
+            if earlier != field.value { throw field.invalid(expected: "one value, but two were given") }
         }
         return result
     }
@@ -22,11 +22,11 @@ extension FieldTable {
         for field in fields {
             switch field.name {
             case "x-message-deduplication" where field.value != .bool(false):
-                return field.invalid(expected: "x-dedup-window-ms and x-dedup-id in its place")
+                return field.invalid(expected: "x-dedup-window-ms and x-dedup-id instead")
             case "x-min-insync-replicas":
-                return field.invalid(expected: "the policy key min-insync-replicas in its place")
+                return field.invalid(expected: "the policy key min-insync-replicas instead")
             case "x-delayed-retry-type" where field.value != .text("disabled"):
-                return field.invalid(expected: "disabled; delay retries by a dead-letter queue with x-message-ttl")
+                return field.invalid(expected: "disabled; delay retries with a dead-letter queue with x-message-ttl")
             case "x-stream-filter", "x-stream-match-unfiltered":
                 return field.invalid(expected: "it as an argument of a consumer, not of a queue")
             default: continue

@@ -6,7 +6,7 @@ package enum QueueCommand: Equatable, Sendable {
     /// Creates a queue that only this session may use. The leader deletes it when the session has ended.
     case declareExclusive(QueueDeclaration, QueueClient)
     /// Creates an *internal queue*, in which the broker keeps messages for itself. Its name is not a topic's name, and
-    /// it has no `TopicID`, so no client can refer to it. Only one of the `WaitingLists` is ever deleted.
+    /// it has no `TopicID`, so no client can refer to it. Only one of the `PendingLists` is ever deleted.
     /// Does nothing if the queue exists.
     case declareInternal(ByteString)
     /// Appends batches, which follow the command in the log entry, and settles messages.

@@ -159,7 +159,7 @@ extension FieldTable.Field {
     }
 
     func shortText() throws(InvalidArgumentError) -> ByteString {
-        guard let text = value.text, text.count <= 255 else { throw invalid(expected: "a text of at most 255 bytes") }
+        guard let text = value.text, text.count <= 255 else { throw invalid(expected: "a string of at most 255 bytes") }
         return text
     }
 

@@ -57,7 +57,7 @@ package struct QueueState: Equatable, Sendable {
         package static let hasExpiry = Marks(rawValue: 2)
         /// `QueueCommand.declareInternal` has created the queue. No `QueueUpdate` may set this flag.
         static let isInternal = Marks(rawValue: 4)
-        /// The queue has had an exclusive consumer, which must keep its place at a change of leader.
+        /// The queue has had an exclusive consumer, which must keep its place at a failover.
         package static let hadExclusiveConsumer = Marks(rawValue: 8)
         static let isStream = Marks(rawValue: 16)
         /// A Kafka transaction has ended in the queue.

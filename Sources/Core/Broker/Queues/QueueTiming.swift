@@ -16,7 +16,7 @@ package struct QueueTiming: Equatable, Sendable {
     package private(set) var lifetime: Int64
     /// Periods with a longer time to live than `lifetime`, oldest first.
     private var periods: [Period] = []
-    /// Finished waits for sessions after a change of leader.
+    /// Finished waits for sessions after a failover.
     package var pauses = DeliveryPauses()
     /// Beginning of an unfinished wait of that kind, in milliseconds since 1970; nil if there is none.
     package var pausedSince: Int64?

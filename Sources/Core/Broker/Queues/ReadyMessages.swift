@@ -106,7 +106,7 @@ package struct ReadyMessages: Sendable {
         start = partition.logStartOffset
         var next = end
         extend(to: partition.lastStableOffset)
-        // The gaps that repeats and transactions leave are settled from the start.
+        // The gaps that duplicates and transactions leave are settled from the start.
         while next < end, let gap = queue.settled.first(from: next) {
             next = queue.settled.firstAbsent(from: gap)
             ready.remove(gap..<next)

@@ -40,8 +40,8 @@ extension TopicDirectory {
         declaredQueueCount + added <= limits.queues && nextNumber < Self.maximumNumbers
     }
 
-    /// Number of queues, without the internal ones and the waiting lists.
-    var declaredQueueCount: Int { queueCount - internalQueues.count - waitingLists.numbers.count }
+    /// Number of queues, without the internal ones and the pending lists.
+    var declaredQueueCount: Int { queueCount - internalQueues.count - pendingLists.numbers.count }
 
     mutating func declare(_ declaration: QueueDeclaration, exclusiveTo client: QueueClient) -> ApplyResult {
         if let error = validate(declaration, topicName: declaration.name.topicName) { return .refused(error) }
@@ -68,11 +68,11 @@ extension TopicDirectory {
 
     mutating func declareInternal(_ name: ByteString) -> ApplyResult {
         if number(ofInternalQueue: name) != nil { return .done }
-        let target = WaitingLists.target(named: name)
+        let target = PendingLists.target(named: name)
         if let target, slot(target).flatMap({ topics[$0].queue })?.marks.contains(.isInternal) != false {
             return .refused(.unknownTopic)
         }
-        // The limit of queues also bounds their waiting lists.
+        // The limit of queues also bounds their pending lists.
         if target == nil && internalQueues.count >= limits.internalQueues || nextNumber >= Self.maximumNumbers {
             return .refused(.tooMany("internal queues", limit: limits.internalQueues))
         }

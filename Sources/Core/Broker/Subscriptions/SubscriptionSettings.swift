@@ -117,30 +117,33 @@ extension ConfigCatalog {
     package static let ofSubscriptions = [
         ConfigDefinition(
             name: "holdfast.delivery.limit", type: .int, defaultValue: "17", rule: .integer(1...1_000_000_000),
-            documentation: "Number of deliveries to RocketMQ consumers after which a message becomes a dead letter."),
+            documentation: "Maximum number of deliveries to RocketMQ consumers before a message is dead-lettered."),
         ConfigDefinition(
             name: "holdfast.ordered", type: .boolean, defaultValue: "false", rule: .boolean,
-            documentation: "Whether a partition waits until its earlier messages are acknowledged. For RocketMQ "
-                + "consumers, the default is true if the topic has holdfast.message.type=fifo."),
+            documentation: """
+                Whether delivery from a partition pauses until earlier messages are acknowledged. For RocketMQ \
+                consumers, the default is true if the topic has holdfast.message.type=fifo.
+                """),
         ConfigDefinition(
             name: "holdfast.retry.delays", type: .string, defaultValue: SubscriptionSettings.defaultDelays,
-            rule: .delays, documentation: "Waits of a RocketMQ push consumer before each retry. The last one repeats."),
+            rule: .delays,
+            documentation: "Backoff before each retry of a RocketMQ push consumer. Later retries use the last value."),
         ConfigDefinition(
             name: "share.auto.offset.reset", type: .string, defaultValue: "latest", rule: .offsetReset,
-            documentation: "Place at which the group begins in a topic that it has not read before."),
+            documentation: "Where the group starts in a topic that it has not read before."),
         ConfigDefinition(
             name: "share.delivery.count.limit", type: .int, defaultValue: "5", rule: .integer(1...32_767),
-            documentation: "Number of deliveries to share consumers after which a record becomes a dead letter."),
+            documentation: "Maximum number of deliveries to share consumers before a record is dead-lettered."),
         ConfigDefinition(
             name: "share.isolation.level", type: .string, defaultValue: "read_uncommitted",
             rule: .oneOf(["read_uncommitted", "read_committed"]),
-            documentation: "Whether share consumers also get the records of open and aborted transactions."),
+            documentation: "Whether share consumers also receive records of open and aborted transactions."),
         ConfigDefinition(
             name: "share.partition.max.record.locks", type: .int, defaultValue: "250000", rule: .integer(1...250_000),
-            documentation: "Number of a partition's records that all share consumers together may hold at a time."),
+            documentation: "Maximum number of records per partition that share consumers can hold at a time."),
         ConfigDefinition(
             name: "share.record.lock.duration.ms", type: .int, defaultValue: "30000",
             rule: .integer(100...SubscriptionSettings.maximumInvisibleTime),
-            documentation: "Time after which a record that a share consumer has not acknowledged is delivered again."),
+            documentation: "How long a share consumer has to acknowledge a record before it is redelivered."),
     ]
 }

@@ -94,7 +94,7 @@ extension Broker {
     /// Numbers of all topics, sorted by the topics' names.
     package var topicNumbers: [UInt32] { directory.numbersByName }
     package var storedTopicNumbers: [UInt32] {
-        topicNumbers + internalQueues + directory.waitingLists.numbers + exclusiveQueues.numbers
+        topicNumbers + internalQueues + directory.pendingLists.numbers + exclusiveQueues.numbers
     }
     /// Numbers of the topics whose names are `name` or sort after it, sorted by name.
     package func topicNumbers(from name: ByteString) -> ArraySlice<UInt32> {

@@ -17,7 +17,7 @@ package struct Topic: Sendable {
     package internal(set) var partitions: [PartitionState]
     /// State of the queue whose messages this topic stores; nil for an ordinary topic.
     package internal(set) var queue: QueueState?
-    /// Topics whose records were ever copied to this topic of a group, sorted by name. Its readers need the right to
+    /// Topics whose records were ever copied to this topic of a group, sorted by name. Its readers need permission to
     /// read each of them.
     package internal(set) var sources: [Source] = []
 

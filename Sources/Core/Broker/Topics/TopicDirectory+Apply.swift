@@ -79,7 +79,7 @@ extension TopicDirectory {
     private mutating func delete(_ topic: UInt32, index: UInt64) -> ApplyResult {
         guard let slot = deletableSlot(topic) else { return .refused(.unknownTopic) }
         remove(slot: slot, at: index)
-        if let list = waitingLists.list(of: topic).flatMap(self.slot) { remove(slot: list, at: index) }
+        if let list = pendingLists.list(of: topic).flatMap(self.slot) { remove(slot: list, at: index) }
         return .done
     }
 

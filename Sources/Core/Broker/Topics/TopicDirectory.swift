@@ -37,9 +37,9 @@ struct TopicDirectory: Sendable {
     private(set) var partitionTotal = 0
     /// Number of queues, including the internal and exclusive ones.
     private(set) var queueCount = 0
-    /// Topic numbers of the internal queues, ascending, without the waiting lists.
+    /// Topic numbers of the internal queues, ascending, without the pending lists.
     private(set) var internalQueues: [UInt32] = []
-    private(set) var waitingLists = WaitingLists()
+    private(set) var pendingLists = PendingLists()
     var exclusiveQueues = ExclusiveQueues()
     /// Number of ranges in the attempt tables of all queues.
     var attemptTotal = 0
@@ -73,7 +73,7 @@ struct TopicDirectory: Sendable {
 
     var nextNumber: UInt32 { UInt32(slots.count) }
     /// Number of queues that are not visible as topics.
-    var hiddenQueueCount: Int { internalQueues.count + waitingLists.numbers.count + exclusiveQueues.count }
+    var hiddenQueueCount: Int { internalQueues.count + pendingLists.numbers.count + exclusiveQueues.count }
 
     func slot(_ number: UInt32) -> Int? { slots[number] }
 
@@ -110,8 +110,8 @@ struct TopicDirectory: Sendable {
         if let client = topic.queue?.session {
             exclusiveQueues.insert(topic, of: client)
         } else if let queue = topic.queue, topic.settings.isHidden {
-            if let target = WaitingLists.target(named: queue.declaration.name.name) {
-                waitingLists.insert(topic.number, for: target)
+            if let target = PendingLists.target(named: queue.declaration.name.name) {
+                pendingLists.insert(topic.number, for: target)
             } else {
                 internalQueues.append(topic.number)
             }
@@ -167,7 +167,7 @@ struct TopicDirectory: Sendable {
         if let client = topic.queue?.session {
             exclusiveQueues.remove(topic, of: client)
         } else if let queue = topic.queue, topic.settings.isHidden {
-            waitingLists.remove(topic.number)
+            pendingLists.remove(topic.number)
             numberOfInternalQueue[queue.declaration.name.name] = nil
         } else {
             numbersByName.remove(at: namePosition(of: topic.name))

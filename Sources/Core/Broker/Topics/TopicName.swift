@@ -17,7 +17,8 @@ package enum TopicName {
         name.replacing(".", with: "_")
     }
 
-    /// Beginnings of the names of a RocketMQ group's topics. Consumers create these topics without a right to create.
+    /// Beginnings of the names of a RocketMQ group's topics. Consumers create these topics without permission to
+    /// create.
     static let groupPrefixes: [ByteString] = [".RETRY.", ".DLQ."]
 
     /// Whether the topic holds the retries or the dead letters of a group.

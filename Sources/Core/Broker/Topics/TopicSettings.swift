@@ -15,7 +15,7 @@ package struct TopicSettings: Hashable, Sendable {
     package private(set) var retentionBytes: Int64 = -1
     /// True if retention spares the records that a group has not read (`holdfast.retention.keep.unread`).
     package private(set) var keepsUnread = false
-    /// True if the topic may have packs (`remote.storage.enable`).
+    /// True if the topic may have remote segments (`remote.storage.enable`).
     package private(set) var storesRemotely = false
     /// `remote.log.copy.disable`.
     private var isCopyDisabled = false
@@ -49,13 +49,13 @@ package struct TopicSettings: Hashable, Sendable {
     /// partition. So a consumer that keeps up sees every record, as with Kafka's active segment.
     var activeMilliseconds: Int64 { min(segmentMilliseconds, maximumCompactionLag) }
 
-    /// Whether the topic gets new packs.
-    package var makesPacks: Bool { storesRemotely && !isCopyDisabled }
-    /// Whether a local limit moves records to packs before retention deletes them.
+    /// Whether the topic gets new remote segments.
+    package var makesRemoteSegments: Bool { storesRemotely && !isCopyDisabled }
+    /// Whether a local limit moves records to remote segments before retention deletes them.
     package var hasLocalLimit: Bool { localMilliseconds != nil || localBytes != nil }
-    /// Age at which records move to packs, in milliseconds; nil if their age moves none.
+    /// Age at which records move to remote segments, in milliseconds; nil if their age moves none.
     var localMilliseconds: Int64? { localLimit(localRetentionMilliseconds, of: retentionMilliseconds) }
-    /// Size of a partition's local records above which the oldest move to packs, in bytes; nil for no limit.
+    /// Size of a partition's local records above which the oldest move to remote segments, in bytes; nil for no limit.
     var localBytes: Int64? { localLimit(localRetentionBytes, of: retentionBytes) }
 
     /// Takes the values of `ConfigCatalog.tieringNames` from `other`.
@@ -66,7 +66,7 @@ package struct TopicSettings: Hashable, Sendable {
         localRetentionBytes = other.localRetentionBytes
     }
 
-    /// Records that retention deletes at the same limit are not worth a pack.
+    /// Records that retention deletes at the same limit are not worth a remote segment.
     private func localLimit(_ local: Int64, of whole: Int64) -> Int64? {
         let limit = local == -2 ? whole : local
         let isDeletedFirst = deletesOldRecords && !keepsUnread && whole >= 0 && whole <= limit

@@ -145,7 +145,7 @@ package struct BrokenTransactions {
         }
         guard isSuspect, end.commits else { return }
         let isUploaded = end.table.items.contains { marker in
-            result.partition(marker.key)?.packs.contains { $0.endOffset > marker.baseOffset } == true
+            result.partition(marker.key)?.remoteSegments.contains { $0.endOffset > marker.baseOffset } == true
         }
         commits.append(Commit(index: index, end: end, canAbort: index > snapshotIndex && !isUploaded))
     }

@@ -55,8 +55,8 @@ extension BrokerState {
     /// Gives the next epoch of the transactional id to a new producer, or to the producer with the identity `expected`.
     private mutating func renew(_ slot: Int, timeoutMilliseconds: Int32, expected: ProducerIdentity?) {
         // If `expected` is the previous identity, the request is a retry after a lost response. The epoch then stays.
-        let isRepeated = expected.map { $0 != transactions[slot].producer } ?? false
-        if !isRepeated { bump(slot, keepsProducer: expected != nil) }
+        let isRetry = expected.map { $0 != transactions[slot].producer } ?? false
+        if !isRetry { bump(slot, keepsProducer: expected != nil) }
         transactions.update(slot) { [clock] transaction in
             transaction.timeoutMilliseconds = timeoutMilliseconds
             transaction.clear(.empty, at: clock)

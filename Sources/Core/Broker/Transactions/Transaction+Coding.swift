@@ -7,7 +7,7 @@ extension TransactionDirectory {
         self.init()
         for transaction in try reader.read() as [Transaction] {
             guard slot(named: transaction.name) == nil, slot(producer: transaction.producer.id) == nil else {
-                throw .badValue("repeated transaction", Int64(transactions.count))
+                throw .badValue("duplicate transaction", Int64(transactions.count))
             }
             insert(transaction)
         }

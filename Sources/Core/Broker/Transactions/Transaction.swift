@@ -44,7 +44,7 @@ package struct Transaction: Equatable, Sendable {
     /// Pending offsets of consumer groups, sorted by group name.
     package internal(set) var groups: [GroupOffsets] = []
     /// Topics whose `min.insync.replicas` counts for the last commit, sorted. They stay until the next commit, because
-    /// the producer may repeat its request at another leader.
+    /// the producer may retry its request at another leader.
     package internal(set) var committedTopics: [UInt32] = []
     /// Log index of the entry that began the newest transaction. It identifies the transaction.
     package internal(set) var startIndex: UInt64 = 0

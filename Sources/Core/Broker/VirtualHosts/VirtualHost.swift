@@ -39,7 +39,7 @@ package struct VirtualHost: Equatable, Sendable {
     package internal(set) var isDeleting = false
     /// Policies in the order of their precedence: by falling priority, and then by name.
     package internal(set) var policies: [Policy] = []
-    /// Queues and exchanges about which the web page does not warn, sorted.
+    /// Queues and exchanges about which the web UI does not warn, sorted.
     package internal(set) var muted: [MutedName] = []
 
     package func isMuted(_ name: MutedName) -> Bool { muted[muted.lowerBound { $0 < name }...].first == name }

@@ -320,7 +320,7 @@ extension LogExamination {
             lastIdentity = active.header.previous
         }
         if active.scan.hasTornTail {
-            report(path(FileNames.segment(active.header.first)), "torn tail cut after entry \(index)")
+            report(path(FileNames.segment(active.header.first)), "torn tail truncated after entry \(index)")
         } else if let vanishedEnd {
             report(path(FileNames.segment(active.header.first)), "entries \(index + 1) to \(vanishedEnd) are gone")
         }

@@ -102,7 +102,7 @@ struct LogExamination {
         for (number, slot) in slots.enumerated() where slot != newest {
             // A crash between the two writes of a save leaves the second slot one save behind. That is no damage.
             if number == 1, let slot, slot.group == newest.group, newest.sequence - slot.sequence == 1 { continue }
-            report(path, "slot \(number) \(slot == nil ? "is damaged" : "is older"); the other one counts")
+            report(path, "slot \(number) \(slot == nil ? "is damaged" : "is older"); using the other one")
         }
         state = newest
     }
@@ -128,7 +128,7 @@ struct LogExamination {
                 snapshots.append(ExaminedSnapshot(metadata: metadata, isReceived: received != nil))
             case .intact(let metadata, _):
                 damagedSnapshots.append(path)
-                report(path, "the file name does not fit this snapshot of entry \(metadata.index); not used")
+                report(path, "the file name does not match this snapshot of entry \(metadata.index); not used")
             case .damaged(let what):
                 damagedSnapshots.append(path)
                 report(path, "snapshot is damaged (\(what)); not used")

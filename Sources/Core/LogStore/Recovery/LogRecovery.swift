@@ -110,7 +110,7 @@ struct LogRecovery {
     private func missingSnapshotError() -> LogStoreError {
         .missingSnapshot(
             directory: directory, logStart: max(state.logStart, state.begin.index + 1),
-            what: examination.snapshots.isEmpty ? "there is no intact one" : "none of the intact ones fits")
+            what: examination.snapshots.isEmpty ? "there is no intact one" : "none of the intact ones matches")
     }
 
     /// Removes unused snapshots. Keeps damaged ones if no intact one has the state before the log's first entry.
@@ -125,7 +125,7 @@ struct LogRecovery {
         try remove(others)
     }
 
-    /// Completes a reset that was interrupted when the last process ended.
+    /// Completes a reset that was interrupted when the last process exited.
     private func finishReset() throws(LogStoreError) {
         if store.segments.isEmpty {
             store.last = state.flushed

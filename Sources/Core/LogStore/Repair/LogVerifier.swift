@@ -60,7 +60,8 @@ package struct LogVerifier {
         let start = max(examination.state.logStart, examination.state.begin.index + 1)
         if choice.chosen == nil && (start > 1 || examination.state.isResetting) {
             let covered = examination.snapshots.last?.metadata.index ?? 0
-            let what = "the log starts at entry \(start), but the newest snapshot, of entry \(covered), does not fit it"
+            let what =
+                "the log starts at entry \(start), but the newest snapshot, of entry \(covered), does not match it"
             return .damaged(Problem(file: directory, offset: nil, index: covered + 1, what: what))
         }
         return .intact(summary(examination))

@@ -63,7 +63,7 @@ package struct SegmentReader {
     package mutating func prefix(_ count: Int, of command: Command) throws(DiskError) -> ByteSlice {
         let wanted = min(count, command.payloadLength)
         guard let bytes = try window.bytes(at: command.payloadOffset, count: wanted) else {
-            throw .badContents(segment.path, "entry \(command.index) is cut short")
+            throw .badContents(segment.path, "entry \(command.index) is truncated")
         }
         return bytes
     }

@@ -23,11 +23,15 @@ extension LogStore {
         return active.end > settings.segmentBytes + max(settings.segmentBytes, 4 << 20)
     }
 
+    /// Preallocated space of the active segment that no entry uses yet, in bytes.
+    package var bytesLeftInSegment: UInt64 {
+        settings.segmentBytes - min(settings.segmentBytes, segments.last?.end ?? .max)
+    }
+
     /// Upper bound for the new disk space that appending entries of `bytes` takes, with a spare file in preparation.
     package func growth(byAppending bytes: UInt64) -> UInt64 {
         let size = settings.segmentBytes
-        let rest = size - min(size, segments.last?.end ?? size)
-        let preallocated = hasSpareFile ? size - Self.segmentHeaderBytes : rest
+        let preallocated = hasSpareFile ? size - Self.segmentHeaderBytes : bytesLeftInSegment
         return bytes <= preallocated ? 0 : bytes - preallocated + (spares.isPreparing ? size : 0)
     }
 

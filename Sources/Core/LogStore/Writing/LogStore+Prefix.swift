@@ -3,8 +3,9 @@ import HoldfastPorts
 extension LogStore {
     /// Deletes the segments that have only entries below `index`, except those with unfinished writes. The caller
     /// ensures that a durable snapshot covers these entries, and that nobody needs their records. The new start of the
-    /// log is saved first, so that `open` can distinguish a deleted segment from a lost one.
-    package func deletePrefix(before index: UInt64) -> [DiskOperation] {
+    /// log is saved first, so that `open` can distinguish a deleted segment from a lost one. `awaited` becomes the
+    /// `awaitedEntry` if a segment is deleted.
+    package func deletePrefix(before index: UInt64, awaiting awaited: LogPoint? = nil) -> [DiskOperation] {
         if firstTruncatedIndex != nil { return [] }
         var count = 0
         while count < segments.count - 1, segments[count].last < index, segments[count].last <= flushedIndex {
@@ -18,9 +19,19 @@ extension LogStore {
         let dropped = Array(segments[..<count])
         segments.removeSubrange(..<count)
         state.logStart = start
+        if let awaited { state.awaitedEntry = awaited }
         if !beginsInsideSegment { state.begin = .zero }
         trim(from: firstIndex)
         return saveState() + spares.recycleOrRemove(dropped, .shared)
+    }
+
+    /// A committed entry that a follower has yet to apply, and on which its deletion of segments relies; nil if there
+    /// is none. The records of those segments are obsolete only in a log that has this entry.
+    package var awaitedEntry: LogPoint? { state.awaitedEntry.index == 0 ? nil : state.awaitedEntry }
+
+    package func clearAwaitedEntry() -> [DiskOperation] {
+        state.awaitedEntry = .zero
+        return saveState()
     }
 
     /// Whether `path` names a segment before the first one of the log.
@@ -114,6 +125,7 @@ extension LogStore {
         state.adoptedSnapshot = snapshot.index
         state.logStart = base.index + 1
         state.begin = .zero
+        state.awaitedEntry = .zero
         // Damaged entries up to `base` are not lost: they are committed, and the snapshot covers them.
         if !damage.isEmpty, last.index > base.index { state.recordLoss() }
         damage = []

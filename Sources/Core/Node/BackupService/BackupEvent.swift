@@ -3,9 +3,9 @@ import HoldfastPorts
 
 /// Events of the continuous backup that the server logs for the operator.
 package enum BackupEvent: Equatable, Sendable {
-    /// `reason` says why the previous history has ended; nil if there was none.
-    case historyBegun(HistoryID, reason: BackupHistory.Break?)
-    case baseStored(BackupBase)
+    /// `reason` says why the previous timeline has ended; nil if there was none.
+    case timelineBegun(TimelineID, reason: BackupTimeline.Break?)
+    case baseBackupStored(BaseBackup)
     /// These entries were deleted before they were uploaded.
     case gap(ClosedRange<UInt64>)
     /// A sweep has found that the described object is missing.
@@ -17,13 +17,14 @@ package enum BackupEvent: Equatable, Sendable {
     case working
 }
 
-extension BackupHistory.Break {
+extension BackupTimeline.Break {
     /// The event as a sentence for the operator.
     package var text: String {
         switch self {
         case .gap: "entries were deleted before they were uploaded"
-        case .clone: "another cluster, which runs from copies of these volumes, writes to the previous history"
-        case .damage: "the bucket lacks objects of the previous history, or has damaged them"
+        case .clone:
+            "another cluster, which is running from copies of these volumes, is writing to the previous timeline"
+        case .damage: "the bucket is missing objects of the previous timeline, or has damaged them"
         }
     }
 }

@@ -11,7 +11,7 @@ package protocol BackupService: AnyObject {
     func tick()
     /// Ends the sessions of backup clients that have gone away.
     func expireSessions()
-    /// Repeats failed requests without their backoff, because the process is about to exit.
+    /// Retries failed requests without their backoff, because the process is about to exit.
     func retryNow()
     /// Makes the leader's task for a new term; nil without a bucket.
     func makeTask(_ replica: Replica, _ leader: Leader) -> (any LeaderBackupTask)?

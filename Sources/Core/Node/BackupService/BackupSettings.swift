@@ -2,10 +2,10 @@ import HoldfastBytes
 
 /// Settings of the continuous backup. They have no effect on a node without an `ObjectStore`.
 package struct BackupSettings: Sendable {
-    /// Interval at which the leader uploads new entries. A failed request is first repeated after this time.
+    /// Interval at which the leader uploads new entries. A failed request is first retried after this time.
     package var uploadInterval = Duration.seconds(1)
-    /// Interval between two bases, between two sweeps, and between two tests of a follower's access.
-    package var baseInterval = Duration.hours(1)
+    /// Interval between two base backups, between two sweeps, and between two tests of a follower's access.
+    package var baseBackupInterval = Duration.hours(1)
     /// Time for which each entry stays restorable.
     package var keepTime = Duration.hours(48)
     /// Age of the oldest change that cannot be restored, from which there is an alarm.
@@ -14,8 +14,8 @@ package struct BackupSettings: Sendable {
     package var listLag = Duration.seconds(10)
     /// Maximum size of a part or of a piece of a state, in bytes. A part may exceed it by one entry.
     package var partBytes = 16 << 20
-    /// Maximum number of objects that a sweep takes into memory, besides the needed packs. In a larger history, it
-    /// sweeps the oldest ones.
+    /// Maximum number of objects that a sweep takes into memory, besides the needed remote segments. In a larger
+    /// timeline, it sweeps the oldest ones.
     package var sweepObjects = 2_000_000
 
     package init() {}

@@ -257,8 +257,8 @@ package final class Leader {
 
     // MARK: Deduplication
 
-    /// Number of repeats that `admit` has turned into gaps.
-    package var repeatCount: Int { admission.ids.repeatCount }
+    /// Number of duplicates that `admit` has turned into gaps.
+    package var duplicateCount: Int { admission.ids.duplicateCount }
 
     /// Hasher for the message ids of a topic; nil if deduplication is off.
     package func idHasher(ofTopic topic: UInt32) -> IDHasher? {
@@ -271,22 +271,22 @@ package final class Leader {
         admission.original(of: id, in: topic, machine.broker)
     }
 
-    /// The message that `id` repeats, counting the entries that are not applied yet. See `Admission.original`.
+    /// The message that `id` duplicates, counting the entries that are not applied yet. See `Admission.original`.
     package func original(of id: NewID, in topic: UInt32, earlier: inout EarlierIDs) -> Original? {
         let now = clock.plausibleMilliseconds
         return admission.original(of: id, in: topic, earlier: &earlier, now: now, machine.broker)
     }
 
-    /// Positions of the records that `admit` would turn into gaps now. See `Admission.repeats`.
-    package func repeats(in batch: ProducedIDs.Batch, of topic: UInt32, earlier: inout EarlierIDs) -> [UInt32]? {
-        admission.repeats(in: batch, of: topic, earlier: &earlier, now: clock.plausibleMilliseconds, machine.broker)
+    /// Positions of the records that `admit` would turn into gaps now. See `Admission.duplicates`.
+    package func duplicates(in batch: ProducedIDs.Batch, of topic: UInt32, earlier: inout EarlierIDs) -> [UInt32]? {
+        admission.duplicates(in: batch, of: topic, earlier: &earlier, now: clock.plausibleMilliseconds, machine.broker)
     }
 
     /// Makes a message the original for its id. The caller must pass the message to `updateQueues` in this term.
     package func reserve(_ id: NewID) { admission.ids.reserve(id) }
 
-    /// Counts a repeat that the queues have dropped.
-    package func countRepeat(in topic: UInt32) { admission.ids.countRepeat(in: topic) }
+    /// Counts a duplicate that the queues have dropped.
+    package func countDuplicate(in topic: UInt32) { admission.ids.countDuplicate(in: topic) }
 
     private func stampIDs() { if admission.ids.needsStamp { admission.ids.stamp = dedupClock.stamp } }
 

@@ -27,10 +27,11 @@ package final class LogReader {
 
     /// Finds the bytes of `ranges` for a client: in memory if the entries are recent, otherwise as parts of files.
     /// Bytes from files are verified each time before they are sent. Damaged entries are not sent, and their repair
-    /// begins. If some ranges are in packs, `packed` has an element for each range, with the bytes of these ranges.
-    func open(_ ranges: [StoredRange], packed: [ByteSlice?] = [], _ respond: @escaping (StoredRead) -> Void) {
-        let local = packed.isEmpty ? ranges : ranges.filter { $0.packedPartition == nil }
-        locator.withPositions(of: uncached(local)) { [unowned self] _ in openLocated(ranges, packed, respond) }
+    /// begins. If some ranges are in remote segments, `remote` has an element for each range, with the bytes of these
+    /// ranges.
+    func open(_ ranges: [StoredRange], remote: [ByteSlice?] = [], _ respond: @escaping (StoredRead) -> Void) {
+        let local = remote.isEmpty ? ranges : ranges.filter { $0.remotePartition == nil }
+        locator.withPositions(of: uncached(local)) { [unowned self] _ in openLocated(ranges, remote, respond) }
     }
 
     /// Log indexes of the entries whose positions must be loaded to read `ranges`; empty if all entries are in memory.
@@ -39,11 +40,11 @@ package final class LogReader {
         ranges.contains { !isInMemory($0.index) } ? ranges.map { $0.index } : []
     }
 
-    private func openLocated(_ ranges: [StoredRange], _ packed: [ByteSlice?], _ respond: @escaping (StoredRead) -> Void)
+    private func openLocated(_ ranges: [StoredRange], _ remote: [ByteSlice?], _ respond: @escaping (StoredRead) -> Void)
     {
         let read = StoredRead(ranges)
         for (position, range) in ranges.enumerated() {
-            if range.packedPartition == nil { locate(range, for: read) } else { read.append(packed: packed[position]) }
+            if range.remotePartition == nil { locate(range, for: read) } else { read.append(remote: remote[position]) }
         }
         read.copySparsePieces()
         read.onDisk.sort { ($0.range.index, $0.range.position) < ($1.range.index, $1.range.position) }

@@ -115,7 +115,7 @@ enum OffsetIndexJobs {
         do {
             return try body()
         } catch {
-            throw .badContents(segment.path, "entry \(command.index) does not decode: \(error)")
+            throw .badContents(segment.path, "entry \(command.index) cannot be decoded: \(error)")
         }
     }
 }

@@ -10,8 +10,8 @@ import HoldfastRecords
 final class OutcomeSearch {
     enum Result {
         case found(offset: Int64, entry: Position)
-        /// The record is in a pack, so no log entry has it any more.
-        case packed(offset: Int64)
+        /// The record is in a remote segment, so no log entry has it any more.
+        case remote(offset: Int64)
         /// The partition does not have the record. The search ended at `offset`, because no earlier batch can have it:
         /// the producer sent the record later.
         case absent(offset: Int64)
@@ -67,7 +67,7 @@ final class OutcomeSearch {
         if known == nil, bytesLeft <= 0 || reads + cursor.indexLoads >= Self.maximumReads {
             return respond(.open(.bound(offset: offset)))
         }
-        if let known, known < partition.localStartOffset { return respond(.packed(offset: known)) }
+        if let known, known < partition.localStartOffset { return respond(.remote(offset: known)) }
         cursor.offset = offset - 1
         cursor.locate { [self] location in
             switch location {
@@ -127,7 +127,7 @@ final class OutcomeSearch {
     }
 
     private func conclude(_ found: Int64, in range: StoredRange) {
-        guard range.packedPartition == nil else { return respond(.packed(offset: found)) }
+        guard range.remotePartition == nil else { return respond(.remote(offset: found)) }
         let index = range.index
         guard let term = reader.term(at: index) else { return respond(.open(.unreadable(offset: found))) }
         respond(.found(offset: found, entry: Position(index: index, term: term)))

@@ -2,8 +2,8 @@ import HoldfastBroker
 import HoldfastBytes
 
 /// Cursor that locates and reads the stored batches of a partition from an offset on. It loads the needed part of the
-/// offset index from disk, and packs from the bucket. Each function calls its callback at once if everything is in
-/// memory.
+/// offset index from disk, and remote segments from the bucket. Each function calls its callback at once if everything
+/// is in memory.
 package final class PartitionCursor {
     private static let maximumReads = 128
 
@@ -38,17 +38,18 @@ package final class PartitionCursor {
         {
         case .found: respond(.found(ranges))
         case .atEnd, .outOfRange, .unknownPartition: respond(.absent)
-        case .packed(let pack):
+        case .remote(let segment):
             indexLoads += 1
-            reader.packs.whenIndexed(pack, key) { [self] isLoaded in
+            reader.remoteSegments.whenIndexed(segment, key) { [self] isLoaded in
                 isLoaded ? locate(before: end, maximumBytes: maximumBytes, respond) : respond(.unreadable)
             }
         case .missing(let place):
             indexLoads += 1
             reader.loadOffsetIndex(key, at: place) { [self] loaded in
-                // The records may have moved to a pack meanwhile.
+                // The records may have moved to a remote segment meanwhile.
                 guard
-                    loaded?.holds(offset) == true || reader.machine.broker.partition(key)?.pack(holding: offset) != nil
+                    loaded?.holds(offset) == true
+                        || reader.machine.broker.partition(key)?.remoteSegment(holding: offset) != nil
                 else { return respond(.unreadable) }
                 offsetIndex = loaded
                 locate(before: end, maximumBytes: maximumBytes, respond)
@@ -66,7 +67,7 @@ package final class PartitionCursor {
         StepLoop.run { loop in
             guard pieces.count < ranges.count else { return respond(pieces) }
             // Each read from the log takes a turn of the event loop, so many run at once. A download is awaited alone.
-            let local = ranges[pieces.count...].prefix(Self.maximumReads).prefix { $0.packedPartition == nil }
+            let local = ranges[pieces.count...].prefix(Self.maximumReads).prefix { $0.remotePartition == nil }
             var results = [ByteSlice?](repeating: nil, count: max(local.count, 1))
             var open = results.count
             for (slot, range) in ranges[pieces.count...].prefix(open).enumerated() {

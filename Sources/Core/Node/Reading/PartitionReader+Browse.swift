@@ -7,8 +7,8 @@ package struct BrowsedBatches: Sendable {
     package let offsets: Range<Int64>
     let stretch: RangeReader.Stretch
 
-    /// Log entry that has the first batch; nil if it is in a pack.
-    package var firstIndex: UInt64? { stretch.ranges.first.flatMap { $0.packedPartition == nil ? $0.index : nil } }
+    /// Log entry that has the first batch; nil if it is in a remote segment.
+    package var firstIndex: UInt64? { stretch.ranges.first.flatMap { $0.remotePartition == nil ? $0.index : nil } }
 
     /// Splits the batches; see `CommittedBatches`.
     package func split(hidingAbortedOf transactions: PartitionTransactions? = nil) -> CommittedBatches? {

@@ -4,7 +4,7 @@ package enum SearchOutcome {
     /// The first range of batches that may have a record with the wanted timestamp. The caller reads it to find out.
     case found(StoredRange)
     case none
-    /// An index file or a pack that the search needs cannot be read now.
+    /// An index file or a remote segment that the search needs cannot be read now.
     case unreadable
 }
 
@@ -53,9 +53,9 @@ extension PartitionReader {
             switch partition.search(reaching: timestamp, from: offset) {
             case .found(let range): return respond(.found(range), latest)
             case .none: return respond(.none, latest)
-            case .packed(let pack, let from):
-                guard let index = packs.index(of: pack) else {
-                    return packs.whenIndexed(pack, key) { [unowned self] isLoaded in
+            case .remote(let segment, let from):
+                guard let index = remoteSegments.index(of: segment) else {
+                    return remoteSegments.whenIndexed(segment, key) { [unowned self] isLoaded in
                         guard isLoaded else { return respond(.unreadable, latest) }
                         search(key, reaching: timestamp, from: from, latest: latest, respond)
                     }
@@ -64,12 +64,12 @@ extension PartitionReader {
                     return respond(.found(StoredRange(row, of: key)), latest)
                 }
                 latest = index.rows(from: from).reduce(latest) { max($0 ?? $1.maxTimestamp, $1.maxTimestamp) }
-                offset = pack.endOffset
+                offset = segment.endOffset
             case .sealed(let place):
                 let held = held.flatMap { $0.holds(place.offset) ? $0 : nil }
                 guard let offsetIndex = held ?? recentOffsetIndexes(of: key, at: place) else {
                     return loadOffsetIndex(key, at: place) { [unowned self] offsetIndex in
-                        // Missing rows are no error if their records were deleted or packed meanwhile.
+                        // Missing rows are no error if their records were deleted or moved to tiered storage meanwhile.
                         let start = machine.broker.partition(key)?.localStartOffset
                         if offsetIndex == nil, let start, start <= place.offset {
                             return respond(.unreadable, latest)

@@ -12,8 +12,8 @@ package enum LocateOutcome {
     /// The positions of the batches (index rows) must first be read from a file: call `loadOffsetIndex`, then `locate`
     /// again.
     case missing(SealedIndexLocation)
-    /// The batches are in a pack whose index is not cached: call `load` or `whenLoaded`, then `locate` again.
-    case packed(Pack)
+    /// The batches are in a remote segment whose index is not cached: call `load` or `whenLoaded`, then `locate` again.
+    case remote(RemoteSegment)
     case outOfRange
     case unknownPartition
 }
@@ -22,9 +22,9 @@ package enum LocateOutcome {
 ///
 /// An index row tells where in the log some batches of a partition are stored. For each sealed segment, a background
 /// job writes the rows to an index file, after which they are dropped from memory. Reading older records loads the rows
-/// from that file. The oldest records may be in packs, which `packs` downloads from the bucket.
+/// from that file. The oldest records may be in remote segments, which `remoteSegments` downloads from the bucket.
 package final class PartitionReader {
-    package let packs: PackReader
+    package let remoteSegments: RemoteSegmentReader
     private var offsetIndex: OffsetIndexes
 
     private let context: NodeContext
@@ -36,7 +36,7 @@ package final class PartitionReader {
         _ context: NodeContext, _ storage: Storage, _ machine: BrokerMachine, _ entries: LogReader,
         store: (any ObjectStore)?
     ) {
-        packs = PackReader(store, context, storage, machine)
+        remoteSegments = RemoteSegmentReader(store, context, storage, machine)
         self.context = context
         self.storage = storage
         self.machine = machine
@@ -44,27 +44,31 @@ package final class PartitionReader {
         offsetIndex = OffsetIndexes(cacheBytes: context.settings.offsetIndexCacheBytes)
     }
 
-    /// Forgets the reads that wait. Called when a simulated process has ended.
+    /// Forgets the reads that wait. Called when a simulated process has exited.
     func abandon() {
         offsetIndex = OffsetIndexes(cacheBytes: 0)
-        packs.abandon()
+        remoteSegments.abandon()
     }
 
     // MARK: Reading batches
 
     /// Finds the bytes of `ranges` for a client, in memory or as parts of files; see `LogReader.open`. Like `read`, it
-    /// finds the bytes of packs only in the cache.
+    /// finds the bytes of remote segments only in the cache.
     package func open(_ ranges: [StoredRange], _ respond: @escaping (StoredRead) -> Void) {
-        guard ranges.contains(where: { $0.packedPartition != nil }) else { return entries.open(ranges, respond) }
-        // Copy the bytes of packs now: the cache may evict them while the disk is read.
-        let packed = ranges.map { range in range.packedPartition.flatMap { packs.read(range, of: $0) } }
-        entries.open(ranges, packed: packed, respond)
+        guard ranges.contains(where: { $0.remotePartition != nil }) else { return entries.open(ranges, respond) }
+        // Copy the bytes of remote segments now: the cache may evict them while the disk is read.
+        let remote = ranges.map { range in range.remotePartition.flatMap { remoteSegments.read(range, of: $0) } }
+        entries.open(ranges, remote: remote, respond)
     }
 
     /// Reads the bytes of `range`. `respond` gets nil if they cannot be read now. If they are in memory, `respond` is
     /// called before this function returns. It never waits for the bucket: see `whenLoaded`.
     package func read(_ range: StoredRange, _ respond: @escaping (ByteSlice?) -> Void) {
-        if let key = range.packedPartition { respond(packs.read(range, of: key)) } else { entries.read(range, respond) }
+        if let key = range.remotePartition {
+            respond(remoteSegments.read(range, of: key))
+        } else {
+            entries.read(range, respond)
+        }
     }
 
     /// Reads the timestamp of entry `index`, in milliseconds since 1970. `respond` gets nil if the entry is deleted or
@@ -75,7 +79,7 @@ package final class PartitionReader {
 
     /// Whether `range` is in one of the newest entries, which are in memory.
     package func isInMemory(_ range: StoredRange) -> Bool {
-        range.packedPartition == nil && entries.isInMemory(range.index)
+        range.remotePartition == nil && entries.isInMemory(range.index)
     }
 
     /// Term of the entry at `index`; nil if the log no longer has it.
@@ -132,7 +136,7 @@ package final class PartitionReader {
 
     /// Finds stored batches like `Broker.locate`. Index rows that the broker no longer has in memory come from `held`,
     /// which the caller has loaded, or from the cache. In that case, only ranges from one segment are appended.
-    /// From a pack, only ranges from one block are appended.
+    /// From a remote segment, only ranges from one block are appended.
     package func locate(
         _ key: PartitionKey, from offset: Int64, before limit: Int64 = .max, maximumBytes: Int,
         held: OffsetIndex? = nil, into ranges: inout [StoredRange]
@@ -143,8 +147,9 @@ package final class PartitionReader {
         case .atEnd: return .atEnd
         case .outOfRange: return .outOfRange
         case .unknownPartition: return .unknownPartition
-        case .packed(let pack):
-            return packs.locate(pack, from: offset, before: limit, maximumBytes: maximumBytes, into: &ranges)
+        case .remote(let segment):
+            return remoteSegments.locate(
+                segment, from: offset, before: limit, maximumBytes: maximumBytes, into: &ranges)
         case .sealed(let place):
             guard let found = held.flatMap({ $0.holds(offset) ? $0 : nil }) ?? recentOffsetIndexes(of: key, at: place)
             else {

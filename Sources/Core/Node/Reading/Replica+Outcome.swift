@@ -39,7 +39,7 @@ extension RecordOutcome {
     fileprivate static func stored(_ result: OutcomeSearch.Result, at offset: Int64?) -> RecordOutcome {
         switch result {
         case .found(let offset, let entry): .committed(offset: offset, entry: entry)
-        case .packed(let offset): .committedSomewhere(offset: offset, .bound(offset: offset))
+        case .remote(let offset): .committedSomewhere(offset: offset, .bound(offset: offset))
         case .absent(let end): .committedSomewhere(offset: offset, .bound(offset: end))
         case .open(let end): .committedSomewhere(offset: offset, end)
         }
@@ -50,7 +50,7 @@ extension RecordOutcome {
     fileprivate static func forgotten(_ result: OutcomeSearch.Result, _ isExcluded: Bool) -> RecordOutcome {
         switch result {
         case .found(let offset, let entry): .committed(offset: offset, entry: entry)
-        case .packed: .stored(result, at: nil)
+        case .remote: .stored(result, at: nil)
         case .absent: .absent(isExcluded)
         case .open(let end): .unknown(end)
         }

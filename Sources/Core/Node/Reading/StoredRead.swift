@@ -69,8 +69,8 @@ package final class StoredRead {
         ends.append(found.count)
     }
 
-    /// Adds the bytes of a range in a pack; nil if they cannot be read now.
-    func append(packed bytes: ByteSlice?) {
+    /// Adds the bytes of a range in a remote segment; nil if they cannot be read now.
+    func append(remote bytes: ByteSlice?) {
         if let bytes { found.append(.memory(bytes)) }
         ends.append(found.count)
     }
@@ -78,7 +78,8 @@ package final class StoredRead {
     func appendNothing() { ends.append(found.count) }
 
     /// Copies the pieces of each buffer of which the read needs less than a quarter. Otherwise a client that does not
-    /// take its response would keep much more memory than the response counts for. `PackCache` limits its own loans.
+    /// take its response would keep much more memory than the response counts for. `RemoteSegmentCache` limits its own
+    /// loans.
     func copySparsePieces() {
         var used: [ObjectIdentifier: Int] = [:]
         forEachSmallPiece { used[ObjectIdentifier($1.storage), default: 0] += $1.count }
@@ -90,7 +91,7 @@ package final class StoredRead {
     }
 
     private func forEachSmallPiece(_ body: (Int, ByteSlice) -> Void) {
-        for position in ranges.indices where ranges[position].packedPartition == nil {
+        for position in ranges.indices where ranges[position].remotePartition == nil {
             for number in (position == 0 ? 0 : ends[position - 1])..<ends[position] {
                 guard case .memory(let slice) = found[number], slice.count < slice.storage.capacity / 4 else {
                     continue

@@ -10,7 +10,7 @@ package final class TimestampLookup {
     package enum Outcome {
         case found(TimestampedOffset)
         case none
-        /// The log, its index or a pack cannot be read now.
+        /// The log, its index or a remote segment cannot be read now.
         case unreadable
     }
 

@@ -1,22 +1,22 @@
 import HoldfastBroker
 
-/// Counts what each user has of each `Resource`, and refuses what exceeds a share. A node has one ledger.
+/// Counts what each user has of each `Resource`, and refuses what exceeds a quota. A node has one ledger.
 ///
 /// The ledger adds two parts. The broker counts the replicated tables. This node counts its own tables, and the claims
 /// of the commands that it has proposed and not applied yet.
 package final class Ledger {
     struct Entry {
-        /// A weak reference would make each use of the account slower.
-        unowned let account: LedgerAccount
+        /// A weak reference would make each access slower.
+        unowned let quotaUsage: QuotaUsage
     }
 
     package var limits: ResourceLimits
     private let machine: BrokerMachine
     private var local = Resource.allCases.map { _ in Tally<Principal>() }
-    /// Accounts that somebody holds. An account removes itself.
-    var accounts: [Principal: Entry] = [:]
-    /// Sum of all accounts, for each resource.
-    var accountTotals = Resource.allCases.map { _ in 0 }
+    /// Quota usages that somebody holds. Each removes itself.
+    var held: [Principal: Entry] = [:]
+    /// Sum of `held`, for each resource.
+    var heldTotals = Resource.allCases.map { _ in 0 }
 
     init(_ limits: ResourceLimits, _ machine: BrokerMachine) {
         self.limits = limits
@@ -26,36 +26,36 @@ package final class Ledger {
     package func usage(of resource: Resource) -> Tally<Principal> {
         var sum = machine.broker.usage(of: resource)
         sum.add(local[Int(resource.rawValue)])
-        guard accountTotals[Int(resource.rawValue)] != 0 else { return sum }
-        for (owner, entry) in accounts { sum.add(entry.account[resource], to: owner) }
+        guard heldTotals[Int(resource.rawValue)] != 0 else { return sum }
+        for (owner, entry) in held { sum.add(entry.quotaUsage[resource], to: owner) }
         return sum
     }
 
     package func use(of resource: Resource, by owner: Principal) -> ResourceUse {
         var use = machine.broker.use(of: resource, by: owner)
         use.add(local[Int(resource.rawValue)], for: owner)
-        if case let total = accountTotals[Int(resource.rawValue)], total != 0 {
+        if case let total = heldTotals[Int(resource.rawValue)], total != 0 {
             use.total = use.total + total
-            use.own = use.own + (accounts[owner]?.account[resource] ?? 0)
+            use.own = use.own + (held[owner]?.quotaUsage[resource] ?? 0)
         }
         return use
     }
 
     /// Amount of all owners, without the replicated tables.
     package func localTotal(of resource: Resource) -> Int {
-        local[Int(resource.rawValue)].total + accountTotals[Int(resource.rawValue)]
+        local[Int(resource.rawValue)].total + heldTotals[Int(resource.rawValue)]
     }
 
-    /// Whether some owner has nine tenths of its share. Large requests are refused before the share is quite used up.
-    package func isShareUsedUp(of resource: Resource) -> Bool {
+    /// Whether some owner has nine tenths of its quota. Large requests are refused before the quota is quite used up.
+    package func isQuotaUsedUp(of resource: Resource) -> Bool {
         // Such an owner leaves less than two thirds of the limit free. This check needs no walk over the owners.
         guard use(of: resource, by: .cluster).total >= limits[resource] / 3 else { return false }
         let usage = usage(of: resource)
         // Idle transactional ids are evicted, so they cause no refusal.
         let needed = resource == .transactions ? machine.broker.usageOfOpenTransactions : usage
         return usage.owners.contains { owner in
-            let share = limits.share(of: resource, for: owner, .init(total: usage.total, own: usage[owner]))
-            return needed[owner] >= share - share / 10
+            let quota = limits.quota(of: resource, for: owner, .init(total: usage.total, own: usage[owner]))
+            return needed[owner] >= quota - quota / 10
         }
     }
 
@@ -76,21 +76,21 @@ package final class Ledger {
     /// Frees all of a resource whose table was emptied. The resource must have no `Reservation`.
     package func clear(_ resource: Resource) {
         local[Int(resource.rawValue)] = Tally()
-        accountTotals[Int(resource.rawValue)] = 0
-        for entry in accounts.values { entry.account.amounts[Int(resource.rawValue)] = 0 }
+        heldTotals[Int(resource.rawValue)] = 0
+        for entry in held.values { entry.quotaUsage.amounts[Int(resource.rawValue)] = 0 }
     }
 
-    // MARK: Accounts
+    // MARK: Quota usage
 
-    package func account(of owner: Principal) -> LedgerAccount {
-        if let account = accounts[owner]?.account { return account }
-        let account = LedgerAccount(owner, in: self)
-        accounts[owner] = Entry(account: account)
-        return account
+    package func quotaUsage(of owner: Principal) -> QuotaUsage {
+        if let quotaUsage = held[owner]?.quotaUsage { return quotaUsage }
+        let quotaUsage = QuotaUsage(owner, in: self)
+        held[owner] = Entry(quotaUsage: quotaUsage)
+        return quotaUsage
     }
 
-    /// Calls `evict` for an owner's `holders`, in their order, until the owner is within its share. The largest owner
-    /// comes first. While that owner stays above its share, the others lose nothing: it has shrunk their shares.
+    /// Calls `evict` for an owner's `holders`, in their order, until the owner is within its quota. The largest owner
+    /// comes first. While that owner stays above its quota, the others lose nothing: it has shrunk their quotas.
     package func reclaim<Holder>(
         _ resource: Resource, from holders: [Holder], owner: (Holder) -> Principal, evict: (Holder) -> Void
     ) {
@@ -98,9 +98,9 @@ package final class Ledger {
         let usage = usage(of: resource)
         let holdersOfOwner = Dictionary(grouping: holders, by: owner)
         for owner in usage.owners.sorted(by: { usage[$0] > usage[$1] }) {
-            let account = account(of: owner)
-            for holder in holdersOfOwner[owner] ?? [] where account.room(for: resource) < 0 { evict(holder) }
-            if account.room(for: resource) < 0 { return }
+            let quotaUsage = quotaUsage(of: owner)
+            for holder in holdersOfOwner[owner] ?? [] where quotaUsage.room(for: resource) < 0 { evict(holder) }
+            if quotaUsage.room(for: resource) < 0 { return }
         }
     }
 

@@ -38,8 +38,8 @@ package final class BrokerCallbacks {
     package var onEntryApplied: ((LogEntry) -> Void)?
     /// Called after entries were applied, with everything that they have changed since the last call.
     package var onApplied: ((BrokerChanges) -> Void)?
-    /// Called when a download from a pack of the partition has ended. Waiting readers should look again.
-    package var onPackLoaded: ((PartitionKey) -> Void)?
+    /// Called when a download from a remote segment of the partition has ended. Waiting readers should look again.
+    package var onRemoteSegmentLoaded: ((PartitionKey) -> Void)?
     /// Called when an entry that this leader proposed was applied, with the time since the proposal.
     package var onOwnCommit: ((Duration) -> Void)?
     package var onEvent: ((BrokerEvent) -> Void)?

@@ -40,8 +40,8 @@ extension Replica {
     package var raft: Raft { _read { yield consensus.raft } }
     package var log: LogStore { _read { yield storage.log } }
     package var broker: Broker { machine.broker }
-    /// `QuotaTable.changedAt`. Each request needs it, and this is cheaper than the way through `broker`.
-    package var quotasChangedAt: UInt64 { machine.broker.quotasChangedAt }
+    /// `RateQuotaTable.changedAt`. Each request needs it, and this is cheaper than the way through `broker`.
+    package var rateQuotasChangedAt: UInt64 { machine.broker.rateQuotasChangedAt }
     /// Largest timestamp of an entry that this node has stored since its start, in milliseconds since 1970.
     package var lastTimestamp: Int64 { appender.lastTimestamp }
     /// Index of the last applied entry. After a snapshot was installed, it may exceed the log's last index until the

@@ -17,7 +17,7 @@ package final class Replica {
     package let reader: PartitionReader
     package let membership: MembershipManager
     package let diskSpace: DiskSpaceMonitor
-    package let diskShares: DiskShares
+    package let diskQuotas: DiskQuotas
     package let clusterClock: ClusterClock
     package let ledger: Ledger
     package let queueFactory: any QueueServiceFactory
@@ -49,14 +49,14 @@ package final class Replica {
         ledger = Ledger(environment.settings.limits, machine)
         let entries = LogReader(context, storage, replication.locator)
         reader = PartitionReader(context, storage, machine, entries, store: environment.objectStore)
-        diskShares = DiskShares(
+        diskQuotas = DiskQuotas(
             context: context, storage: storage, machine: machine, ledger: ledger, diskSpace: diskSpace)
         backupService = environment.backupService.init(
             replication, context, machine, entries, cluster: cluster, store: environment.objectStore)
 
         replication.owner = self
-        diskShares.onBlocked = { [unowned self] in snapshots.freeSpace() }
-        if hasBucket { snapshots.holds.isShareUsedUp = { [unowned self] in diskShares.isShareUsedUp } }
+        diskQuotas.onBlocked = { [unowned self] in snapshots.freeSpace() }
+        if hasBucket { snapshots.holds.isQuotaUsedUp = { [unowned self] in diskQuotas.isQuotaUsedUp } }
         reader.onStateLoaded()
     }
 
@@ -76,11 +76,11 @@ extension Replica: ReplicaOwner {
             machine.broker.sweepBindings(limit: Self.bindingsSweptPerTick)
         case .maintenance:
             reader.indexSegments()
-            reader.packs.tick()
+            reader.remoteSegments.tick()
         case .retry:
             reader.forgetFailures()
             backupService.expireSessions()
-        case .afterSpaceCheck: diskShares.tick()
+        case .afterSpaceCheck: diskQuotas.tick()
         case .end:
             backupService.tick()
             leader?.runTasks()
@@ -125,7 +125,7 @@ extension Replica: ReplicaOwner {
         flushOpenEntry()
     }
 
-    package var reclaimableBytes: Int { diskShares.deadBytes }
+    package var reclaimableBytes: Int { diskQuotas.deadBytes }
 
     /// Fences all producers, because their transactions may lack records.
     package var commandAfterLoss: ByteSlice { Command.producers(.retire).encode() }

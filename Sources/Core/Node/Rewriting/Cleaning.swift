@@ -53,8 +53,8 @@ final class Cleaning: RewriteTask {
     private func read() {
         let epoch = rewriter.epoch
         let start = reader.offset
-        // The topic may have changed from compaction to packs meanwhile.
-        if replica.broker.partition(plan.key)?.pack(holding: start) != nil { return rewriter.finish() }
+        // The topic may have changed from compaction to remote segments meanwhile.
+        if replica.broker.partition(plan.key)?.remoteSegment(holding: start) != nil { return rewriter.finish() }
         reader.next(maximumBytes: replica.settings.rewriteStepBytes) { [self] stretch in
             guard rewriter.epoch == epoch else { return }
             guard let stretch else { return rewriter.finish() }

@@ -104,8 +104,8 @@ final class Relocation: RewriteTask {
         let disposable = move.disposable
         let start = reader.offset
         move.isReading = true
-        // A pack may have taken the batches meanwhile. A move must not wait for the bucket.
-        if replica.broker.partition(reader.key)?.pack(holding: start) != nil { return end(move) }
+        // A remote segment may have taken the batches meanwhile. A move must not wait for the bucket.
+        if replica.broker.partition(reader.key)?.remoteSegment(holding: start) != nil { return end(move) }
         let limit = min(reader.end, start + RangeReader.maximumSpan)
         reader.skip(to: min(disposable.firstAbsent(from: start), limit))
         guard reader.offset < limit else {

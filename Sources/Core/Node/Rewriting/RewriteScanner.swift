@@ -62,9 +62,9 @@ struct RewriteScanner {
             segments: remaining, liveBytes: Array(liveBytes.bySegment[deleted...]),
             bytesToEmpty: Array(liveBytes.toEmptyBySegment[deleted...]), firstIndex: replica.log.firstIndex,
             lastIndex: replica.log.lastIndex,
-            holds: replica.snapshots.holds.ranges(in: remaining, withSilent: false, forMoves: true),
-            denseHolds: replica.snapshots.holds.ranges(in: remaining, withSilent: false),
+            holds: replica.snapshots.holds.ranges(in: remaining, withUnreachable: false, forMoves: true),
+            denseHolds: replica.snapshots.holds.ranges(in: remaining, withUnreachable: false),
             room: replica.diskSpace.roomForRewrites, headroom: replica.diskSpace.headroom,
-            areWritesBlocked: replica.diskSpace.areWritesBlocked, isQuotaUsedUp: replica.diskShares.isShareUsedUp)
+            areWritesBlocked: replica.diskSpace.areWritesBlocked, isQuotaUsedUp: replica.diskQuotas.isQuotaUsedUp)
     }
 }

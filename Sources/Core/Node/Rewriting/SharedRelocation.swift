@@ -120,7 +120,8 @@ final class SharedRelocation: RewriteTask {
 
     // MARK: Finding the next batch
 
-    /// First offset of a queue that the log has; nil if the queue is deleted or skipped. A stream may have packs.
+    /// First offset of a queue that the log has; nil if the queue is deleted or skipped. A stream may have remote
+    /// segments.
     private func localStart(of key: PartitionKey) -> Int64? {
         skipped.contains(key) ? nil : replica.broker.partition(key)?.localStartOffset
     }

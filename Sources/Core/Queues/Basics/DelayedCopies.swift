@@ -4,7 +4,7 @@ import HoldfastNode
 import HoldfastRecords
 
 /// The copies of one message that delayed exchanges keep. Each is a record with three headers: those of a
-/// `QueueMessage` with a history, and a `WaitingEnvelope`.
+/// `QueueMessage` with a history, and a `PendingEnvelope`.
 final class DelayedCopies: Sendable {
     static let maximumExchanges = 16
     private static let maximumDelay = Duration.days(366)
@@ -31,7 +31,7 @@ final class DelayedCopies: Sendable {
         history.copies = UInt32(clamping: Int(history.copies) * exchanges.count)
         self.queue = queue
         self.history = RecordHeader(name: QueueMessage.historyHeader, value: history.encode())
-        var envelope = WaitingEnvelope(target: queue, .age(milliseconds: delay, refusals: 0))
+        var envelope = PendingEnvelope(target: queue, .age(milliseconds: delay, refusals: 0))
         envelope.isMandatory = isMandatory
         envelopes = exchanges.map {
             envelope.exchange = $0
@@ -45,7 +45,7 @@ final class DelayedCopies: Sendable {
         guard time.hasWaited else { return envelopes }
         return envelopes.map { header in
             var headers = [header]
-            var envelope = WaitingEnvelope(removingFrom: &headers)
+            var envelope = PendingEnvelope(removingFrom: &headers)
             envelope?.acknowledgedAt = time.milliseconds
             return envelope?.header ?? header
         }

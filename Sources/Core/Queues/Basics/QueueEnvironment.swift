@@ -9,13 +9,13 @@ package final class QueueEnvironment {
     let entropy: any Entropy
     /// Type that decodes the properties of stored messages. Dead-lettering needs it, even if no AMQP listener is open.
     let format: any ProtocolProperties.Type
-    /// Access rights and quotas for work done on behalf of users; nil if there are no clients. The policy's owner must
-    /// set this to nil before it is freed: a weak reference would slow down the owner's reference counting.
+    /// Permissions and rate quotas for work done on behalf of users; nil if there are no clients. The policy's owner
+    /// must set this to nil before it is freed: a weak reference would slow down the owner's reference counting.
     package unowned var policy: (any QueuePolicy)?
     /// Returns an error if another shard keeps a new queue from having its name. Nil in a cluster with one shard.
     package var shardRefusal: ((QueueDeclaration) -> QueueError?)?
     /// Called when messages were dropped or have gone to `dlq.<queue>`, or when a queue has an alarm.
-    package var onNotice: ((QueueNotice) -> Void)?
+    package var onLogEvent: ((QueueLogEvent) -> Void)?
     package var halfMessages = HalfMessageSettings()
     /// Finds a producer of a group, preferably on the given node. The result sends a check to that producer; it is nil
     /// if the group has no producer that can get one now.
@@ -26,7 +26,7 @@ package final class QueueEnvironment {
     package internal(set) var subscriptionEvents = SubscriptionEvents()
     /// Called with a warning about a subscription, at most once a second.
     package var onSubscriptionWarning: ((String) -> Void)?
-    var waitingEvents = WaitingEvents()
+    var pendingEvents = PendingEvents()
     var refusingTopics: [RefusingTopic] = []
     /// Delayed exchange that has postponed a due message, and the time by which that message has been tried again.
     package internal(set) var postponingExchange: (name: QueueName, reason: UnroutedReason, until: Instant)?

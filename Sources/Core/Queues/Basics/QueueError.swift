@@ -21,7 +21,7 @@ package enum QueueResource: Equatable, Sendable, CustomStringConvertible {
 
 /// Reason why the `QueueManager` refuses a request. Each protocol maps it to its own error code and message.
 package enum QueueError: Error, Equatable, Sendable {
-    /// Memory budget of which each user gets a share.
+    /// Memory budget of which each user gets a quota.
     package enum MemoryPool: String, Sendable {
         case queues
         case transactions = "open transactions"
@@ -46,7 +46,7 @@ package enum QueueError: Error, Equatable, Sendable {
     case standardExchange(QueueName)
     /// An internal exchange takes no messages from clients.
     case internalExchange(QueueName)
-    /// The user lacks a right on the queue or exchange.
+    /// The user lacks a permission on the queue or exchange.
     case accessRefused(QueueResource, user: ByteString, needs: AclOperation)
     /// A rule denies `delete` to the user, and the request would remove messages or keep them from arriving.
     case deletionDenied(QueueResource, user: ByteString)
@@ -64,7 +64,7 @@ package enum QueueError: Error, Equatable, Sendable {
     case inequivalent(QueueResource, field: String, received: String?, current: String?)
     case nameTakenByTopic(QueueName)
     case nameTakenInShard(QueueName, shard: Int)
-    /// The user's share of the memory pool is used up. An empty `user` stands for the operator.
+    /// The user's quota of the memory pool is used up. An empty `user` stands for the operator.
     case outOfMemory(MemoryPool, user: ByteString)
     case tooManyConsumers(QueueName, limit: Int)
     case tooManyExclusiveQueues(limit: Int)
@@ -109,15 +109,15 @@ package enum QueueError: Error, Equatable, Sendable {
     /// Error message for users. A protocol sends it unless its clients expect a different wording.
     package var text: String {
         switch self {
-        case .notLeading: "the leader has changed; connect again"
+        case .notLeading: "the leader has changed; reconnect"
         case .notFound(let resource): "no \(resource)"
         case .locked(let name): "\(QueueResource.queue(name)) is locked: it is exclusive, or declared as not exclusive"
-        case .disconnected: "the connection has ended"
+        case .disconnected: "the connection was closed"
         case .exclusiveConsumer(let name): "\(QueueResource.queue(name)) cannot have an exclusive consumer and others"
         case .defaultExchange: "the default exchange cannot be declared, deleted or bound"
         case .reservedName(let name): "the name of \(QueueResource.exchange(name)) has a reserved prefix"
-        case .standardExchange(let name): "\(QueueResource.exchange(name)) is a standard one, and cannot be deleted"
-        case .internalExchange(let name): "\(QueueResource.exchange(name)) takes messages only from other exchanges"
+        case .standardExchange(let name): "\(QueueResource.exchange(name)) is predeclared and cannot be deleted"
+        case .internalExchange(let name): "\(QueueResource.exchange(name)) accepts messages only from other exchanges"
         case .accessRefused(let resource, let user, _): "access to \(resource) refused for user '\(user)'"
         case .deletionDenied(let resource, let user): "a rule denies delete on \(resource) to user '\(user)'"
         case .reservedArgument(let name): "only the broker creates queues with the argument '\(name)'"
@@ -135,12 +135,13 @@ package enum QueueError: Error, Equatable, Sendable {
         case .outOfMemory(let pool, let user):
             (user.isEmpty ? "the operator" : "user '\(user)'")
                 + " has no memory left for \(pool.rawValue); delete some first"
-        case .tooManyConsumers(let name, let limit): "\(QueueResource.queue(name)) has \(limit) consumers already"
+        case .tooManyConsumers(let name, let limit): "\(QueueResource.queue(name)) already has \(limit) consumers"
         case .tooManyExclusiveQueues(let limit): "a connection may have \(limit) exclusive queues"
         case .tooCostlyToRoute(let limit):
-            "the message is too costly to route: it meets too many bindings, or over \(limit) queues"
+            "the message is too costly to route: it matches too many bindings, or over \(limit) queues"
         case .copiesTooLarge(let bytes, let limit): "the copies of this message take \(bytes) bytes, more than \(limit)"
-        case .excessiveDelay: "a message may wait for one year, in \(DelayedCopies.maximumExchanges) delayed exchanges"
+        case .excessiveDelay:
+            "a message may be delayed for at most one year, in \(DelayedCopies.maximumExchanges) delayed exchanges"
         case .exchangeInImport: "an import is still creating the exchange; send the message again"
         case .missingDelayQueue: "the delay queue for this message is being created; send it again"
         case .tooCostlyToKeep(let bytes, let limit):
@@ -152,12 +153,12 @@ package enum QueueError: Error, Equatable, Sendable {
         case .tooManyQueuesInTransaction(let limit): "a transaction may publish to at most \(limit) queues"
         case .full(let name): "\(QueueResource.queue(name)) is full; nothing was committed"
         case .lowDisk: UnroutedReason.lowDisk.rawValue
-        case .notEnoughReplicas: "fewer nodes answer than min.insync.replicas requires; nothing was committed"
+        case .notEnoughReplicas: "fewer nodes are reachable than min.insync.replicas requires; nothing was committed"
         case .notEnoughReplicasAfterCommit:
             "the transaction is committed, but has fewer copies than min.insync.replicas requires"
         case .invalidPolicy(let resource, let reason): "\(resource) is invalid: \(reason)"
         case .costlyPolicies(let resource):
-            "the patterns of the policies take too long to match \(resource); begin them with ^, and repeat less"
+            "the policy patterns take too long to match \(resource); anchor them with ^, and use fewer repetitions"
         case .fixedVirtualHosts: "this node has no policies, and only the virtual hosts of --amqp-vhosts"
         case .broker(let error): "\(error)"
         }

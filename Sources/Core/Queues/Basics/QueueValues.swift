@@ -106,14 +106,14 @@ package struct ConsumerOptions: Equatable, Sendable {
     package init() {}
 }
 
-/// A client whose rights or quota are limited, as the publisher of a message.
+/// A client whose permissions or rate quota are limited, as the publisher of a message.
 package protocol Publisher {
-    /// User whose quota pays for the message; nil if there is no quota.
+    /// User whose rate quota pays for the message; nil if there is none.
     var payer: ByteString? { get }
     func mayWrite(to queue: QueueName) -> Bool
 }
 
-/// Rights and quotas of users, for work that the leader does on their behalf, such as dead-lettering.
+/// Permissions and rate quotas of users, for work that the leader does on their behalf, such as dead-lettering.
 package protocol QueuePolicy: AnyObject {
     func mayWrite(_ user: ByteString, to queue: QueueName) -> Bool
     /// Whether a deny rule forbids the user to write to the exchange. The lack of an allow rule does not count.
@@ -171,7 +171,7 @@ package struct Publication: Sendable {
     var delayed: DelayedCopies?
     /// Time of the first acknowledgement, for deduplication.
     package var time = IDTime.direct
-    /// Whether the publisher holds unacked messages of about this size. Only the shares of the disk look at this.
+    /// Whether the publisher holds unacked messages of about this size. Only the disk quotas look at this.
     package var isResult = false
 
     @inline(__always) init(
@@ -207,7 +207,8 @@ package struct Publication: Sendable {
             + (key?.count ?? 0) + (history?.count ?? 0) + plainHeaders.bytes + Self.overhead
     }
 
-    /// Size that counts for quotas, in bytes. Each queue counts in full: it reads and delivers the message by itself.
+    /// Size that counts for rate quotas, in bytes. Each queue counts in full: it reads and delivers the message by
+    /// itself.
     package var chargedBytes: Int { size * queues.count + delayedBytes }
 
     var isShared: Bool { queues.count > 1 }

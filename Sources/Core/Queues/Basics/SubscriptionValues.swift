@@ -51,7 +51,7 @@ package struct TakeRequest: Sendable {
     package var isOrdered = false
     /// Whether the consumer may handle the messages of an answer side by side. An ordered answer then has only one.
     package var isConcurrent = false
-    /// User of the consumer. The take counts in that user's shares, and so does a subscription that it makes.
+    /// User of the consumer. The take counts in that user's quotas, and so does a subscription that it makes.
     package var user = Principal.anonymous
     /// Whether the answer may come from the group's retry topic instead. Its copies have passed a filter already.
     package var wantsRetries = false
@@ -68,7 +68,7 @@ package struct TakeRequest: Sendable {
     var kind: Subscription.Kind { invisibleTime == nil ? .kafka : .rocketMQ }
 }
 
-/// Whether the caller of a waiting take can use messages now.
+/// Whether the caller of a pending take can use messages now.
 package enum Demand {
     case ready
     /// The caller has too many unsent bytes.
@@ -118,10 +118,10 @@ package struct SubscriptionLimits: Sendable {
     /// Number of unsettled messages from which a partition delivers only retries.
     package var unsettledOfPartition = 250_000
 
-    /// Maximum number of unsettled messages of a partition, while its owner has `own` of its `share`. It falls to 1,000
+    /// Maximum number of unsettled messages of a partition, while its owner has `own` of its `quota`. It falls to 1,000
     /// and then to one. So one stalled group does not stop the owner's other groups.
-    func unsettledOfPartition(own: Int, share: Int) -> Int {
-        min(unsettledOfPartition, own < share / 2 ? .max : own < share ? 1_000 : 1)
+    func unsettledOfPartition(own: Int, quota: Int) -> Int {
+        min(unsettledOfPartition, own < quota / 2 ? .max : own < quota ? 1_000 : 1)
     }
 }
 
@@ -137,7 +137,7 @@ package struct SubscriptionEvents: Sendable {
 /// Numbers of a subscription's messages.
 package struct SubscriptionCounts: Equatable, Sendable {
     /// Offsets that were never delivered.
-    package var waiting = 0
+    package var backlog = 0
     package var inFlight = 0
     /// Messages that wait for another delivery.
     package var retrying = 0

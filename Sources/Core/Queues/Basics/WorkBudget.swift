@@ -6,7 +6,7 @@ import HoldfastRecords
 extension Steps {
     /// Cost of serving one queue, or of adding it to a log entry.
     static let queue = 24
-    /// Cost of one request of a client, or of one check of its rights.
+    /// Cost of one request of a client, or of one check of its permissions.
     static let request = 32
     /// Cost of removing one offset or partition with its topic.
     static let removal = 8
@@ -25,11 +25,11 @@ extension Steps {
 
 /// Work that the queues may do in one turn of the event loop. The rest waits for the next turn.
 ///
-/// Each kind of work has its own account, so that no kind starves another. Work is charged after it is done, so an
-/// account can exceed the limit by one operation. `NodeSettings.maximumRoutingSteps` and the size limits bound this
+/// Each kind of work has its own counter, so that no kind starves another. Work is charged after it is done, so a
+/// counter can exceed the limit by one operation. `NodeSettings.maximumRoutingSteps` and the size limits bound this
 /// excess.
 struct WorkBudget {
-    enum Account: Int {
+    enum Kind: Int {
         /// Publishes, acknowledgements and other frames of clients.
         case requests
         /// Replies to requests that have waited for a commit.
@@ -39,8 +39,8 @@ struct WorkBudget {
     }
 
     private let limit: Int
-    /// Account that `charge` and `isSpent` refer to.
-    var account = Account.requests
+    /// Kind of work that `charge` and `isSpent` refer to.
+    var kind = Kind.requests
     /// Counter of the event loop's turns, from 0.
     private(set) var turn = 0
     /// Cost of applying the deletions that are proposed. The `Applier` does not know this cost, so new work
@@ -50,12 +50,12 @@ struct WorkBudget {
 
     init(limit: Int) { self.limit = limit }
 
-    mutating func charge(_ steps: Int) { spent[account.rawValue] += steps }
+    mutating func charge(_ steps: Int) { spent[kind.rawValue] += steps }
 
-    var isSpent: Bool { isSpent(account) }
-    func isSpent(_ account: Account) -> Bool { steps(of: account) >= limit || isInDebt && account != .replies }
+    var isSpent: Bool { isSpent(kind) }
+    func isSpent(_ kind: Kind) -> Bool { steps(of: kind) >= limit || isInDebt && kind != .replies }
     var isInDebt: Bool { debt >= limit }
-    func steps(of account: Account) -> Int { spent[account.rawValue] }
+    func steps(of kind: Kind) -> Int { spent[kind.rawValue] }
 
     /// Resets the budget for the next turn, and returns the work done in the last turn.
     mutating func renew() -> TurnWork {

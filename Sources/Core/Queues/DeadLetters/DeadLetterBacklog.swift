@@ -23,7 +23,7 @@ final class DeadLetterBacklog {
     init(isForLimits: Bool) { self.isForLimits = isForLimits }
 
     var first: (offset: Int64, reason: DeadLetterReason)? { runs.first.map { ($0.offsets.lowerBound, $0.reason) } }
-    /// User who has rejected the first message; nil if nobody has, or if that user has no quota.
+    /// User who has rejected the first message; nil if nobody has, or if that user has no rate quota.
     var firstPayer: ByteString? { runs.first?.payer }
     var offsets: [Range<Int64>] { runs.map(\.offsets) }
 

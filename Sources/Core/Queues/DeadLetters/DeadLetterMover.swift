@@ -44,13 +44,13 @@ final class DeadLetterMover {
     private let lifecycle: QueueLifecycle
     private let router: MessageRouter
     private let writer: MessageWriter
-    private let mover: WaitingMover
-    private let lists: WaitingListMover
+    private let mover: PendingMover
+    private let lists: PendingListMover
 
     init(
         context: QueueContext, scheduler: QueueScheduler, monitor: QueueMonitor, registry: QueueRegistry,
         reader: MessageReader, log: QueueLog, lifecycle: QueueLifecycle, router: MessageRouter,
-        writer: MessageWriter, mover: WaitingMover, lists: WaitingListMover
+        writer: MessageWriter, mover: PendingMover, lists: PendingListMover
     ) {
         self.context = context
         self.scheduler = scheduler
@@ -169,7 +169,7 @@ final class DeadLetterMover {
     // MARK: Deciding
 
     /// Decides where a dead letter goes. The only change this may make is to begin creating `dlq.<queue>`, a delay
-    /// queue or a waiting list.
+    /// queue or a pending list.
     private func decide(
         _ original: DeadLetter, of queue: LeaderQueue, _ reason: DeadLetterReason, isConverted: Bool,
         mayWait: Bool = true
@@ -185,7 +185,7 @@ final class DeadLetterMover {
         if reason != .undeliverable, letter.isAnnotated {
             (targets, unrouted) = route(&letter, of: queue, reason, mayWait: mayWait)
         }
-        if unrouted == .noDelayQueue || unrouted == .noWaitingList { return .wait(unrouted) }
+        if unrouted == .noDelayQueue || unrouted == .noPendingList { return .wait(unrouted) }
         // A running import may still add the binding.
         if unrouted == .noRoute, letter.delayed == nil, context.broker.isImportRunning { return .wait(unrouted) }
         if targets.isEmpty, unrouted == .tooCostly { letter.delayed = nil }
@@ -268,10 +268,10 @@ final class DeadLetterMover {
             return (unvisited.filter { takes(message, in: $0) }, .targetFull)
         }
         let entrances = unvisited.compactMap { lists.entrance(to: $0, bytes: letter.message.body.count) }
-        return entrances.count == unvisited.count ? (entrances, .targetFull) : ([], .noWaitingList)
+        return entrances.count == unvisited.count ? (entrances, .targetFull) : ([], .noPendingList)
     }
 
-    /// Whether a queue accepts a dead letter. No publisher can repeat it, so messages that the broker has held back
+    /// Whether a queue accepts a dead letter. No publisher can retry it, so messages that the broker has held back
     /// must not take its place.
     private func takes(_ message: QueueMessage, in queue: LeaderQueue) -> Bool {
         writer.hasCapacity(in: queue, for: message) || queue.hasRoomWithoutPileUp
@@ -299,36 +299,36 @@ final class DeadLetterMover {
         letter.publication(to: targets.map(\.id))
     }
 
-    /// Checks a dead letter like a client's publish: its size, the free disk space and the quota.
+    /// Checks a dead letter like a client's publish: its size, the free disk space and the rate quota.
     private func admit(
         _ letter: DeadLetter, of queue: LeaderQueue, to targets: [LeaderQueue], _ unrouted: UnroutedReason?
     ) -> Decision {
         if letter.size > context.settings.maximumQueueEntryBytes { return .wait(.tooLarge) }
         if !log.hasSpaceForMoves { return .wait(.lowDisk) }
-        if context.diskShares.isExceeded, !context.blockedQueues(of: targets.map(\.id), letter.delayed).isEmpty {
+        if context.diskQuotas.isExceeded, !context.blockedQueues(of: targets.map(\.id), letter.delayed).isEmpty {
             return .wait(.lowDisk)
         }
-        if chargeQuota(bytes: 0, for: letter, of: queue) > 0 { return .wait(.overQuota) }
+        if chargeRateQuota(bytes: 0, for: letter, of: queue) > 0 { return .wait(.overRateQuota) }
         return .store(letter, in: targets, unrouted)
     }
 
-    /// Counts a dead letter that is about to be stored, and charges it to a quota. Returns its publication.
+    /// Counts a dead letter that is about to be stored, and charges it to a rate quota. Returns its publication.
     private func accept(
         _ letter: DeadLetter, of queue: LeaderQueue, for targets: [LeaderQueue], _ unrouted: UnroutedReason?
     ) -> Publication {
         var letter = letter
         letter.history.copies *= UInt32(targets.count + letter.refusedBy.count)
         let publication = address(letter, to: targets)
-        _ = chargeQuota(bytes: publication.chargedBytes, for: letter, of: queue)
+        _ = chargeRateQuota(bytes: publication.chargedBytes, for: letter, of: queue)
         queue.traffic.counters.deadLettered += 1
         lists.onDeadLetter(of: queue, bytes: letter.message.body.count, to: targets)
         if let unrouted { monitor.onDiverted(from: queue, to: targets[0], unrouted) }
         return publication
     }
 
-    /// Charges `bytes` to the quota of the user who has rejected or published the message, or else to that of the
+    /// Charges `bytes` to the rate quota of the user who has rejected or published the message, or else to that of the
     /// queue's user. Returns the throttle time, in milliseconds.
-    private func chargeQuota(bytes: Int, for letter: DeadLetter, of queue: LeaderQueue) -> Int {
+    private func chargeRateQuota(bytes: Int, for letter: DeadLetter, of queue: LeaderQueue) -> Int {
         let user = letter.history.payer.isEmpty ? queue.user : letter.history.payer
         return user.isEmpty ? 0 : context.environment.policy?.chargeProduce(bytes, to: user) ?? 0
     }

@@ -17,7 +17,7 @@ package protocol RedriveRequest {
     func permit(storesRetries: Bool) throws(SubscriptionError)
     /// Makes a copy for the retry topic, without a count of failures; nil if no consumer could get it.
     func retry(of letter: Record, from origin: ByteString?) -> Record?
-    /// Charges the size of copies to the caller's quota.
+    /// Charges the size of copies to the caller's rate quota.
     func charge(bytes: Int)
 }
 

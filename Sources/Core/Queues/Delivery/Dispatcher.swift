@@ -265,7 +265,7 @@ final class Dispatcher {
             isRedelivered: isRedelivered)
     }
 
-    // MARK: Pausing limits after a change of leader
+    // MARK: Pausing limits after a failover
 
     /// Returns false if the pause is over. The beginning is logged, so that the next leader can continue the pause.
     private func continuePause(of queue: LeaderQueue) -> Bool {

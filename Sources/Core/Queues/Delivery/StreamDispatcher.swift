@@ -69,7 +69,7 @@ final class StreamDispatcher {
             switch partition.search(reaching: time, from: offset) {
             case .found(let range): offset = max(offset, range.baseOffset)
             case .sealed(let place): offset = place.offset
-            case .packed(_, let first): offset = first
+            case .remote(_, let first): offset = first
             case .none:
                 offset = stream.messages.end
                 time = 0

@@ -132,13 +132,13 @@ final class MessageReader {
 
     /// Timestamp of the oldest unsettled message. For old log segments, the offset index gives only an estimate that
     /// may be too late. With `reads`, the message is then read, so that a later call returns the exact time. A
-    /// report downloads no pack.
+    /// report downloads no remote segment.
     func oldestTimestamp(of queue: LeaderQueue, reads: Bool) -> Int64? {
         let key = queue.key
         guard let (estimate, isExact) = context.broker.firstTimestamp(of: key),
             let offset = context.broker.partition(key)?.logStartOffset
         else { return nil }
-        if isExact || context.broker.partition(key)?.packs.isEmpty == false { return estimate }
+        if isExact || context.broker.partition(key)?.remoteSegments.isEmpty == false { return estimate }
         if queue.cache.oldest?.offset != offset, reads, !context.isBudgetSpent, offset < queue.messages.end,
             case .message(let stored) = lookUp(offset, in: queue)
         {
@@ -233,8 +233,8 @@ final class MessageReader {
 
     // MARK: Reading
 
-    /// Waits without a permit, so that a slow bucket holds up no other queue. Only streams have packs. After a failure,
-    /// the stream's timer serves the cursor again.
+    /// Waits without a permit, so that a slow bucket holds up no other queue. Only streams have remote segments. After
+    /// a failure, the stream's timer serves the cursor again.
     private func awaitBucket(at offset: Int64, for cursor: LeaderQueue) {
         releasePermit(of: cursor)
         cursor.cache.state = .reading

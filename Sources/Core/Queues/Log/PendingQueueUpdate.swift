@@ -11,7 +11,7 @@ struct PendingQueueUpdate {
         /// deleted. `reason` is nil unless the message is a dead letter.
         var moved: [(message: ReadyMessages.Summary, reason: DeadLetterReason?)] = []
         /// New messages of the queue.
-        var added = MessageCount()
+        var added = MessageVolume()
         /// Priority of the new messages; nil if their priorities differ.
         var priority: UInt8?
         fileprivate var batches: [QueueBatch] = []
@@ -156,7 +156,7 @@ struct PendingQueueUpdate {
         return sharedBatches.count - 1
     }
 
-    mutating func addRepeat() {
+    mutating func addDuplicate() {
         byteCount += Self.settleBytes
         isUrgent = true
     }

@@ -146,10 +146,10 @@ final class QueueLog: CommitWaiter {
         pending.append(record, id: id, to: key, batchLimit: limit)
     }
 
-    /// Counts a repeat. It forces an entry, so that `whenStored` also waits for its original.
-    func addRepeat(in topic: UInt32) {
-        context.leader.countRepeat(in: topic)
-        pending.addRepeat()
+    /// Counts a duplicate. It forces an entry, so that `whenStored` also waits for its original.
+    func addDuplicate(in topic: UInt32) {
+        context.leader.countDuplicate(in: topic)
+        pending.addDuplicate()
     }
 
     func add(_ change: SessionChange) { pending.add(change) }
@@ -299,7 +299,7 @@ final class QueueLog: CommitWaiter {
                 queue.unmeasured = (start, bytes + part.added.bytes)
             }
             let left = queue.expiringAtOnce - part.added
-            queue.expiringAtOnce = left.count > 0 ? left : MessageCount()
+            queue.expiringAtOnce = left.count > 0 ? left : MessageVolume()
             if !part.moved.isEmpty { finishMoves(of: part) }
         }
     }
@@ -352,6 +352,6 @@ final class QueueLog: CommitWaiter {
         for update in [pending] + commits.updates {
             for part in update.parts where part.queue === queue { left = left - part.added }
         }
-        return left == MessageCount() ? nil : "counts \(left.count) uncommitted messages that no entry has"
+        return left == MessageVolume() ? nil : "counts \(left.count) uncommitted messages that no entry has"
     }
 }

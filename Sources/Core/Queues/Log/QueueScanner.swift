@@ -19,7 +19,7 @@ struct PriorityScan {
     /// far.
     mutating func resetGoal() { goal = nil }
 
-    mutating func remember(_ priority: UInt8, of added: MessageCount, endingAt end: Int64) {
+    mutating func remember(_ priority: UInt8, of added: MessageVolume, endingAt end: Int64) {
         guard known.count < Self.maximumKnown else { return }
         known.append((end - added.count..<end, priority))
         unsavedWork += Int(added.count + added.bytes >> 10)
@@ -48,7 +48,7 @@ final class QueueScanner {
         guard queue.settings.maximumBytes != nil else { return true }
         var count = 0
         while let offset = queue.messages.nextToMeasure {
-            // After a change of leader, a long queue is read a part at a time, while deliveries continue.
+            // After a failover, a long queue is read a part at a time, while deliveries continue.
             let isFarEnough = queue.messages.measured.count >= 4 * Self.sizesPerVisit
             if context.isBudgetSpent || isFarEnough && count >= Self.sizesPerVisit {
                 scheduler.markDue(queue)

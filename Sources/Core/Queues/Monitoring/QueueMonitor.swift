@@ -7,7 +7,7 @@ struct AlarmState {
     fileprivate(set) var current: QueueAlarm?
     /// Offset of a message that consumers keep requeuing; nil if there is none.
     fileprivate var failingOffset: Int64?
-    /// Whether the first message of the queue's waiting list has waited long enough for an alarm.
+    /// Whether the first message of the queue's pending list has waited long enough for an alarm.
     var lacksRoom = false
     var hold = HoldState()
     /// Whether the `QueueSampler` has the queue.
@@ -28,8 +28,8 @@ final class QueueMonitor {
     private(set) var otherCounters = QueueCounters()
     /// Queues that have an alarm.
     private(set) var alarmed: [QueueID: LeaderQueue] = [:]
-    private var notices = QueueNotices()
-    private(set) var incidents = IncidentTracker()
+    private var events = QueueLogEvents()
+    private(set) var noticeTracker = NoticeTracker()
     private(set) var sampler = QueueSampler()
     private var nextSample = Instant.zero
 
@@ -44,16 +44,16 @@ final class QueueMonitor {
 
     /// Reports messages that were dropped: removed from `queue` without an acknowledgement.
     func onDropped(_ reason: DropReason, in queue: LeaderQueue, count: Int64) {
-        if count > 0, !isRoutine(reason, in: queue) { notices.add(.dropped(reason), of: queue.name, count: count) }
+        if count > 0, !isRoutine(reason, in: queue) { events.add(.dropped(reason), of: queue.name, count: count) }
     }
 
     func onDropped(_ reason: DropReason, at exchange: QueueName) {
-        notices.add(.dropped(reason), of: exchange, count: 1)
-        if reason == .unroutable { incidents.onUnroutable(at: exchange, context) }
+        events.add(.dropped(reason), of: exchange, count: 1)
+        if reason == .unroutable { noticeTracker.onUnroutable(at: exchange, context) }
     }
 
     func onDiverted(from queue: LeaderQueue, to fallback: LeaderQueue, _ reason: UnroutedReason) {
-        notices.add(.diverted(to: fallback.name.name, reason), of: queue.name, count: 1)
+        events.add(.diverted(to: fallback.name.name, reason), of: queue.name, count: 1)
     }
 
     func onDeleted(_ queue: LeaderQueue) {
@@ -63,7 +63,7 @@ final class QueueMonitor {
 
     /// Raises or clears the alarm of a queue.
     func updateAlarm(of queue: LeaderQueue) {
-        incidents.onServed(queue, context)
+        noticeTracker.onServed(queue, context)
         sampler.onServed(queue)
         let mayRaise = queue.alarm.failingOffset != nil || queue.alarm.lacksRoom || !queue.backlogs.isEmpty
         guard queue.alarm.current != nil || mayRaise else { return }
@@ -74,26 +74,26 @@ final class QueueMonitor {
         guard alarm != queue.alarm.current else { return }
         queue.alarm.current = alarm
         alarmed[queue.id] = alarm == nil ? nil : queue
-        if let alarm { notices.add(.alarm(alarm), of: queue.name, count: 1) }
+        if let alarm { events.add(.alarm(alarm), of: queue.name, count: 1) }
     }
 
-    /// Reports the notices that are due. If `now` is nil, all are due.
-    func reportNotices(now: Instant?) {
-        for notice in notices.take(now: now) { context.environment.onNotice?(notice) }
+    /// Reports the events that are due. If `now` is nil, all are due.
+    func reportLogEvents(now: Instant?) {
+        for event in events.take(now: now) { context.environment.onLogEvent?(event) }
     }
 
     func tick() {
         let now = context.now
-        reportNotices(now: now)
+        reportLogEvents(now: now)
         guard now >= nextSample else { return }
         nextSample = now + QueueSampler.interval
         sampler.sample(time: context.agreedMilliseconds)
-        incidents.prune(now: now)
+        noticeTracker.prune(now: now)
     }
 
     func close() {
         alarmed = [:]
-        incidents = IncidentTracker()
+        noticeTracker = NoticeTracker()
         sampler = QueueSampler()
     }
 }

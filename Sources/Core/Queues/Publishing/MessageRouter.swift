@@ -3,13 +3,13 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Finds the queues for a message, and checks the access rights and routing limits. It does not store the message.
+/// Finds the queues for a message, and checks the permissions and routing limits. It does not store the message.
 final class MessageRouter {
     struct Targets {
         var queues: [QueueID] = []
         /// Value for `Publication.namedQueues`.
         var named: [QueueID] = []
-        /// Whether a queue was left out for lack of rights.
+        /// Whether a queue was left out for lack of permissions.
         var isDenied = false
         /// Exchanges that keep the message for `delay` milliseconds.
         var delaying: [QueueName] = []
@@ -128,9 +128,9 @@ final class MessageRouter {
     /// Routes a message through `exchange`, or through the default exchange if that is nil. Returns the target queues;
     /// nil if routing exceeds its limits.
     ///
-    /// The default exchange can reach every queue, so it requires the right to write to the queue. `isAllowed` checks
+    /// The default exchange can reach every queue, so it requires permission to write to the queue. `isAllowed` checks
     /// this for the sender. If the default exchange is reached as an alternate exchange, the first exchange's owner
-    /// needs the right, too.
+    /// needs the permission, too.
     func targets(
         of exchange: ExchangeDeclaration?, keys: [ByteString], properties: @autoclosure () -> (any ProtocolProperties)?,
         host: ByteString, isAllowed: (QueueName) -> Bool

@@ -30,11 +30,11 @@ final class MessageWriter {
         hasCapacity(in: queue, for: 1, bytes: message.body.count)
     }
 
-    /// Whether a queue accepts `count` more messages. `bytes` is the size of their bodies. The messages of its waiting
+    /// Whether a queue accepts `count` more messages. `bytes` is the size of their bodies. The messages of its pending
     /// list come first, so it accepts no others while that has some.
     func hasCapacity(in queue: LeaderQueue, for count: Int, bytes: Int, isFromList: Bool = false) -> Bool {
         guard queue.mayRefuse else { return true }
-        if !isFromList, registry.waitingCount(for: queue) > 0 { return false }
+        if !isFromList, registry.pendingCount(for: queue) > 0 { return false }
         context.charge(Steps.queue)
         registry.refresh(queue)
         scanner.scanSizes(of: queue)
@@ -44,16 +44,17 @@ final class MessageWriter {
         more.bytes += queue.unmeasured?.bytes ?? 0
         if registry.sessions.withholds(queue), case let held = queue.messages.inheritedCount, held > 0 {
             // Clients may hold these messages, and then they do not count.
-            more = more - MessageCount(count: held, bytes: queue.messages.measured.bytes)
+            more = more - MessageVolume(count: held, bytes: queue.messages.measured.bytes)
         }
         // Dead letters that are stuck in the backlog count, too. Otherwise the limit would not bound the queue's size.
-        var stuck = MessageCount()
+        var stuck = MessageVolume()
         if queue.settings.isAtLeastOnce, let backlog = queue.backlogs.first(where: \.isForLimits) {
-            stuck = MessageCount(count: backlog.count, bytes: backlog.bytes)
+            stuck = MessageVolume(count: backlog.count, bytes: backlog.bytes)
         }
-        // Those in waiting lists stop only new messages. Otherwise two queues could wait for each other for ever.
-        if !isFromList, !queue.waiting.deadLetters.isEmpty, case let listed = registry.waitingDeadLetters(of: queue) {
-            stuck = MessageCount(count: stuck.count + listed.count, bytes: stuck.bytes + listed.bytes)
+        // Those in pending lists stop only new messages. Otherwise two queues could wait for each other for ever.
+        if !isFromList, !queue.pendingList.deadLetters.isEmpty, case let listed = registry.pendingDeadLetters(of: queue)
+        {
+            stuck = MessageVolume(count: stuck.count + listed.count, bytes: stuck.bytes + listed.bytes)
         }
         if !queue.exceedsLimit(adding: more.count + stuck.count, bytes: more.bytes + stuck.bytes) { return true }
         // Messages for which consumers have credit do not count. Their size is estimated as the average size.
@@ -87,7 +88,7 @@ final class MessageWriter {
 
     /// Adds a message to one queue. Call `finish` after the last queue.
     func store(_ publication: Publication, _ copies: inout Copies, in queue: LeaderQueue, id: NewID?) {
-        if queue.waiting.target == nil { queue.traffic.onPublished(now: context.now) }
+        if queue.pendingList.target == nil { queue.traffic.onPublished(now: context.now) }
         let newPart = queue.pendingPart == nil ? 2 * Steps.queue : 0
         let copied = copies.targets.isEmpty || publication.isSmall ? publication.size : 0
         context.charge(Steps.message + Steps.copying(copied) + newPart)

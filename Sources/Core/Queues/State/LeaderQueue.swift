@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastRecords
 
 /// Number of messages, and the size of their bodies in bytes.
-struct MessageCount: Equatable {
+struct MessageVolume: Equatable {
     var count: Int64 = 0
     var bytes: Int64 = 0
 
@@ -20,14 +20,14 @@ struct MessageCount: Equatable {
 /// State of one queue that only the leader has. It is created when the queue is first needed in a term.
 ///
 /// The components of the `QueueManager` keep their state for this queue in `cache`, `priorityScan`, `expiry`,
-/// `alarm`, `schedule` and `waiting`. The fields of each are private to its component.
+/// `alarm`, `schedule` and `pendingList`. The fields of each are private to its component.
 final class LeaderQueue {
     let id: QueueID
     let declaration: QueueDeclaration
     private(set) var policy: AppliedPolicy
     /// Connection to which the queue is exclusive; nil if all clients may use it.
     let owner: QueueClient?
-    /// User whose rights and quota apply to the queue's dead letters: the user who declared the queue last.
+    /// User whose permissions and rate quota apply to the queue's dead letters: the user who declared the queue last.
     var user: ByteString
     /// `QueueState.marks`, including those that are not applied yet.
     var marks: QueueState.Marks = []
@@ -40,19 +40,19 @@ final class LeaderQueue {
     /// Messages that will become dead letters; see `backlog(for:)`.
     var backlogs: [DeadLetterBacklog] = []
     /// Published messages that are not applied yet.
-    var uncommitted = MessageCount()
+    var uncommitted = MessageVolume()
     /// Size of the bodies that this leader has committed from offset `start` on, and that `messages.measured` lacks.
     /// Nil without a byte limit, and if all are measured.
     var unmeasured: (start: Int64, bytes: Int64)?
     /// Messages with a time to live of 0 at the head of the queue. They expire before a length limit applies.
-    var expiringAtOnce = MessageCount()
+    var expiringAtOnce = MessageVolume()
     /// Number of committed messages that an open Kafka transaction holds back, because they come after its records.
     var unstable: Int64 = 0
     /// Offsets in which `unstable` was counted.
     var unstableOffsets: Range<Int64> = 0..<0
     /// `QueueState.timing`, including changes that are not applied yet.
     var timing: QueueTiming
-    /// Value of `messages.end` when the limits were paused after a change of leader; nil if they apply.
+    /// Value of `messages.end` when the limits were paused after a failover; nil if they apply.
     var pausedAtOffset: Int64?
     var surplus = Surplus()
     /// End of the messages from earlier leaders, and the version of the policies at the election. Nil once the messages
@@ -77,7 +77,7 @@ final class LeaderQueue {
     var expiry = ExpiryState()
     var alarm = AlarmState()
     var schedule = ScheduleState()
-    var waiting = WaitingListState()
+    var pendingList = PendingListState()
 
     init(
         id: QueueID, _ declaration: QueueDeclaration, owner: QueueClient?, _ messages: ReadyMessages,
@@ -119,7 +119,7 @@ final class LeaderQueue {
         }
         if settings.messageLifetime != old.messageLifetime {
             expiry = ExpiryState()
-            expiringAtOnce = MessageCount()
+            expiringAtOnce = MessageVolume()
         }
         for backlog in backlogs { backlog.retryAt = .zero }
         return true
@@ -152,7 +152,8 @@ final class LeaderQueue {
     /// Whether the queue needs work even without clients: for expiry, limits, priorities, policies or deletion.
     var hasBackgroundWork: Bool {
         mayExpire || settings.hasLengthLimit || settings.unusedLifetime != nil || declaration.isAutoDelete
-            || hasPriorities || owner != nil || policy.match != .none || settings.hasRetention || waiting.target != nil
+            || hasPriorities || owner != nil || policy.match != .none || settings.hasRetention
+            || pendingList.target != nil
     }
 
     /// Whether the queue would exceed a length limit with `count` more ready messages, whose bodies have `bytes`.
@@ -232,7 +233,7 @@ final class LeaderQueue {
         }
     }
 
-    /// Whether a waiting request or operation has reached its timeout, and must now be served before the consumers.
+    /// Whether a pending request or operation has reached its timeout, and must now be served before the consumers.
     func hasOverdueClient(now: @autoclosure () -> Instant) -> Bool {
         func isOver(_ timeout: QueueWaiters.Timeout) -> Bool {
             traffic.counters.delivered >= timeout.deliveries || now() >= timeout.deadline
@@ -241,7 +242,7 @@ final class LeaderQueue {
         return waiters.operations.first.map { isOver($0.timeout) } ?? false
     }
 
-    /// Fails all waiting requests with `error`.
+    /// Fails all pending requests with `error`.
     func failWaiters(_ error: QueueError) {
         for request in waiters.requests.takeAll() { request.fail(error) }
         for operation in waiters.operations.takeAll() { operation.run(error) }

@@ -69,7 +69,7 @@ final class QueueLifecycle {
         guard let number = context.broker.topicNumber(named: name.topicName),
             let topic = context.broker.topic(number: number)
         else { return false }
-        guard topic.isAutomatic, topic.overrides.isEmpty, !hasWaitingMessages else { return true }
+        guard topic.isAutomatic, topic.overrides.isEmpty, !hasPendingMessages else { return true }
         context.charge(topic.partitions.count)
         return topic.partitions.indices.contains {
             context.proposedEndOffset(of: PartitionKey(topic: number, partition: UInt32($0))) != 0
@@ -77,7 +77,7 @@ final class QueueLifecycle {
     }
 
     /// Whether an internal queue has a message, or gets one by an entry that is not applied yet.
-    private var hasWaitingMessages: Bool {
+    private var hasPendingMessages: Bool {
         context.charge(context.broker.internalQueues.count)
         return context.broker.internalQueues.lazy.map(PartitionKey.init(queue:)).contains { [context] key in
             context.proposedEndOffset(of: key) != context.broker.partition(key)?.logStartOffset

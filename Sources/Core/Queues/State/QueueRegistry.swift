@@ -5,7 +5,7 @@ import HoldfastRecords
 
 /// Finds queues by name or id. It loads a `LeaderQueue` when it is first needed, and keeps it up to date with the log.
 final class QueueRegistry {
-    /// Time that consumers have to reconnect after a change of leader, before their queues are deleted as unused.
+    /// Time that consumers have to reconnect after a failover, before their queues are deleted as unused.
     static let gracePeriod = Duration.seconds(60)
 
     private let context: QueueContext
@@ -111,7 +111,7 @@ final class QueueRegistry {
         queue.restored = state.restored
         queue.marks = state.marks
         // The number of an exclusive queue does not tell its age, but only an earlier leader can have set this mark.
-        // The owner may have got no response to its `consume`, and then repeats it.
+        // The owner may have got no response to its `consume`, and then retries it.
         let isInherited = number < inheritedBelow || state.marks.contains(.wasConsumed)
         if isInherited || sessions.isOrphaned(queue) { queue.absentSince = .zero }
         if isInherited, !sessions.isOrphaned(queue) { queue.usage.keptUntil = startedAt + Self.gracePeriod }
@@ -122,9 +122,9 @@ final class QueueRegistry {
         return queue
     }
 
-    /// Like `restored`, for a waiting list. The list has its target's name, so that notices name that queue.
+    /// Like `restored`, for a pending list. The list has its target's name, so that log lines name that queue.
     private func restoredList(_ number: UInt32) -> LeaderQueue? {
-        guard let target = context.broker.target(ofWaitingList: number),
+        guard let target = context.broker.target(ofPendingList: number),
             let name = context.broker.queue(ofTopic: target)?.declaration.name,
             let state = context.broker.queue(ofTopic: number),
             let partition = context.broker.partition(PartitionKey(queue: number))
@@ -132,13 +132,13 @@ final class QueueRegistry {
         let list = LeaderQueue(
             id: QueueID(number), QueueDeclaration(name: name, isDurable: true, isAutoDelete: false, arguments: [:]),
             owner: nil, ReadyMessages(state, partition, term: context.replica.term), now: context.now)
-        list.waiting.target = QueueID(target)
+        list.pendingList.target = QueueID(target)
         return list
     }
 
-    /// Finds a queue's waiting list, updated with all applied entries; nil if the queue has none.
-    func waitingList(of queue: LeaderQueue) -> LeaderQueue? {
-        guard let list = context.broker.waitingList(of: queue.key.topic).flatMap({ load(QueueID($0)) }) else {
+    /// Finds a queue's pending list, updated with all applied entries; nil if the queue has none.
+    func pendingList(of queue: LeaderQueue) -> LeaderQueue? {
+        guard let list = context.broker.pendingList(of: queue.key.topic).flatMap({ load(QueueID($0)) }) else {
             return nil
         }
         refresh(list)
@@ -146,16 +146,16 @@ final class QueueRegistry {
     }
 
     /// Number of messages that wait for room in a queue, after all changes of this leader.
-    func waitingCount(for queue: LeaderQueue) -> Int64 {
-        waitingList(of: queue).map { $0.messages.ready.count + $0.uncommitted.count } ?? 0
+    func pendingCount(for queue: LeaderQueue) -> Int64 {
+        pendingList(of: queue).map { $0.messages.ready.count + $0.uncommitted.count } ?? 0
     }
 
     /// Most dead letters of a queue that wait in one list. Those of earlier leaders are not known.
-    func waitingDeadLetters(of queue: LeaderQueue) -> MessageCount {
-        var most = MessageCount()
-        context.charge(queue.waiting.deadLetters.count)
-        for (list, some) in queue.waiting.deadLetters where loaded[list] != nil {
-            most = MessageCount(count: max(most.count, some.count), bytes: max(most.bytes, some.bytes))
+    func pendingDeadLetters(of queue: LeaderQueue) -> MessageVolume {
+        var most = MessageVolume()
+        context.charge(queue.pendingList.deadLetters.count)
+        for (list, some) in queue.pendingList.deadLetters where loaded[list] != nil {
+            most = MessageVolume(count: max(most.count, some.count), bytes: max(most.bytes, some.bytes))
         }
         return most
     }
@@ -164,17 +164,17 @@ final class QueueRegistry {
 
     private func add(_ queue: LeaderQueue) {
         loaded[queue.id] = queue
-        if queue.waiting.target == nil {
+        if queue.pendingList.target == nil {
             queueOfName[queue.name] = queue
             recent = nil
         }
         if queue.hasBackgroundWork || queue.pausedAtOffset != nil { scheduler.markDue(queue) }
         // Only a loaded list moves its messages, and counts them when it is deleted.
-        _ = waitingList(of: queue)
+        _ = pendingList(of: queue)
     }
 
     func hasOldPolicy(_ queue: LeaderQueue) -> Bool {
-        queue.policy.version != policies.version && queue.waiting.target == nil
+        queue.policy.version != policies.version && queue.pendingList.target == nil
     }
 
     /// Gives a queue its current policy. Call this before the queue's settings remove any message.
@@ -234,14 +234,14 @@ final class QueueRegistry {
             state.gapBytes > 0
             && context.ledger.refusal(1, of: .queueGaps, for: Principal(declaredBy: state.declaration.owner)) != nil
         let end = queue.messages.end
-        let waiting = queue.messages.ready.count
-        queue.surplus.update(ready: waiting, held: queue.unstable)
+        let readyBefore = queue.messages.ready.count
+        queue.surplus.update(ready: readyBefore, held: queue.unstable)
         var deleted = queue.messages.update(state, partition)
-        // The log start also moves past the gaps that repeats and transactions leave.
+        // The log start also moves past the gaps that duplicates and transactions leave.
         if deleted > 0, state.marks.contains(.hadTransaction) || context.broker.dedup[queue.key.topic] != nil {
             deleted -= max(partition.logStartOffset - end, 0)
         }
-        let arrived = max(queue.messages.ready.count - waiting, 0)
+        let arrived = max(queue.messages.ready.count - readyBefore, 0)
         if queue.unstable > 0, queue.isAwaited { queue.surplus.add(released: min(queue.unstable, arrived)) }
         countUnstable(of: queue, state, end: partition.endOffset)
         monitor.onDropped(.purged, in: queue, count: deleted)
@@ -289,7 +289,7 @@ final class QueueRegistry {
             let new = known == nil ? restored(number) : nil
             context.charge(new.map { Steps.queue + Steps.decoding(bytes: $0.declaration.argumentBytes) } ?? 1)
             if let queue = known ?? new { updatePolicy(of: queue) }
-            if let new, new.hasBackgroundWork || new.pendingPart != nil || context.broker.waitingList(of: number) != nil
+            if let new, new.hasBackgroundWork || new.pendingPart != nil || context.broker.pendingList(of: number) != nil
             {
                 add(new)
             }

@@ -30,13 +30,13 @@ final class AttemptLedger {
         self.agenda = agenda
     }
 
-    /// Maximum number of unsettled messages of a partition, at this moment. `account` belongs to the subscription's
+    /// Maximum number of unsettled messages of a partition, at this moment. `usage` belongs to the subscription's
     /// owner. It lacks the messages of earlier leaders until this leader has examined them.
-    func partitionLimit(for account: LedgerAccount) -> Int {
+    func partitionLimit(for usage: QuotaUsage) -> Int {
         let total = max(context.ledger.localTotal(of: .unsettled), context.broker.subscriptions.unsettledCount)
-        let use = ResourceUse(total: total, own: account[.unsettled])
-        let share = context.ledger.limits.share(of: .unsettled, for: account.owner, use)
-        return context.environment.subscriptionLimits.unsettledOfPartition(own: use.own, share: share)
+        let use = ResourceUse(total: total, own: usage[.unsettled])
+        let quota = context.ledger.limits.quota(of: .unsettled, for: usage.owner, use)
+        return context.environment.subscriptionLimits.unsettledOfPartition(own: use.own, quota: quota)
     }
 
     /// Monotonic time, in milliseconds. The leader's view has its due times by this clock.
@@ -117,7 +117,7 @@ final class AttemptLedger {
         case .invisible, .locked: partition.counts.inFlight += change
         case .dead, .moving: partition.counts.deadPending += change
         }
-        if context.isOpen { partition.owner.account.add(change, of: .unsettled) }
+        if context.isOpen { partition.owner.quotaUsage.add(change, of: .unsettled) }
         if attempt.phase == .ready { sign > 0 ? partition.ready.insert(offsets) : partition.ready.remove(offsets) }
         if attempt.phase == .dead { sign > 0 ? partition.dead.insert(offsets) : partition.dead.remove(offsets) }
         let token = attempt.token

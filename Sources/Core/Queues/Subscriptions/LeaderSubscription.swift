@@ -5,7 +5,7 @@ import HoldfastRecords
 
 /// The leader's view of a subscription: the replicated state with all changes that this leader has made since.
 final class LeaderSubscription {
-    typealias Waiter = (take: WaitingTake, partitions: Set<UInt32>?)
+    typealias Waiter = (take: PendingTake, partitions: Set<UInt32>?)
 
     let id: UInt64
     let group: ByteString
@@ -17,8 +17,8 @@ final class LeaderSubscription {
     var lastCommit: UInt64
     /// Time before which no take changes the kind again. Both kinds of consumers may run at once.
     var nextActivation = Instant.zero
-    /// Account of the subscription's owner, who is charged for its unsettled messages.
-    let account: LedgerAccount
+    /// Quota usage of the subscription's owner, who is charged for its unsettled messages.
+    let quotaUsage: QuotaUsage
     var settings: SubscriptionSettings
     /// Partitions that have had work in this term.
     var partitions: [UInt32: SubscribedPartition] = [:]
@@ -55,7 +55,7 @@ final class LeaderSubscription {
         holdsRetries = broker.isRetryTopic(stored.topic, ofGroup: stored.group)
         lastCommit = stored.lastCommit
         lastUser = stored.owner
-        account = ledger.account(of: stored.owner)
+        quotaUsage = ledger.quotaUsage(of: stored.owner)
         settings = SubscriptionSettings(group: group, stored.kind, topics: [topic], broker)
     }
 
@@ -149,7 +149,7 @@ final class SubscribedPartition {
 }
 
 /// A take from its arrival until its answer is complete.
-final class WaitingTake {
+final class PendingTake {
     let request: TakeRequest
     let number: UInt64
     let deadline: Instant
@@ -157,7 +157,7 @@ final class WaitingTake {
     var reply: SubscriptionReply<[TakenMessages]>?
     var subscriptions: [LeaderSubscription] = []
     /// Messages of an earlier take with this token that the answer still lacks; nil before they are looked up.
-    var repeats: Deque<(partition: SubscribedPartition, attempt: Attempt)>?
+    var resends: Deque<(partition: SubscribedPartition, attempt: Attempt)>?
     /// Number of messages that the answer may still get.
     var room: Int
     private(set) var byteCount = 0
@@ -230,7 +230,7 @@ final class WaitingTake {
         defer {
             answer = []
             subscriptions = []
-            repeats = nil
+            resends = nil
         }
         return answer
     }

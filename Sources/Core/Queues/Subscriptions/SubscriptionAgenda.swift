@@ -33,7 +33,7 @@ final class SubscriptionAgenda {
     var dueSubscriptions = Deque<LeaderSubscription>()
     private var timers = TimerList<SubscribedPartition>()
     private var partitionCount: UInt64 = 0
-    /// Value of the budget's account at which the current piece of work must pause.
+    /// Value of the budget's counter at which the current piece of work must pause.
     private var stepLimit = 0
     private var nextWarning = Instant.zero
 
@@ -74,7 +74,7 @@ final class SubscriptionAgenda {
                 owner.newPositions.append((number, reservation))
             } catch {
                 owner.lacksPositions = true
-                warn(owner, "the messages of partition \(number) wait: \(error)")
+                warn(owner, "the messages of partition \(number) are blocked: \(error)")
                 return nil
             }
         }

@@ -82,10 +82,10 @@ final class SubscriptionDeadLetters {
                 agenda.wake(partition, at: context.now)
                 break
             }
-            // Retention must not wait for one user's quota.
+            // Retention must not wait for one user's rate quota.
             if offset >= partition.expiring.upperBound, charge(0, to: partition.payer(of: offset)) > 0 {
                 context.charge(Steps.message)
-                postpone(before: offset + 1, in: partition, "the user's quota for producing is used up")
+                postpone(before: offset + 1, in: partition, "the user's rate quota for producing is used up")
             } else {
                 guard let batch = cache.batch(at: offset, for: partition) else { break }
                 if move(offset, in: batch, of: partition, to: target) { moved.insert(offset..<offset + 1) }
@@ -97,9 +97,9 @@ final class SubscriptionDeadLetters {
         log.whenStored { [self, moved] _ in if context.isOpen { finish(moved, of: partition) } }
     }
 
-    /// Whether the disks have no reserve left, or the dead-letter topic is blocked by its owner's share of them.
+    /// Whether the disks have no reserve left, or the dead-letter topic is blocked by its owner's disk quota.
     private func lacksSpace(for partition: SubscribedPartition) -> Bool {
-        guard log.hasSpaceForMoves, context.diskShares.isExceeded else { return !log.hasSpaceForMoves }
+        guard log.hasSpaceForMoves, context.diskQuotas.isExceeded else { return !log.hasSpaceForMoves }
         let name = Subscription.deadLetterTopic(ofGroup: partition.owner.group)
         return context.broker.topicNumber(named: name).map(context.isBlocked) ?? false
     }
@@ -122,7 +122,7 @@ final class SubscriptionDeadLetters {
         return nil
     }
 
-    /// Charges a user's quota for producing. Returns the throttle time, in milliseconds.
+    /// Charges a user's rate quota for producing. Returns the throttle time, in milliseconds.
     private func charge(_ bytes: Int, to user: Principal) -> Int {
         user == .cluster ? 0 : context.environment.policy?.chargeProduce(bytes, to: user.name) ?? 0
     }
@@ -132,7 +132,7 @@ final class SubscriptionDeadLetters {
         partition.deadRetry = (offset, time)
         partition.counts.deadLetterProblem = problem
         agenda.wake(partition, at: time)
-        agenda.warn(partition.owner, "dead letters wait, because they cannot be stored: \(problem)")
+        agenda.warn(partition.owner, "dead letters are pending because they cannot be stored: \(problem)")
     }
 
     /// Adds the copy of a message to the log. Returns false if there is nothing to copy, or the target refuses it.

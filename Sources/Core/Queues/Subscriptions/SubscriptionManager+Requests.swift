@@ -140,7 +140,7 @@ extension SubscriptionManager {
     }
 
     /// Returns dead letters to their group; see `GroupRedrive`. The error is `unknownTopic` if the group never had any,
-    /// and `entryFull` if the request should be repeated later. At a record whose copy would lack its headers, the
+    /// and `entryFull` if the request should be retried later. At a record whose copy would lack its headers, the
     /// redrive stops with `unreadableRecords`.
     package func redrive(_ request: any RedriveRequest, _ reply: @escaping SubscriptionReply<RedriveCounts>) {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
@@ -164,7 +164,9 @@ extension SubscriptionManager {
             let partition = agenda.partition(key.partition, of: owner)
         else { throw .refused(.unknownPartition) }
         refresh(owner, stored)
-        if partition.attempts.messageCount >= ledger.partitionLimit(for: owner.account) { throw .refused(.entryFull) }
+        if partition.attempts.messageCount >= ledger.partitionLimit(for: owner.quotaUsage) {
+            throw .refused(.entryFull)
+        }
         return partition
     }
 
@@ -208,7 +210,7 @@ extension SubscriptionManager {
     package func counts(of stored: Subscription, partition: UInt32? = nil) -> SubscriptionCounts {
         let broker = context.broker
         let owner = agenda.loaded[stored.id]
-        let limit = ledger.partitionLimit(for: owner?.account ?? context.ledger.account(of: stored.owner))
+        let limit = ledger.partitionLimit(for: owner?.quotaUsage ?? context.ledger.quotaUsage(of: stored.owner))
         var sum = SubscriptionCounts()
         let count = UInt32(broker.partitionCount(ofTopic: stored.topic) ?? 0)
         for number in partition.map({ min($0, count)..<min($0, count) + 1 }) ?? 0..<count {
@@ -216,7 +218,7 @@ extension SubscriptionManager {
             let view = owner?.partitions[number]
             let unsettled = view?.attempts.messageCount ?? stored[number].attempts.messageCount
             let counts = view?.counts ?? SubscriptionCounts()
-            sum.waiting += Int(max(state.endOffset - max(view?.next ?? stored[number].next, state.logStartOffset), 0))
+            sum.backlog += Int(max(state.endOffset - max(view?.next ?? stored[number].next, state.logStartOffset), 0))
             sum.inFlight += unsettled - counts.retrying - counts.deadPending
             sum.retrying += counts.retrying
             sum.deadPending += counts.deadPending

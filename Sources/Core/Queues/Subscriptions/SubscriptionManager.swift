@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Runs all subscriptions while this node leads. It checks no rights, and only the quota for dead letters.
+/// Runs all subscriptions while this node leads. It checks no permissions, and only the rate quota for dead letters.
 ///
 /// Each reply waits for its log entry or for a read barrier. Only that to a take without messages does not.
 /// `Handbook/Internals/Subscriptions.md` explains the design.
@@ -30,7 +30,7 @@ package final class SubscriptionManager {
     private var changed = Deque<PartitionKey>()
     private var isChanged: Set<PartitionKey> = []
     /// Watchers that have not learned of a change yet.
-    private var notices = Deque<(watcher: LeaderSubscription, partition: UInt32)>()
+    private var wakeups = Deque<(watcher: LeaderSubscription, partition: UInt32)>()
     /// Tokens of ended sessions, whose locks are not released yet.
     private var endedSessions = Deque<UInt64>()
     /// Ids of the subscriptions that have had a redrive in this term, by topic.
@@ -67,7 +67,7 @@ package final class SubscriptionManager {
         guard context.isOpen else { return reply(.failure(.notLeading)) }
         let sources = request.sources
         let user = request.user
-        if let error = context.ledger.refusal(sources.count, of: .waitingTakes, for: user) {
+        if let error = context.ledger.refusal(sources.count, of: .pendingTakes, for: user) {
             return reply(.failure(.refused(error)))
         }
         context.charge(Steps.request + Steps.message * sources.count)
@@ -100,7 +100,7 @@ package final class SubscriptionManager {
     }
 
     /// Lets a take wait at a subscription. Returns false if there is no such subscription.
-    private func attach(_ take: WaitingTake, to source: TakeRequest.Source) -> Bool {
+    private func attach(_ take: PendingTake, to source: TakeRequest.Source) -> Bool {
         guard let owner = find(group: take.request.group, topic: source.topic),
             let stored = context.broker.subscriptions[owner.id]
         else { return false }
@@ -113,7 +113,7 @@ package final class SubscriptionManager {
         take.subscriptions.append(owner)
         if owner.watchesUntil == nil {
             watchers[owner.topic, default: []].append(owner)
-            notices.append((owner, .max))
+            wakeups.append((owner, .max))
         }
         owner.watchesUntil = take.deadline + Self.watchTime
         agenda.markDue(owner)
@@ -158,10 +158,10 @@ package final class SubscriptionManager {
         context.broker.subscriptions.id(group: group, topic: topic).flatMap(agenda.subscription)
     }
 
-    /// Ends a waiting take with an empty answer.
+    /// Ends a pending take with an empty answer.
     package func cancel(group: ByteString, token: UInt64) { dispatcher.cancel(group: group, token: token) }
 
-    /// Ends the waiting take of a session, and releases its locks. The token must not be used again.
+    /// Ends the pending take of a session, and releases its locks. The token must not be used again.
     package func endSession(group: ByteString, token: UInt64) {
         cancel(group: group, token: token)
         if context.isOpen { endedSessions.append(token) }
@@ -171,7 +171,7 @@ package final class SubscriptionManager {
 
     var hasWork: Bool {
         !agenda.duePartitions.isEmpty || !agenda.dueSubscriptions.isEmpty && dispatcher.hasRoom || !changed.isEmpty
-            || !notices.isEmpty || !endedSessions.isEmpty || starter.hasWork
+            || !wakeups.isEmpty || !endedSessions.isEmpty || starter.hasWork
     }
 
     func onApplied(_ changes: BrokerChanges) {
@@ -203,7 +203,7 @@ package final class SubscriptionManager {
 
     /// Does one step of telling the watchers of new records. Returns false if nothing is left.
     private func notifyWatcher() -> Bool {
-        if let (watcher, number) = notices.popFirst() {
+        if let (watcher, number) = wakeups.popFirst() {
             let count = UInt32(context.broker.partitionCount(ofTopic: watcher.topic) ?? 0)
             let numbers = number == .max ? 0..<count : number..<number + 1
             context.charge(2 + numbers.count)
@@ -212,8 +212,8 @@ package final class SubscriptionManager {
         }
         guard let key = changed.popFirst() else { return false }
         isChanged.remove(key)
-        for watcher in watchers[key.topic] ?? [] { notices.append((watcher, key.partition)) }
-        context.charge(2 + notices.count)
+        for watcher in watchers[key.topic] ?? [] { wakeups.append((watcher, key.partition)) }
+        context.charge(2 + wakeups.count)
         return true
     }
 
@@ -260,7 +260,7 @@ package final class SubscriptionManager {
             _ = agenda.subscription(stored.id)
         }
         var unwatched = Set<UInt32>()
-        var ended = [WaitingTake]()
+        var ended = [PendingTake]()
         for _ in 0..<agenda.rotation.count {
             let owner = agenda.rotation.removeFirst()
             let stored = context.broker.subscriptions[owner.id]
@@ -271,7 +271,7 @@ package final class SubscriptionManager {
             if let stored {
                 agenda.rotation.append(owner)
                 revisit(owner, stored)
-                alarms.update(owner, limit: ledger.partitionLimit(for: owner.account))
+                alarms.update(owner, limit: ledger.partitionLimit(for: owner.quotaUsage))
             } else {
                 ended += [owner.arrivals, owner.waiters, owner.unmatched].joined().map(\.take)
                 agenda.unload(owner)
@@ -292,7 +292,7 @@ package final class SubscriptionManager {
         agenda.retryUnmatched(of: owner)
         if owner.lacksPositions, context.ledger.refusal(1, of: .subscribedPartitions, for: stored.owner) == nil {
             owner.lacksPositions = false
-            notices.append((owner, .max))
+            wakeups.append((owner, .max))
         }
         owner.newPositions.removeAll { stored.hasPosition($0.partition) }
         for position in stored.positions {
@@ -313,7 +313,7 @@ package final class SubscriptionManager {
         cache.close()
         watchers = [:]
         changed = []
-        notices = []
+        wakeups = []
         endedSessions = []
         return {
             for reply in takes { reply(.failure(.notLeading)) }

@@ -48,8 +48,8 @@ final class SubscriptionStarter {
     private var creations: [Key: Job] = [:]
     private var ready = Deque<Job>()
     private let local = Searches()
-    /// Searches in partitions with packs. They may wait for the bucket, and must not hold up the others.
-    private let packed = Searches()
+    /// Searches in partitions with remote segments. They may wait for the bucket, and must not hold up the others.
+    private let remote = Searches()
     /// Totals of all jobs that have not ended.
     private var pending = (partitions: 0, replies: 0)
 
@@ -59,7 +59,7 @@ final class SubscriptionStarter {
         self.agenda = agenda
     }
 
-    var hasWork: Bool { !ready.isEmpty || local.canBegin || packed.canBegin }
+    var hasWork: Bool { !ready.isEmpty || local.canBegin || remote.canBegin }
 
     /// Makes or resets a subscription. Without a reset, `start` is the `wish` of `GroupRecord.start`. Nil is the
     /// default of `kind`.
@@ -108,8 +108,8 @@ final class SubscriptionStarter {
         while agenda.mayContinue {
             if let job = ready.popFirst() {
                 advance(job)
-            } else if local.canBegin || packed.canBegin {
-                search(local.canBegin ? local : packed)
+            } else if local.canBegin || remote.canBegin {
+                search(local.canBegin ? local : remote)
             } else {
                 return
             }
@@ -127,7 +127,7 @@ final class SubscriptionStarter {
             case .offset(let offset): job.offsets.append(offset)
             case .end: job.offsets.append(context.broker.partition(key)?.lastStableOffset)
             case .timestamp(let time):
-                let searches = context.broker.partition(key)?.packs.isEmpty == false ? packed : local
+                let searches = context.broker.partition(key)?.remoteSegments.isEmpty == false ? remote : local
                 return searches.jobs.append((job, time))
             }
         }
@@ -182,7 +182,7 @@ final class SubscriptionStarter {
     /// Forgets the jobs that are not in the log, and returns their replies.
     func close() -> [SubscriptionReply<Void>] {
         creations = [:]
-        let searching = [local, packed].flatMap { $0.jobs.takeAll().map(\.job) }
+        let searching = [local, remote].flatMap { $0.jobs.takeAll().map(\.job) }
         return (Array(ready.takeAll()) + searching).flatMap(\.replies)
     }
 }

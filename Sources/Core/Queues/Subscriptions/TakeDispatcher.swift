@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastNode
 import HoldfastRecords
 
-/// Gives messages to waiting takes. An answer leaves only after the entry with its deliveries is committed.
+/// Gives messages to pending takes. An answer leaves only after the entry with its deliveries is committed.
 final class TakeDispatcher {
     /// State of a partition after it has served a take.
     private enum Supply {
@@ -29,8 +29,8 @@ final class TakeDispatcher {
     private let agenda: SubscriptionAgenda
     private let ledger: AttemptLedger
     private let cache: BatchCache
-    private var takes: [Key: WaitingTake] = [:]
-    private var deadlines = TimerList<WaitingTake>()
+    private var takes: [Key: PendingTake] = [:]
+    private var deadlines = TimerList<PendingTake>()
     private var lastNumber: UInt64 = 0
     private var uncommittedBytes = 0
 
@@ -49,18 +49,18 @@ final class TakeDispatcher {
 
     // MARK: Life of a take
 
-    /// Begins a take. The waiting take with the same token must have ended.
+    /// Begins a take. The pending take with the same token must have ended.
     func add(
         _ request: TakeRequest, demand: @escaping () -> Demand, _ reply: @escaping SubscriptionReply<[TakenMessages]>
-    ) -> WaitingTake {
+    ) -> PendingTake {
         lastNumber += 1
         // The shortest wait leaves time for a read from the disk.
         let deadline = context.now + .milliseconds(min(max(request.waitMilliseconds, 20), 600_000))
-        let take = WaitingTake(request, number: lastNumber, deadline: deadline, demand: demand)
+        let take = PendingTake(request, number: lastNumber, deadline: deadline, demand: demand)
         take.reply = reply
         takes[Key(group: request.group, token: request.token)] = take
         deadlines.insert(take, number: take.number, at: deadline)
-        context.ledger.add(request.sources.count, of: .waitingTakes, for: request.user)
+        context.ledger.add(request.sources.count, of: .pendingTakes, for: request.user)
         return take
     }
 
@@ -69,11 +69,11 @@ final class TakeDispatcher {
     }
 
     /// Answers a take with the messages that it has. Only a take without messages gets the `error`.
-    func end(_ take: WaitingTake, error: SubscriptionError? = nil) {
+    func end(_ take: PendingTake, error: SubscriptionError? = nil) {
         guard context.isOpen, let reply = take.reply.take() else { return }
         takes[Key(group: take.request.group, token: take.request.token)] = nil
         deadlines.remove(number: take.number, at: take.deadline)
-        context.ledger.add(-take.request.sources.count, of: .waitingTakes, for: take.request.user)
+        context.ledger.add(-take.request.sources.count, of: .pendingTakes, for: take.request.user)
         for subscription in take.subscriptions { subscription.takeCount -= 1 }
         context.charge(Steps.request + take.subscriptions.count + 2 * Steps.copying(take.byteCount))
         let answer = take.finish()
@@ -96,13 +96,13 @@ final class TakeDispatcher {
         }
     }
 
-    /// Forgets and returns the waiting takes.
-    func close() -> [WaitingTake] {
+    /// Forgets and returns the pending takes.
+    func close() -> [PendingTake] {
         defer {
             takes = [:]
             deadlines = TimerList()
         }
-        context.ledger.clear(.waitingTakes)
+        context.ledger.clear(.pendingTakes)
         return deadlines.items
     }
 
@@ -137,21 +137,21 @@ final class TakeDispatcher {
 
     /// Gives a take the messages that its token already has, without counting a delivery. So a lost answer hides
     /// nothing. Returns false if the take must wait.
-    private func repeatDeliveries(to take: WaitingTake, of owner: LeaderSubscription) -> Bool {
+    private func repeatDeliveries(to take: PendingTake, of owner: LeaderSubscription) -> Bool {
         guard let time = take.request.invisibleTime else { return true }
-        if take.repeats == nil {
-            take.repeats = []
+        if take.resends == nil {
+            take.resends = []
             for holding in ledger.holdings(of: take.request.token) where holding.partition.owner === owner {
                 let attempts = ledger.attempts(of: holding)
                 guard attempts.allSatisfy({ $0.phase == .invisible && $0.mark == .none }) else { continue }
                 for var attempt in attempts {
                     attempt.due = max(attempt.due, ledger.dueTime(after: time))
                     ledger.record(attempt, in: holding.partition)
-                    take.repeats?.append((holding.partition, attempt))
+                    take.resends?.append((holding.partition, attempt))
                 }
             }
         }
-        while take.room > 0, let (partition, attempt) = take.repeats?.first {
+        while take.room > 0, let (partition, attempt) = take.resends?.first {
             let offsets = attempt.offsets
             let current = partition.attempts[attempt.offsets.lowerBound]
             // A slow read may have outlasted the invisible time.
@@ -166,8 +166,8 @@ final class TakeDispatcher {
                 let limit = current.offsets.clamped(to: offsets).count
                 next = take.add(batch, from: position, limit: limit, count: attempt.count, of: partition).upperBound
             }
-            take.repeats?.removeFirst()
-            if next < offsets.upperBound { take.repeats?.prepend((partition, attempt.clamped(to: next..<Int64.max))) }
+            take.resends?.removeFirst()
+            if next < offsets.upperBound { take.resends?.prepend((partition, attempt.clamped(to: next..<Int64.max))) }
             guard agenda.mayContinue else {
                 agenda.markDue(owner)
                 return false
@@ -204,7 +204,7 @@ final class TakeDispatcher {
 
     /// Lets a partition serve a take, and finds its next place among the candidates. Returns false if the take should
     /// wait for the partition's read: a slow consumer may return only after the cache has dropped the batch again.
-    private func giveTurn(to partition: SubscribedPartition, for take: WaitingTake) -> Bool {
+    private func giveTurn(to partition: SubscribedPartition, for take: PendingTake) -> Bool {
         let bytes = take.byteCount
         let next = partition.next
         let mayReadAgain = partition.isOwedTurn && !partition.isReading
@@ -220,7 +220,7 @@ final class TakeDispatcher {
         return !(mayReadAgain && partition.isOwedTurn && take.isEmpty && !cache.isFull)
     }
 
-    private func deliver(from partition: SubscribedPartition, to take: WaitingTake) -> Supply {
+    private func deliver(from partition: SubscribedPartition, to take: PendingTake) -> Supply {
         context.charge(Steps.message)
         guard let state = context.broker.partition(partition.key),
             ledger.dropDeleted(before: state.logStartOffset, in: partition)
@@ -253,7 +253,7 @@ final class TakeDispatcher {
     }
 
     /// Handles ready messages from `offset` on. Returns false if the partition must wait.
-    private func redeliver(from offset: Int64, of partition: SubscribedPartition, to take: WaitingTake) -> Bool {
+    private func redeliver(from offset: Int64, of partition: SubscribedPartition, to take: PendingTake) -> Bool {
         guard let old = partition.attempts[offset] else { fatalError("\(partition.key): \(offset) has no attempt") }
         let limit = partition.owner.settings.deliveryLimit
         guard old.count < limit else {
@@ -276,11 +276,11 @@ final class TakeDispatcher {
     }
 
     private func deliverNew(
-        from partition: SubscribedPartition, _ state: PartitionState, to take: WaitingTake
+        from partition: SubscribedPartition, _ state: PartitionState, to take: PendingTake
     ) -> Supply {
         let end = partition.owner.settings.isReadCommitted ? state.lastStableOffset : state.endOffset
         let filter = take.request.filter.flatMap { $0.matchesAll || partition.owner.holdsRetries ? nil : $0 }
-        let limit = min(ledger.partitionLimit(for: partition.owner.account), partition.owner.settings.maximumLocks)
+        let limit = min(ledger.partitionLimit(for: partition.owner.quotaUsage), partition.owner.settings.maximumLocks)
         let turnStart = partition.turnStart.take() ?? partition.next
         var offset = partition.next
         defer { ledger.skip(to: offset, in: partition) }
@@ -331,7 +331,7 @@ final class TakeDispatcher {
     /// Adds records to the answer, and logs their delivery.
     private func give(
         _ batch: IndexedBatch, _ position: Int, limit: Int, count: UInt32, _ partition: SubscribedPartition,
-        _ take: WaitingTake
+        _ take: PendingTake
     ) {
         let offsets = take.add(batch, from: position, limit: limit, count: count, of: partition)
         if offsets.isEmpty { return }

@@ -87,12 +87,12 @@ package final class PolicyPreview {
             new[keyPath: limit] ?? .max < old[keyPath: limit] ?? .max
         }
         if isTighter(\.unusedLifetime), queue.consumers.count == 0 {
-            let held = Int64(queue.unacked.count) + queue.pendingDeadLetters + manager.waitingCount(for: queue)
+            let held = Int64(queue.unacked.count) + queue.pendingDeadLetters + manager.pendingCount(for: queue)
             dropped = dropped + ready.count + held
             expiringQueues = expiringQueues + 1
             return
         }
-        countWaiting(for: queue, from: old, to: new)
+        countPending(for: queue, from: old, to: new)
         if isTighter(\.retentionMilliseconds) || isTighter(\.retentionBytes) {
             let start = context.broker.retentionStart(ofStream: queue.key, new, at: context.agreedMilliseconds)
             dropped += ready.count(in: 0..<max(start, 0))
@@ -117,7 +117,7 @@ package final class PolicyPreview {
     }
 
     /// Counts the dead letters that wait in a queue, and the messages that wait for room in it.
-    private func countWaiting(for queue: LeaderQueue, from old: QueueSettings, to new: QueueSettings) {
+    private func countPending(for queue: LeaderQueue, from old: QueueSettings, to new: QueueSettings) {
         let isRerouted = new.deadLetterExchange != old.deadLetterExchange || new.deadLetterKey != old.deadLetterKey
         if !new.isAtLeastOnce, old.isAtLeastOnce || isRerouted,
             let count = queue.backlogs.first(where: \.isForLimits)?.count, count > 0
@@ -125,19 +125,19 @@ package final class PolicyPreview {
             dropped = dropped + count
             isExact = false
         }
-        let waiting = manager.waitingCount(for: queue)
-        guard waiting > 0 else { return }
+        let pending = manager.pendingCount(for: queue)
+        guard pending > 0 else { return }
         // Each message that expires makes room for the next one.
         if new.messageLifetime ?? .max < old.messageLifetime ?? .max { isExact = false }
         guard new.overflow == .dropHead, new.hasLengthLimit else { return }
         let room = new.maximumBytes == nil ? max((new.maximumLength ?? 0) - queue.messages.ready.count, 0) : 0
-        guard waiting > room else { return }
+        guard pending > room else { return }
         if new.maximumBytes != nil || queue.consumers.count > 0 { isExact = false }
         let exchange = new.deadLetterExchange.map(queue.name.sibling)
         if let exchange, keepsDeadLetters(exchange, key: new.deadLetterKey) {
-            deadLettered += waiting - room
+            deadLettered += pending - room
         } else {
-            dropped = dropped + waiting - room
+            dropped = dropped + pending - room
             isExact = isExact && exchange == nil
         }
     }

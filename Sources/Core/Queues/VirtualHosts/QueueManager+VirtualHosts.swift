@@ -135,7 +135,7 @@ extension Policy {
         if try definition.validated(for: resource).isEmpty { throw .invalidPolicy(resource, "its definition is empty") }
         if let error = invalidKey { throw .invalidPolicy(resource, "'\(error.argument)': expected \(error.expected)") }
         do { _ = try SearchPattern(pattern.description) } catch {
-            throw .invalidPolicy(resource, "wrong pattern: \(error)")
+            throw .invalidPolicy(resource, "invalid pattern: \(error)")
         }
     }
 }

@@ -43,7 +43,7 @@ final class VirtualHostRemover {
         if isDeleting(host) { waiters.append((host, reply)) } else { reply(.success(())) }
     }
 
-    /// Returns the waiting requests, which the caller must fail.
+    /// Returns the pending requests, which the caller must fail.
     func close() -> [QueueReply<Void>] { exchange(&waiters, with: []).map(\.reply) }
 
     /// Does about `steps` of work.

@@ -8,6 +8,10 @@ package struct SpaceReport: Equatable, Sendable {
     package var bytesForBucket: UInt64 = 0
     /// Whether the free space is below the node's own watermark (`DiskSpaceMonitor.watermark`).
     package let isLow: Bool
+    /// First entry of the sender's log; 0 unless the sender is a ready leader.
+    var firstIndex: UInt64 = 0
+    /// That leader's last committed entry. Up to there, its log has deleted or moved all records before `firstIndex`.
+    var committed = Position.zero
 
     /// Bytes that would be free without a bucket.
     fileprivate var freeWithoutBucket: UInt64 { space.free + min(bytesForBucket, .max - space.free) }
@@ -36,6 +40,8 @@ struct DiskCapacity {
     }
 
     func isLow(_ member: NodeID) -> Bool { (member == node ? own : others[member])?.isLow ?? false }
+
+    func lastReport(of peer: NodeID) -> SpaceReport? { others[peer] }
 
     // MARK: Readings
 
@@ -79,12 +85,17 @@ struct DiskCapacity {
 
     mutating func record(_ report: SpaceReport, of peer: NodeID) { others[peer] = report }
 
-    func reports(to peers: [NodeID]) -> [ReplicaAction] {
-        own.map { report in peers.map { .send(.space(report), to: $0) } } ?? []
+    func reports(to peers: [NodeID], firstIndex: UInt64, _ raft: borrowing Raft) -> [ReplicaAction] {
+        guard var report = own else { return [] }
+        if raft.isReady {
+            report.firstIndex = firstIndex
+            report.committed = Position(index: raft.commitIndex, term: raft.term)
+        }
+        return peers.map { .send(.space(report), to: $0) }
     }
 
     /// Used bytes of this node's disk, and free bytes above the watermark; nil before the first reading. Segments that
-    /// stay for the bucket count as free, so that its outage shrinks no share.
+    /// stay for the bucket count as free, so that its outage shrinks no disk quota.
     func usableSpace(_ raft: borrowing Raft) -> (used: UInt64, free: UInt64)? {
         guard let own, let free = freeBytes(raft, measure: { $0.freeWithoutBucket }) else { return nil }
         return (own.space.total - min(own.space.total, own.freeWithoutBucket), free - min(free, minimumFreeBytes))

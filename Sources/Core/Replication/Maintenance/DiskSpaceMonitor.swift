@@ -12,7 +12,7 @@ package final class DiskSpaceMonitor {
     var onLow: () -> Void = {}
     /// Number of bytes that the current move or compaction may still write. They are taken from the reserve.
     package var promisedBytes = 0
-    /// Value of `roomForRewrites` that a waiting move or compaction needs; 0 if none waits.
+    /// Value of `roomForRewrites` that a pending move or compaction needs; 0 if none waits.
     package var wantedRoom: Int64 = 0
     /// Size of the obsolete segments that stay for the bucket, in bytes.
     package internal(set) var bytesForBucket: UInt64 = 0
@@ -30,7 +30,7 @@ package final class DiskSpaceMonitor {
     private var writtenAtReading = 0
     /// Part of `LogAppender.writtenBytes` that was on the disk when the last reading began.
     private var measuredBytes = 0
-    /// Free space above `floorBytes` at the last tick, in bytes; 0 unless writes were blocked then.
+    /// Free space above `criticalThresholdBytes` at the last tick, in bytes; 0 unless writes were blocked then.
     private var reserveBytes = 0
     /// Size of the entries of the last and of the current interval between two reports. The known free space of the
     /// members may not include them yet.
@@ -63,14 +63,14 @@ package final class DiskSpaceMonitor {
     }
 
     /// Free space below which this node's disk is low, in bytes. Free space falls by a whole segment at a time. So a
-    /// disk that has just become low may have one segment less, and that must still be above the floor.
+    /// disk that has just become low may have one segment less, and that must still be above the critical threshold.
     package var watermark: UInt64 {
         let settings = context.settings
         guard settings.watermarkFollowsSnapshots else { return settings.minimumFreeBytes }
         return max(settings.minimumFreeBytes, 2 * (settings.log.segmentBytes + snapshotBytes))
     }
 
-    /// Number of bytes that the disks lack for a snapshot, or for a waiting move or compaction; 0 unless writes are
+    /// Number of bytes that the disks lack for a snapshot, or for a pending move or compaction; 0 unless writes are
     /// blocked. This is the inverse of `roomForRewrites`.
     package var missingBytes: UInt64 {
         guard areWritesBlocked, let free = capacity.freeBytes(consensus.raft) else { return 0 }
@@ -83,14 +83,14 @@ package final class DiskSpaceMonitor {
     }
 
     /// Whether work that leads to free space may write `bytes` now. While writes are blocked, such work uses the
-    /// *reserve*: the space between `watermark` and the floor.
+    /// *reserve*: the space between `watermark` and the critical threshold.
     package func hasSpaceToDrain(bytes: Int) -> Bool {
         !areWritesBlocked || bytes < reserveBytes - appendedBytes.last - appendedBytes.current - promisedBytes
     }
 
     /// Free space that only commands, snapshots and rewrites may use, in bytes. A high watermark enlarges only the
-    /// reserve. A large snapshot raises the floor, because a rewrite needs a spare file besides it.
-    private var floorBytes: UInt64 {
+    /// reserve. A large snapshot raises the critical threshold, because a rewrite needs a spare file besides it.
+    private var criticalThresholdBytes: UInt64 {
         let watermark = watermark
         let segment = context.settings.log.segmentBytes
         let usual = min(watermark / 16 * 9, max(2 * segment, 64 << 20))
@@ -101,7 +101,7 @@ package final class DiskSpaceMonitor {
         // A log with a size limit has no reserve.
         let hasReserve = areWritesBlocked && context.settings.maximumLogBytes == 0
         let free = hasReserve ? capacity.freeBytes(consensus.raft) ?? 0 : 0
-        reserveBytes = Int(clamping: free - min(free, floorBytes))
+        reserveBytes = Int(clamping: free - min(free, criticalThresholdBytes))
     }
 
     private var snapshotBytes: UInt64 { storage.log.newestSnapshot?.fileSize ?? 0 }
@@ -136,7 +136,7 @@ package final class DiskSpaceMonitor {
     }
 
     /// Whether this follower's disk can take `entries`. While a majority can write without this node, it also leaves
-    /// space for a snapshot, which lets it drop its log when the leader has deleted these entries.
+    /// space for a snapshot, which lets it delete the segments that the leader has deleted.
     func hasSpace(for entries: [LogEntry], after appender: LogAppender) -> Bool {
         guard let own = capacity.own else { return true }
         // A burst can cross the watermark between two readings.
@@ -145,12 +145,24 @@ package final class DiskSpaceMonitor {
         guard own.isLow || left < capacity.minimumFreeBytes else { return true }
         let bytes = LogAppender.size(of: entries.filter { $0.index > storage.log.lastIndex })
         let growth = storage.log.growth(byAppending: UInt64(bytes))
-        if growth == 0 { return true }
         let voters = consensus.raft.membership.voters
         let writers = voters.count { consensus.members.peerIdentities.hellos[$0] != nil && !isLow(NodeID($0)) }
         let isDispensable = writers >= Quorum.size(voters: voters.count)
         let reserve = isDispensable ? snapshotBytes + context.settings.log.segmentBytes / 4 : 0
-        return own.space.free >= growth + unmeasured + reserve
+        if own.space.free >= growth + unmeasured + reserve { return true }
+        // The spare file may be the only space that is left for that snapshot.
+        return isDispensable ? bytes <= storage.log.bytesLeftInSegment : growth == 0
+    }
+
+    /// The leader's last report, if this node is a follower with a low disk that is behind; otherwise nil. Such a node
+    /// may have no space for the entries that would free its old segments, so it deletes what the leader has deleted.
+    var reportForEarlyDeletion: SpaceReport? {
+        guard isLow(context.node), let report = consensus.leaderID.flatMap(capacity.lastReport),
+            report.committed.term == consensus.raft.term, report.committed.index > storage.log.lastIndex
+        else { return nil }
+        // After an accepted loss, the new leader's log may lack the entry on which an earlier deletion relies.
+        if let awaited = storage.log.awaitedEntry, awaited.term < storage.log.resumeTerm { return nil }
+        return report
     }
 
     /// Reads the free space when that is due, and after each quarter of a segment. Otherwise a burst could use the
@@ -188,7 +200,9 @@ package final class DiskSpaceMonitor {
     /// Size of the log's files at the last reading, in bytes; 0 unless `maximumLogBytes` is set.
     package private(set) var logBytes: UInt64 = 0
 
-    func report(to peers: [NodeID]) { consensus.perform(capacity.reports(to: peers)) }
+    func report(to peers: [NodeID]) {
+        consensus.perform(capacity.reports(to: peers, firstIndex: storage.log.firstIndex, consensus.raft))
+    }
 
     func onReport(_ report: SpaceReport, from peer: NodeID) {
         if !consensus.members.isUnknownPeer(peer) { capacity.record(report, of: peer) }

@@ -90,7 +90,7 @@ final class LogMaintenance {
         if isIdle { saveFlushedMark() }
     }
 
-    /// Repeats deletions as a job, so that those that keep failing or never end raise an alarm.
+    /// Retries deletions as a job, so that those that keep failing or never end raise an alarm.
     private func retryDeletions() {
         isDeleting = true
         let job = { @Sendable (disk: any Disk) throws(DiskError) in

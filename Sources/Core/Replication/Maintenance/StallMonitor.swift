@@ -32,7 +32,7 @@ final class StallMonitor {
         self.transfer = transfer
     }
 
-    /// Time for which writes have waited while no entry was applied. A change of leader does not reset it.
+    /// Time for which writes have waited while no entry was applied. A failover does not reset it.
     var commitWait: Duration { context.time(ofTicks: context.ticks - progress.tick) }
 
     /// Whether this node's disk hangs, and another voter could lead in its place.

@@ -6,7 +6,7 @@ struct Hello: Equatable, Sendable {
     /// Random id of the node's data directory (`NodeIdentity.incarnation`); 0 after the node was removed.
     var incarnation: UInt64
     /// Whether the data directory was formatted for a new cluster, not to join one.
-    var isFounder: Bool
+    var isInitialVoter: Bool
     var advertisement = Advertisement()
     /// Cluster levels that the node's build supports.
     var levels = ClusterLevel.supported
@@ -42,7 +42,7 @@ struct Hello: Equatable, Sendable {
 extension Hello {
     init(reading reader: inout ByteReader) throws(DecodeError) {
         self.init(
-            incarnation: try reader.uint64(), isFounder: try reader.flag(),
+            incarnation: try reader.uint64(), isInitialVoter: try reader.flag(),
             advertisement: try Advertisement(reading: &reader))
         let lowest = try reader.uint16()
         let highest = try reader.uint16()
@@ -59,7 +59,7 @@ extension Hello {
 
     func encode(into writer: inout ByteWriter) {
         writer.uint64(incarnation)
-        writer.uint8(isFounder ? 1 : 0)
+        writer.uint8(isInitialVoter ? 1 : 0)
         advertisement.encode(into: &writer)
         writer.uint16(levels.lowerBound.rawValue)
         writer.uint16(levels.upperBound.rawValue)

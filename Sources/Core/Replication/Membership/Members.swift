@@ -70,11 +70,11 @@ struct Members {
             guard isForgotten, now.configuration.membership.contains(member) else { continue }
             actions.append(.send(.notMember(configuration: now.index), to: NodeID(member)))
         }
-        return actions + notices(to: peerIdentities.peers, applied: applied)
+        return actions + notifications(to: peerIdentities.peers, applied: applied)
     }
 
     /// `notMember` messages to those of `peers` that the applied configuration does not have as members.
-    func notices(to peers: [MemberID], applied: UInt64) -> [ReplicaAction] {
+    func notifications(to peers: [MemberID], applied: UInt64) -> [ReplicaAction] {
         let known = configurations.entry(at: applied)
         let membership = known.configuration.membership
         if membership.voters.isEmpty { return [] }
@@ -89,8 +89,8 @@ struct Members {
     func isUnknownPeer(_ peer: NodeID) -> Bool { peerIdentities.unknownPeers.contains(peer.rawValue) }
 
     /// This node's `Hello`, with the members' data directories from the log. While the log has no member records, a
-    /// restored founder lists its own directory. A newly formatted founder lists none: it may have replaced a lost disk
-    /// by mistake, and its peers must then be able to stop it.
+    /// restored initial voter lists its own directory. A newly formatted initial voter lists none: it may have replaced
+    /// a lost disk by mistake, and its peers must then be able to stop it.
     private var hello: Hello {
         var own = peerIdentities.own
         own.isLeaving = isLeaving
@@ -99,7 +99,7 @@ struct Members {
         own.directories = newest.records.filter { $0.incarnation != 0 }.map {
             .init(member: $0.id, incarnation: $0.incarnation)
         }
-        if own.directories.isEmpty, own.isFounder, hasSnapshot {
+        if own.directories.isEmpty, own.isInitialVoter, hasSnapshot {
             own.directories = [.init(member: node, incarnation: own.incarnation)]
         }
         return own
@@ -153,7 +153,7 @@ struct Members {
                 .send(.incarnationMismatch(configuration: configurations.lastIndex), to: peer),
             ]
             : []
-        return refusal + notices(to: [peer.rawValue], applied: applied)
+        return refusal + notifications(to: [peer.rawValue], applied: applied)
     }
 
     mutating func remove(_ peer: NodeID) {
@@ -176,7 +176,7 @@ struct Members {
 
     /// Whether this node's data directory is or was a member's. False for a node that waits to be added.
     private var wasMember: Bool {
-        peerIdentities.own.isFounder
+        peerIdentities.own.isInitialVoter
             || configurations.entries.contains { entry in
                 let record = entry.configuration.record(of: node)
                 return record.incarnation != 0 && record.incarnation == peerIdentities.own.incarnation

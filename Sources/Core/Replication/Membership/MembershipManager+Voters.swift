@@ -50,7 +50,7 @@ extension MembershipManager {
     package var activeVoterCount: Int { consensus.raft.membership.voters.count { consensus.raft.answers($0) } }
 
     /// Number of nodes that must have a record before it is acknowledged, if the topic's `min.insync.replicas`
-    /// (`minimum`) exceeds a majority, also after the removal of a voter. Otherwise 0: the commit is enough.
+    /// (`minimum`) exceeds a majority, even after the removal of a voter. Otherwise 0: the commit is enough.
     package func copiesBeyondMajority(_ minimum: Int) -> Int {
         minimum > 1 && minimum > Quorum.size(voters: consensus.raft.membership.voters.count - 1) ? minimum : 0
     }

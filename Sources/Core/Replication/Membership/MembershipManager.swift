@@ -115,7 +115,7 @@ package final class MembershipManager {
     package var isProbing: Bool { probed != nil }
 
     /// Proposes or refuses the change that waits for its probe. A node that does not store the probe soon counts as
-    /// silent or behind, and Raft's refusal then names it.
+    /// unreachable or behind, and Raft's refusal then names it.
     func endTurn(_ leader: RaftLeader) {
         guard let waiting = probed else { return }
         let isLate = context.clock.now > waiting.deadline

@@ -59,10 +59,10 @@ extension NodeIdentity {
         for (name, fault) in faults {
             do {
                 try found.write(to: disk, as: name)
-                findings.append(RecoveryFinding(file: name, what: "\(fault.reason); written again from the other copy"))
+                findings.append(RecoveryFinding(file: name, what: "\(fault.reason); rewritten from the other copy"))
             } catch {
                 // One copy is enough to start, and only a running node can free space on a full disk.
-                findings.append(RecoveryFinding(file: name, what: "\(fault.reason); not written again: \(error)"))
+                findings.append(RecoveryFinding(file: name, what: "\(fault.reason); not rewritten: \(error)"))
             }
         }
         return (found, findings)

@@ -13,7 +13,7 @@ package struct NodeIdentity: Equatable, Sendable {
 
     package var cluster: ClusterID
     package var node: NodeID
-    /// The founders of the cluster; empty if this node is to join a running cluster.
+    /// The initial voters of the cluster; empty if this node is to join a running cluster.
     package var membership: Membership
     /// Random id of the data directory, chosen when it is formatted; 0 before that.
     package internal(set) var incarnation: UInt64 = 0

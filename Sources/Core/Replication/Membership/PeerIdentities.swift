@@ -18,7 +18,7 @@ struct PeerIdentities {
         levels: ClosedRange<ClusterLevel> = ClusterLevel.supported
     ) {
         own = Hello(
-            incarnation: identity.incarnation, isFounder: identity.membership.contains(identity.node.rawValue),
+            incarnation: identity.incarnation, isInitialVoter: identity.membership.contains(identity.node.rawValue),
             advertisement: advertisement, levels: levels)
     }
 
@@ -43,18 +43,18 @@ struct PeerIdentities {
         guard let known = hellos[peer]?.incarnation, known != newest.record(of: peer).incarnation,
             incarnation == 0 || known == incarnation
         else { return false }
-        hellos[peer] = Hello(incarnation: 0, isFounder: false)
+        hellos[peer] = Hello(incarnation: 0, isInitialVoter: false)
         return true
     }
 
-    /// Updates `unknownPeers`. A voter without a recorded data directory must be a founder of the cluster: the
+    /// Updates `unknownPeers`. A voter without a recorded data directory must be an initial voter of the cluster: the
     /// directory of a node that joins later is recorded before it can vote.
     mutating func verify(against configuration: GroupConfiguration) {
         unknownPeers = Set(
             hellos.filter { peer, hello in
                 let known = configuration.record(of: peer).incarnation
                 if known != 0 { return known != hello.incarnation }
-                return configuration.membership.voters.contains(peer) && !hello.isFounder
+                return configuration.membership.voters.contains(peer) && !hello.isInitialVoter
             }.keys)
         needsRecordUpdate = true
     }

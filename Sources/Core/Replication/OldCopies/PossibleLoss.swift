@@ -15,11 +15,12 @@ package struct PossibleLoss: Equatable, Sendable {
 extension PossibleLoss: CustomStringConvertible {
     package var description: String {
         let names = absent.map(\.description).joined(separator: ", ")
-        let nodes = absent.count == 1 ? "node \(names) does" : "nodes \(names) do"
+        let nodes = absent.count == 1 ? "node \(names) is" : "nodes \(names) are"
         let reasons = [
-            absent.isEmpty ? nil : "\(nodes) not answer, and may have acknowledged records that the others lack",
+            absent.isEmpty
+                ? nil : "\(nodes) not responding, and may have acknowledged records that the others are missing",
             entries.map {
-                "no node that answers has all committed entries from \($0.lowerBound) to \($0.upperBound)"
+                "no reachable node has all committed entries from \($0.lowerBound) to \($0.upperBound)"
             },
         ]
         return reasons.compactMap { $0 }.joined(separator: "; ")

@@ -74,7 +74,8 @@ extension PeerFrame {
             .space(
                 SpaceReport(
                     space: DiskSpace(free: try reader.uint64(), total: try reader.uint64()),
-                    bytesForBucket: try reader.uint64(), isLow: try reader.flag()))
+                    bytesForBucket: try reader.uint64(), isLow: try reader.flag(), firstIndex: try reader.uint64(),
+                    committed: try position(&reader)))
         }
     }
 

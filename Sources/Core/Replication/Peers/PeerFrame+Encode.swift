@@ -61,6 +61,8 @@ extension PeerFrame {
             writer.bytes.uint64(report.space.total)
             writer.bytes.uint64(report.bytesForBucket)
             writer.bytes.uint8(report.isLow ? 1 : 0)
+            writer.bytes.uint64(report.firstIndex)
+            writer.position(report.committed)
         }
         return writer.finish()
     }

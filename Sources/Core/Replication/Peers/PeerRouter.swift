@@ -28,7 +28,7 @@ package final class PeerRouter {
     /// Fails the forwarded requests whose deadline has passed.
     package func tick() { for respond in forwards.takeExpired(now: replica.context.clock.now) { respond(nil) } }
 
-    /// Drops all forwarded requests without a response. Called when a simulated process has ended.
+    /// Drops all forwarded requests without a response. Called when a simulated process has exited.
     package func abandon() { _ = forwards.takeExpired(now: .distantFuture) }
 
     private func onTransport(_ event: TransportEvent) {

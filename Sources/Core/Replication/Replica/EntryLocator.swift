@@ -23,7 +23,7 @@ package final class EntryLocator {
         self.storage = storage
     }
 
-    /// Forgets the reads that wait. Called when a simulated process has ended.
+    /// Forgets the reads that wait. Called when a simulated process has exited.
     func abandon() { positionWaiters = [:] }
 
     // MARK: Damage

@@ -70,7 +70,7 @@ extension RaftReplica {
     private func step(_ message: RaftMessage, _ entries: [LogEntry], from peer: NodeID) {
         if consensus.members.isUnknownPeer(peer), !isAccepted(message, fromUnknown: peer) { return }
         if case .preVoteRequest = message {
-            consensus.perform(consensus.members.notices(to: [peer.rawValue], applied: machine.appliedIndex))
+            consensus.perform(consensus.members.notifications(to: [peer.rawValue], applied: machine.appliedIndex))
         }
         incoming = entries
         consensus.raft.step(message, from: peer.rawValue)

@@ -249,7 +249,7 @@ package final class RaftReplica {
     /// Rewrites deleted live files. Call this before the process exits, which closes their descriptors.
     package func rewriteMissingFiles() { storage.submit([.rewriteMissingFiles]) }
 
-    /// Drops all waiters without notifying them. Called when a simulated process has ended.
+    /// Drops all waiters without notifying them. Called when a simulated process has exited.
     package func abandon() {
         endLeadership(notifiesWaiters: false)
         storage.abandon()
@@ -323,6 +323,7 @@ package final class RaftReplica {
     private func onApplyProgress() {
         owner?.onApplyProgress()
         snapshots.takeIfDue()
+        snapshots.checkEarlyDeletion()
     }
 
     // MARK: Leadership

@@ -204,7 +204,7 @@ package final class Storage {
 
     func onJobEnded(_ token: UInt64, _ failure: DiskError?) { work.endJob(token)?(failure) }
 
-    /// Forgets the work that is in progress. Called when a simulated process has ended.
+    /// Forgets the work that is in progress. Called when a simulated process has exited.
     func abandon() { work = DiskWork() }
 }
 

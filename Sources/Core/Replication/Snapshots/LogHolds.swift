@@ -9,14 +9,15 @@ import HoldfastRaft
 /// continues from a newer state, and has less to copy. The allowance for the snapshot lets a follower fetch one while
 /// clients write. The continuous backup has a hold without this limit, as long as the disk has room.
 package final class LogHolds {
-    /// Last entry of the segments that this node, as a leader, has chosen to empty. A silent follower cannot hold them.
+    /// Last entry of the segments that this node, as a leader, has chosen to empty. An unreachable follower cannot hold
+    /// them.
     package var emptiedThrough: UInt64 = 0
     /// Returns the first entry that each running backup still needs.
     package var backupStarts: () -> [UInt64] = { [] }
     /// Returns the last entry that the continuous backup has uploaded; nil without one.
     package var bucketMark: () -> UInt64? = { nil }
-    /// Returns whether some user's share of the disk is nearly used up.
-    package var isShareUsedUp: () -> Bool = { false }
+    /// Returns whether some user's disk quota is nearly used up.
+    package var isQuotaUsedUp: () -> Bool = { false }
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -34,23 +35,23 @@ package final class LogHolds {
     ///
     /// A follower that lacks entries up to `damaged` holds nothing, because it cannot get them from this node.
     ///
-    /// With `forMoves`, the result says which segments are not worth emptying. Once a share is nearly used up, those of
-    /// the bucket are worth it: they stay, but count as free space for the shares.
+    /// With `forMoves`, the result says which segments are not worth emptying. Once a disk quota is nearly used up,
+    /// those of the bucket are worth it: they stay, but count as free space for the disk quotas.
     package func ranges(
-        in segments: [(last: UInt64, bytes: UInt64)], withSilent: Bool, damaged: UInt64 = 0, forMoves: Bool = false
+        in segments: [(last: UInt64, bytes: UInt64)], withUnreachable: Bool, damaged: UInt64 = 0, forMoves: Bool = false
     ) -> [Range<UInt64>] {
         let isShort = diskSpace.isLow(context.node) || diskSpace.areWritesBlocked
         var starts = isShort ? [] : backupStarts().filter { $0 >= storage.log.firstIndex }
         if consensus.isLeader {
-            // A silent follower may not return before the disk is low.
-            let withSilent = withSilent && segments.reduce(0) { $0 + $1.bytes } / 3 <= diskSpace.headroom
+            // An unreachable follower may not return before the disk is low.
+            let withUnreachable = withUnreachable && segments.reduce(0) { $0 + $1.bytes } / 3 <= diskSpace.headroom
             starts += consensus.otherMembers.compactMap {
-                firstHeld(by: $0.rawValue, isShort: isShort, withSilent: withSilent, damaged: damaged)
+                firstHeld(by: $0.rawValue, isShort: isShort, withUnreachable: withUnreachable, damaged: damaged)
             }
         }
         let limit = context.settings.maximumHeldBytes + (storage.log.newestSnapshot?.fileSize ?? 0)
         var holds = starts.map { (start: $0, limit: limit) }
-        let ignoresBucket = isShort || forMoves && isShareUsedUp()
+        let ignoresBucket = isShort || forMoves && isQuotaUsedUp()
         if !ignoresBucket, let hold = holdForBucket(damaged: damaged) { holds.append(hold) }
         return holds.map { start, limit in
             var bytes: UInt64 = 0
@@ -83,7 +84,7 @@ package final class LogHolds {
 
     /// First entry that a follower holds; nil if it holds none. While space is short, a follower that is behind holds
     /// none: it must not stop producers. The same holds if its own disk is low, which only a snapshot may free.
-    private func firstHeld(by member: MemberID, isShort: Bool, withSilent: Bool, damaged: UInt64) -> UInt64? {
+    private func firstHeld(by member: MemberID, isShort: Bool, withUnreachable: Bool, damaged: UInt64) -> UInt64? {
         guard let matched = consensus.raft.progress(of: member)?.matched, matched >= damaged,
             !(isShort || diskSpace.isLow(NodeID(member))) || consensus.raft.hasCaughtUp(member)
         else { return nil }
@@ -92,6 +93,6 @@ package final class LogHolds {
             return max(matched + 1, first)
         }
         let isNear = consensus.raft.lastPosition.index - matched <= context.settings.maximumFollowerLagEntries
-        return withSilent && isNear && matched + 1 >= first && matched >= emptiedThrough ? matched + 1 : nil
+        return withUnreachable && isNear && matched + 1 >= first && matched >= emptiedThrough ? matched + 1 : nil
     }
 }

@@ -126,7 +126,7 @@ struct SnapshotDownload {
         return interrupt(from: peer)
     }
 
-    /// Aborts a transfer from `peer`, which is silent or not connected. The next transfer may continue it.
+    /// Aborts a transfer from `peer`, which is unreachable. The next transfer may continue it.
     mutating func interrupt(from peer: NodeID) -> Action? {
         guard let current = transfer, current.isActive, current.peer == peer else { return nil }
         transfer?.isActive = false

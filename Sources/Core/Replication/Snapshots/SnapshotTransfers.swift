@@ -38,6 +38,8 @@ final class SnapshotTransfers {
     private(set) var uploads: [NodeID: CopyProgress] = [:]
     /// Peers whose last chunk may still wait for their link.
     private var readers: [NodeID] = []
+    /// Earliest tick at which an offer is accepted, after a snapshot did not fit on the disk.
+    private var nextOfferTick = 0
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -108,6 +110,7 @@ final class SnapshotTransfers {
     // MARK: Fetching
 
     func onOffer(_ offer: SnapshotOffer, chain: UInt64, from peer: NodeID) {
+        guard context.ticks >= nextOfferTick else { return }
         download.offeredChainChecksum = chain
         consensus.raft.step(.snapshot(offer), from: peer.rawValue)
         consensus.drain()
@@ -149,6 +152,7 @@ final class SnapshotTransfers {
             consensus.raft.onCommitted(inTerm: part.term)
             let job = storage.log.snapshotReceiveJob(index: part.source.index, offset: part.offset, bytes: part.bytes)
             storage.run(job, as: .snapshotTransfer) { [unowned self] result in
+                if result.failure?.isOutOfSpace == true { nextOfferTick = context.tick(in: .seconds(1)) }
                 perform(download.onStored(result.value, transfer: transfer))
             }
         case .install(let transfer, let source): install(transfer, source)

@@ -19,6 +19,7 @@ package final class Snapshotter {
     private let storage: Storage
     private let consensus: Consensus
     private let machine: any StateMachine
+    private let diskSpace: DiskSpaceMonitor
 
     init(
         context: ReplicaContext, storage: Storage, consensus: Consensus, machine: any StateMachine,
@@ -28,6 +29,7 @@ package final class Snapshotter {
         self.storage = storage
         self.consensus = consensus
         self.machine = machine
+        self.diskSpace = diskSpace
         holds = LogHolds(context: context, storage: storage, consensus: consensus, diskSpace: diskSpace)
         schedule = SnapshotSchedule(context.settings, newest: newest)
     }
@@ -138,6 +140,22 @@ package final class Snapshotter {
 
     // MARK: Deleting segments
 
+    /// First entry whose records may still be needed.
+    private var firstLiveIndex: UInt64 {
+        max(machine.state.lowestLiveIndex ?? .max, diskSpace.reportForEarlyDeletion?.firstIndex ?? 0)
+    }
+
+    /// Compares the applied entries with `LogStore.awaitedEntry`. If an accepted loss has removed that entry, this node
+    /// lacks live records, and stops before it could serve as a leader or make a backup.
+    func checkEarlyDeletion() {
+        guard let awaited = storage.log.awaitedEntry, !consensus.raft.isReceivingSnapshot else { return }
+        let index = min(machine.appliedIndex, awaited.index)
+        let term = storage.log.term(at: index) ?? machine.term(at: index) ?? awaited.term
+        if index < awaited.index, term <= awaited.term { return }
+        guard term == awaited.term else { return context.stop(.deletionLost(index: awaited.index)) }
+        storage.submit(storage.log.clearAwaitedEntry())
+    }
+
     /// Deletes the oldest segments because the disk is low. If the newest snapshot does not cover the first segment
     /// yet, takes a new snapshot: while records are refused, there are too few new entries for a regular snapshot.
     /// With `beforeMove`, the snapshot is taken although the segment still has live records.
@@ -146,7 +164,7 @@ package final class Snapshotter {
         deleteObsoleteSegments()
         guard context.ticks >= nextLowSpaceTick, canTake, end == storage.log.sealedEnd(of: storage.log.firstIndex),
             end > storage.log.newestSnapshot?.index ?? 0, end <= machine.appliedIndex,
-            beforeMove || end < machine.state.lowestLiveIndex ?? UInt64.max
+            beforeMove || end < firstLiveIndex
         else { return }
         nextLowSpaceTick = context.tick(in: Self.lowSpaceInterval)
         guard isOutOfSpace, let spare = storage.log.releaseSpareFile() else { return take() }
@@ -163,11 +181,10 @@ package final class Snapshotter {
     /// Deletes the first segment if no partition needs records from it. A snapshot must cover it first. If none does,
     /// one is taken now: on an idle node, the next regular one would never become due.
     func deleteFirstSegment() {
-        let firstLive = machine.state.lowestLiveIndex ?? UInt64.max
-        let obsolete = storage.log.sealedSegments(through: min(machine.appliedIndex, firstLive - 1))
+        let obsolete = storage.log.sealedSegments(through: min(machine.appliedIndex, firstLiveIndex - 1))
         guard let end = obsolete.last?.last else { return holds.onHeld([]) }
         // A follower whose hold ends continues from a snapshot. An old one would still have the deleted records.
-        if holds.ranges(in: obsolete, withSilent: false).contains(where: { $0.upperBound <= end }), canTake,
+        if holds.ranges(in: obsolete, withUnreachable: false).contains(where: { $0.upperBound <= end }), canTake,
             storage.log.newestSnapshot?.index ?? 0 < machine.appliedIndex,
             !schedule.isServing(applied: machine.appliedIndex, tick: context.ticks)
         {
@@ -185,16 +202,18 @@ package final class Snapshotter {
     /// - After the log was replaced, Raft's `appliedIndex` may be behind the replicated state. Entries after it stay.
     func deleteObsoleteSegments(damaged: UInt64 = 0) {
         guard let snapshot = storage.log.newestSnapshot else { return }
-        let needed = min(
-            machine.state.lowestLiveIndex ?? UInt64.max, min(snapshot.index, consensus.raft.appliedIndex) + 1)
+        let needed = min(firstLiveIndex, min(snapshot.index, consensus.raft.appliedIndex) + 1)
         let obsolete = storage.log.sealedSegments(through: needed - 1)
         var keep = needed
-        for hold in holds.ranges(in: obsolete, withSilent: true, damaged: damaged) where hold.contains(needed - 1) {
+        for hold in holds.ranges(in: obsolete, withUnreachable: true, damaged: damaged)
+        where hold.contains(needed - 1) {
             keep = min(keep, hold.lowerBound)
         }
         holds.onHeld(obsolete.filter { $0.last >= keep })
+        let leaders = keep > machine.state.lowestLiveIndex ?? .max ? diskSpace.reportForEarlyDeletion?.committed : nil
+        let awaited = leaders.map { LogPoint(index: $0.index, term: $0.term, chain: 0) }
         let first = storage.log.firstIndex
-        let operations = storage.log.deletePrefix(before: keep)
+        let operations = storage.log.deletePrefix(before: keep, awaiting: awaited)
         guard !operations.isEmpty else { return }
         // A peer with damage in the deleted entries needs a newer snapshot, so the next one may be taken at once.
         schedule.nextRenewal = 0

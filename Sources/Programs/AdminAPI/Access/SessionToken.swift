@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastDigests
 import HoldfastSystemIO
 
-/// Proof of a login, so that the page need not keep the password. No node stores it, and every node can verify it.
+/// Proof of a login, so that the web UI need not keep the password. No node stores it, and every node can verify it.
 ///
 /// The text is `session.USER.END.SIGNATURE.SIGNATURE`. The signatures cover the user's credential, so a new password
 /// ends the session. The first one covers only the salt, and counts while an imported user's keys are still pending.

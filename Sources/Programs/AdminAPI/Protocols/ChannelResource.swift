@@ -80,7 +80,7 @@ package final class ChannelResource: AdminHandler {
             switch $0[0]?.closed {
             case true?: respond(Document([]).response)
             case false?: respond(AdminError(404, "not-found", "node \(owner) has no connection \(address)").response)
-            case nil: respond(AdminError(504, "no-answer", "node \(owner) did not answer").response)
+            case nil: respond(AdminError(504, "no-answer", "node \(owner) did not respond").response)
             }
         }
     }

@@ -25,7 +25,7 @@ package struct PortDirectory {
             ports += context.listeners.configurations(of: gateway).map { port in
                 let document: Report<PortFields> = [
                     \.port: Int(port.address.port), \.advertised: port.advertised?.description,
-                    \.tls: port.listener.usesTLS, \.login: port.listener.needsLogin,
+                    \.tls: port.listener.usesTLS, \.authentication: port.listener.needsAuthentication,
                 ]
                 return (gateway.descriptor.name, document)
             }

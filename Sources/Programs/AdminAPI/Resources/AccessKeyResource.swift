@@ -42,8 +42,10 @@ final class AccessKeyResource: AdminHandler {
     private func store(
         _ secret: ByteSlice?, for user: ByteString, by caller: AdminCaller, _ respond: @escaping Responder
     ) throws(AdminError) {
-        let rights = try caller.rights(in: hub)
+        let permissions = try caller.permissions(in: hub)
         let finish = acknowledge(respond)
-        hub.submit([.access(.setAccessKey(user: user, secret: secret))], for: rights) { finish(OperationError($0[0])) }
+        hub.submit([.access(.setAccessKey(user: user, secret: secret))], for: permissions) {
+            finish(OperationError($0[0]))
+        }
     }
 }

@@ -29,7 +29,7 @@ package final class BackupResource: AdminHandler {
         let index = try parameters.unsigned("index")
         try parameters.finish()
         replica.backups.begin(session, of: node.identity.cluster, including: index) { [context] result in
-            if case .success(let begun) = result { context.logger.info("backup begins", ["index": begun.last.index]) }
+            if case .success(let begun) = result { context.logger.info("backup started", ["index": begun.last.index]) }
             respond(Self.response(result.map { $0.encoded() }))
         }
     }
@@ -58,13 +58,13 @@ package final class BackupResource: AdminHandler {
         respond(Document([]).response)
     }
 
-    /// Stores the start time of a complete backup in the log, so that every node knows it, also after a restart.
+    /// Stores the start time of a complete backup in the log, so that every node knows it, even after a restart.
     func recordCompletion(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let elapsed = Int64(clamping: try parameters.unsigned("milliseconds"))
         try beginChange(parameters)
         let start = max(hub.agreedMilliseconds - elapsed, 0)
         let backup = CompletedBackup(cluster: "\(node.identity.cluster)", startedAt: start)
-        hub.submit([.backups(.recordBackup(backup))], for: try parameters.caller.nodeRights(in: hub)) { [self] in
+        hub.submit([.backups(.recordBackup(backup))], for: try parameters.caller.nodePermissions(in: hub)) { [self] in
             acknowledge(respond)(OperationError($0[0]))
         }
     }

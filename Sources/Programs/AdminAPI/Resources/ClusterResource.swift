@@ -37,10 +37,10 @@ package final class ClusterResource: AdminHandler {
         try parameters.finish()
         guard let loss = replica.witnesses.possibleLoss else {
             throw AdminError(
-                409, "not-waiting", "node \(localID) does not wait for lost entries; see 'holdfast status'")
+                409, "not-waiting", "node \(localID) is not waiting for lost entries; see 'holdfast status'")
         }
         guard replica.witnesses.hasMajority else {
-            let message = "no majority answers node \(localID). Start more nodes, or see 'holdfast help recover'"
+            let message = "node \(localID) cannot reach a majority. Start more nodes, or see 'holdfast help recover'"
             throw AdminError(409, "no-majority", message)
         }
         if loss.needsRecovery {
@@ -61,7 +61,7 @@ package final class ClusterResource: AdminHandler {
         _ change: MembershipChange, of member: NodeID, _ record: MemberRecord?,
         _ respond: @escaping Responder
     ) {
-        context.logger.info("change of the membership requested", ["change": "\(change)"])
+        context.logger.info("membership change requested", ["change": "\(change)"])
         replica.change(change, record: record, completion(about: member, respond))
     }
 
@@ -108,7 +108,7 @@ package final class ClusterResource: AdminHandler {
             let message = "node \(target) is low on disk space and would hand leadership back"
             return respond(AdminError(409, "disk-low", message).response)
         }
-        context.logger.info("transfer of leadership requested", ["to": target])
+        context.logger.info("leadership transfer requested", ["to": target])
         switch replica.transferLeadership(to: target) {
         case .started: respond(.json("{\"started\":true,\"leader\":\(localID)}\n", status: 202))
         case .alreadyTransferring(let other):

@@ -103,7 +103,7 @@ extension Parameters {
         let queue = try shortString("queue")
         let exchange = try shortString("exchange")
         guard let destination = queue ?? exchange, queue == nil || exchange == nil else {
-            throw .badRequest("a binding leads to either 'queue' or 'exchange'")
+            throw .badRequest("a binding needs either 'queue' or 'exchange'")
         }
         return BindingRequest(
             source: source, target: queue == nil ? .exchange : .queue, destination: destination,

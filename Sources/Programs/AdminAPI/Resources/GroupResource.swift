@@ -70,7 +70,7 @@ final class GroupResource: AdminHandler {
             var parameters = parameters
             respondToErrors(respond) { () throws(AdminError) in
                 // Other access rules may apply to the full name.
-                try RightsCheck(parameters.caller, context)?.require(for: parameters)
+                try PermissionCheck(parameters.caller, context)?.require(for: parameters)
                 try handler(&parameters, respond)
             }
         }
@@ -94,7 +94,7 @@ final class GroupResource: AdminHandler {
         let caller = parameters.caller
         var only: UInt32?
         if let name = try parameters.text("topic", maximumBytes: 8000) {
-            try RightsCheck(caller, context)?.require(.describe, topic: name)
+            try PermissionCheck(caller, context)?.require(.describe, topic: name)
             only = try topic(named: name).number
         }
         try parameters.finish()
@@ -158,10 +158,10 @@ final class GroupResource: AdminHandler {
     private func document<Fields: GroupStateFields>(_ lag: GroupLag, of group: GroupView, for caller: AdminCaller)
         -> Report<Fields>
     {
-        let counts = accountDocument(
-            lag.account, of: .group(group.name), ageMilliseconds: lag.milliseconds, isComplete: lag.isComplete,
+        let counts = countsDocument(
+            lag.counts, of: .group(group.name), ageMilliseconds: lag.milliseconds, isComplete: lag.isComplete,
             for: caller)
-        return lag.report() + [\.account: counts]
+        return lag.report() + [\.counts: counts]
     }
 
     private func shows(_ key: PartitionKey, to caller: AdminCaller) -> Bool {
@@ -198,7 +198,7 @@ final class GroupResource: AdminHandler {
                     let readers: Report<GroupPartitionFields> = [
                         \.member: layout.owners[key], \.lockedBy: locks?.holder(of: key)?.abbreviated,
                     ]
-                    return layout.document(for: key) + self.progress(of: name, at: key, accounted: offsets) + readers
+                    return layout.document(for: key) + self.progress(of: name, at: key, counted: offsets) + readers
                 }
                 let rest: Report<GroupFields> = [
                     \.members: layout.members, \.total: layout.keys.count, \.progress: progress,
@@ -208,11 +208,11 @@ final class GroupResource: AdminHandler {
         }
     }
 
-    private func progress(of group: ByteString, at key: PartitionKey, accounted: [GroupPosition]) -> Report<
+    private func progress(of group: ByteString, at key: PartitionKey, counted: [GroupPosition]) -> Report<
         GroupPartitionFields
     > {
         let position = broker.position(ofGroup: group, in: key)
-        let assumed = accounted.dropFirst(accounted.lowerBound { $0.key < key }).prefix(1)
+        let assumed = counted.dropFirst(counted.lowerBound { $0.key < key }).prefix(1)
         let lag = (position ?? assumed.first { $0.key == key && $0.isKnown }).map { lags.lag(of: [$0]) }
         let row: Report<GroupPartitionFields> = [
             \.committed: position?.offset,
@@ -283,8 +283,8 @@ final class GroupResource: AdminHandler {
         }
         let completion = acknowledge(respond)
         let command = ConfigCommand.set(.group(name), changes: changes, replacesAll: false)
-        let rights = try parameters.caller.rights(in: hub)
-        hub.submit([.configuration(command)], for: rights, by: parameters.caller.principal) {
+        let permissions = try parameters.caller.permissions(in: hub)
+        hub.submit([.configuration(command)], for: permissions, by: parameters.caller.principal) {
             completion(OperationError($0[0]))
         }
     }
@@ -300,20 +300,20 @@ final class GroupResource: AdminHandler {
         if report.deadLetterTopic == nil { return respond(([\.moved: 0, \.left: 0] as Report<ChangeFields>).response) }
         if group.kind == .consumer, report.deadLetters > 0 {
             let message =
-                "the dead letters stay, because Kafka's consumers use or have used group '\(name)', and would not get "
-                + "them; give those consumers another group, delete their offsets while this group is stopped "
+                "the dead letters were not moved, because Kafka consumers use or have used group '\(name)', and would "
+                + "not get them; give those consumers another group, delete their offsets while this group is stopped "
                 + "(kafka-consumer-groups.sh --delete-offsets), and redrive when a RocketMQ consumer has committed "
                 + "again; or let a consumer read the dead-letter topic"
             throw AdminError(409, "conflict", message)
         }
-        try requireQuota(.producerByteRate, of: parameters.caller.owner)
-        hub.redrives.redrive(group: name, limit: limit, for: try parameters.caller.rights(in: hub)) { result in
+        try requireRateQuota(.producerByteRate, of: parameters.caller.owner)
+        hub.redrives.redrive(group: name, limit: limit, for: try parameters.caller.permissions(in: hub)) { result in
             switch result {
             case .success(let counts):
                 respond(([\.moved: counts.moved, \.left: counts.left] as Report<ChangeFields>).response)
             case .failure(.refused(.entryFull)):
                 let message =
-                    "another redrive of the group is under way, the group has too many unacknowledged "
+                    "another redrive of the group is in progress, the group has too many unacknowledged "
                     + "messages, or the leader is overloaded"
                 respond(AdminError(409, "conflict", message).response)
             case .failure(.refused(.unreadableRecords)):
@@ -327,7 +327,7 @@ final class GroupResource: AdminHandler {
     private func deleteByFullName(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.required("name")
         try beginChange(parameters)
-        hub.offsets.deleteGroup(name, for: try parameters.caller.rights(in: hub), completion: acknowledge(respond))
+        hub.offsets.deleteGroup(name, for: try parameters.caller.permissions(in: hub), completion: acknowledge(respond))
     }
 
     private func resetOffsetsByFullName(
@@ -369,10 +369,10 @@ final class GroupResource: AdminHandler {
     ) {
         // The rules may have changed during a search by time.
         if let error = grant.refusal(.read, onTopic: topic) { return completion(.refused(error)) }
-        if grant.rights.mustRefuse(.read, .group, group) { return completion(.refused(.notAllowed(.group))) }
-        // The table of commands does not accept a permission for a queue as a right on its topic.
-        let rights = grant.isByPermission ? hub.authorizer.nodeRights : grant.rights
-        hub.offsets.reset(offsets, group: group, for: rights, by: user, completion: completion)
+        if grant.permissions.mustRefuse(.read, .group, group) { return completion(.refused(.notAllowed(.group))) }
+        // The table of commands does not accept a virtual host permission for a queue's topic.
+        let permissions = grant.isByVirtualHost ? hub.authorizer.nodePermissions : grant.permissions
+        hub.offsets.reset(offsets, group: group, for: permissions, by: user, completion: completion)
     }
 
     /// Moves each offset to the first record that is not older than `time`, if there is one.

@@ -25,7 +25,7 @@ final class HalfMessageResource: AdminHandler {
         let limit = try parameters.integer("limit", in: 1...500) ?? 100
         try parameters.finish()
         guard listings < Self.maximumListings else {
-            throw AdminError(503, "busy", "node \(localID) has too many requests of this kind; ask again")
+            throw AdminError(503, "busy", "node \(localID) has too many requests of this kind; try again")
         }
         listings += 1
         hub.halfMessages.list(parked: isParked, from: Int64(from), limit: limit + 1) { [self] result in
@@ -69,10 +69,10 @@ final class HalfMessageResource: AdminHandler {
             case .success(.ended): respond(([\.topicDeleted: false] as Report<ChangeFields>).response)
             case .success(.targetDeleted): respond(([\.topicDeleted: true] as Report<ChangeFields>).response)
             case .success(.notFound):
-                let message = "no parked message has offset \(offset); it may have been ended already"
+                let message = "no parked message has offset \(offset); it may already have been resolved"
                 respond(AdminError(404, "not-found", message).response)
             case .success(.mismatch), .success(.denied), .success(.foreign):
-                let message = "the parked message at offset \(offset) has another transaction id"
+                let message = "the parked message at offset \(offset) has a different transaction id"
                 respond(AdminError(409, "conflict", message).response)
             case .failure(let error): respond(AdminError(error).response)
             }

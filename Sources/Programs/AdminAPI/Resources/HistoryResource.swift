@@ -11,9 +11,9 @@ final class HistoryResource: AdminHandler {
     private static let maximumNames = 1_000
     /// Maximum number of committed offsets that one round of samples visits.
     private static let maximumOffsets = 10_000
-    /// Numbers in a sample: its time, and four counters, as `openapi/incidents.json` describes them.
+    /// Numbers in a sample: its time, and four counters, as `openapi/diagnostics.json` describes them.
     private static let columns = 5
-    private static let maximumIncidents = 5
+    private static let maximumNotices = 5
 
     let context: AdminContext
     private let lags: GroupLagReader
@@ -43,7 +43,7 @@ final class HistoryResource: AdminHandler {
             if values.contains(where: { $0 > 0 }) { newTopics[number] = extended(topics[number], by: values) }
         } then: { [self] in
             topics = newTopics
-            var incidents: [Alarm] = []
+            var notices: [Alarm] = []
             let shared = Set(broker.subscriptions.all.prefix(Self.maximumNames).map(\.group))
             let names = replica.isLeader ? shared.union(broker.groupsWithOffsets(limit: Self.maximumNames)) : []
             scans.run(names.sorted().prefix(Self.maximumNames)) { [self] name in
@@ -52,49 +52,49 @@ final class HistoryResource: AdminHandler {
                 else { return }
                 budget -= own.count
                 let lag = lags.lag(of: own, withAge: false)
-                let finished = lag.end &- lag.records &- lag.account.missed
+                let finished = lag.end &- lag.records &- lag.counts.missed
                 let values = [lag.end, finished, lag.records, Int64(own.count)]
                 let samples = extended(groups[name], by: values)
                 newGroups[name] = samples
-                if incidents.count < Self.maximumIncidents { incidents += self.incidents(of: name, at: own, samples) }
+                if notices.count < Self.maximumNotices { notices += self.notices(of: name, at: own, samples) }
             } then: { [self] in
-                context.alarms.groupIncidents = incidents
+                context.alarms.groupNotices = notices
                 groups = newGroups
                 isSampling = false
             }
         }
     }
 
-    /// The incident of a group whose lag has grown over the last three samples, although it has consumers.
-    private func incidents(of name: ByteString, at positions: [GroupPosition], _ samples: [Int64]) -> [Alarm] {
+    /// The notice of a group whose lag has grown over the last three samples, although it has consumers.
+    private func notices(of name: ByteString, at positions: [GroupPosition], _ samples: [Int64]) -> [Alarm] {
         let recent = Array(samples.suffix(3 * Self.columns))
         guard recent.count == 3 * Self.columns else { return [] }
         let growth = { (column: Int) in recent[2 * Self.columns + column] &- recent[column] }
         let isReading = growth(2) > 0
         guard growth(1) > 0, growth(3) > 0, isReading || group(named: name)?.memberCount ?? 0 > 0 else { return [] }
         let lag = lags.lag(of: positions)
-        guard let age = lag.milliseconds.map({ Duration.milliseconds($0) }), age >= AccountState.usualDelay else {
+        guard let age = lag.milliseconds.map({ Duration.milliseconds($0) }), age >= ConsumptionState.usualDelay else {
             return []
         }
-        let incident = Alarm(
+        let notice = Alarm(
             code: .groupFallsBehind, subject: .init(kind: .group, name: name),
-            text: "Group '\(name.abbreviated)' \(isReading ? "falls behind" : "does not move"). "
-                + "\(lag.records) messages wait, the oldest for \(age.wholeSeconds) s.",
+            text: "Group '\(name.abbreviated)' \(isReading ? "is falling behind" : "is making no progress"). "
+                + "\(lag.records) messages are waiting, the oldest for \(age.wholeSeconds) s.",
             advice: "'holdfast group status' shows its members. " + remedy(for: name, at: positions))
-        return [incident]
+        return [notice]
     }
 
     /// Advice for a group that falls behind. Without a subscription, only one member reads each partition.
     private func remedy(for name: ByteString, at positions: [GroupPosition]) -> String {
-        if positions.contains(where: { $0.subscription != nil }) { return "Repair them, or start more of them." }
+        if positions.contains(where: { $0.subscription != nil }) { return "Fix them, or start more of them." }
         let topics = Set(positions.map(\.key.topic)).filter { !broker.isRetryTopic($0, ofGroup: name) }
         // The default assignors divide each topic separately, so the largest topic limits the number of busy members.
         let partitions = topics.compactMap { broker.partitionCount(ofTopic: $0) }.max() ?? 0
         guard max(group(named: name)?.memberCount ?? 0, 1) < partitions else {
-            return "Each partition has a consumer, so further ones would be idle. "
+            return "Each partition has a consumer, so additional ones would be idle. "
                 + "Speed them up, or drain the backlog with a share group."
         }
-        return "Repair them, or run up to \(partitions), one for each partition."
+        return "Fix them, or run up to \(partitions), one for each partition."
     }
 
     func gather(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {

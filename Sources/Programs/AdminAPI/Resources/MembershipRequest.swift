@@ -46,13 +46,13 @@ enum MembershipRequest {
         default: throw .unknownPath(path)
         }
         if let other = members.first(where: { member in !known.contains { ByteString($0) == member.0 } }) {
-            throw .badRequest("unknown member '\(other.0)'")
+            throw .badRequest("unknown field '\(other.0)'")
         }
     }
 
     private static func node(_ document: JSONValue) throws(AdminError) -> NodeID {
         guard let number = document["node"]?.int, (1...Int64(Int32.max)).contains(number) else {
-            throw .badRequest("'node' is not a node's number")
+            throw .badRequest("'node' is not a node id")
         }
         return NodeID(UInt32(number))
     }
@@ -62,7 +62,9 @@ enum MembershipRequest {
         guard text.utf8.allSatisfy({ $0 < 0x80 }), let address = Address(text) else {
             throw .badRequest("'\(name)' is '\(text)', not HOST:PORT")
         }
-        guard address.isReachable else { throw .badRequest("'\(name)' is \(address): nobody can connect to that") }
+        guard address.isReachable else {
+            throw .badRequest("'\(name)' is \(address): that address cannot be connected to")
+        }
         return address.endpoint
     }
 }

@@ -44,7 +44,7 @@ package final class MessageResource: AdminHandler {
         batch.append(key: key, value: value, headers: headers, timestamp: hub.agreedMilliseconds)
         let target = PartitionKey(topic: topic.number, partition: UInt32(partition))
         let bytes = batch.finish()
-        try requireQuota(.producerByteRate, of: parameters.caller.owner)
+        try requireRateQuota(.producerByteRate, of: parameters.caller.owner)
         let grant = try parameters.caller.grant(.write, on: topic, in: hub)
         hub.partitions.append(bytes, to: target, with: grant, level: .quorum) { [context] result in
             switch result {
@@ -64,7 +64,7 @@ package final class MessageResource: AdminHandler {
         var before = try parameters.offsets("before")
         var query = try MessageQuery(&parameters)
         try parameters.finish()
-        try requireQuota(.consumerByteRate, of: parameters.caller.owner)
+        try requireRateQuota(.consumerByteRate, of: parameters.caller.owner)
         // An id that encodes a place in the requested range needs no search.
         if let id = query.id, let (key, offset) = place(ofMessageID: id), let own = broker.name(ofTopic: key.topic),
             name.isEmpty || name == own, number == nil || number == Int(key.partition)
@@ -78,7 +78,8 @@ package final class MessageResource: AdminHandler {
         if name.isEmpty {
             throw query.id == nil
                 ? .badRequest("'topic' is missing")
-                : AdminError(404, "not-found", "name the topic: the id is no offset message id of a stored message")
+                : AdminError(
+                    404, "not-found", "specify the topic: the id is not the offset message id of a stored message")
         }
         let topic = try topic(named: name)
         let grant = try parameters.caller.grant(.read, on: topic, in: hub)
@@ -151,7 +152,7 @@ package final class MessageResource: AdminHandler {
         replica.reader.browse(key, offset..<offset + 1, fromEnd: false, count: 1) { [self] found in
             guard let found, let batches = found.split()?.all, let transactions = broker.partition(key)?.transactions
             else {
-                return respond(AdminError(503, "refused", "offset \(offset) cannot be read now; ask again").response)
+                return respond(AdminError(503, "refused", "offset \(offset) cannot be read now; try again").response)
             }
             let batch = batches.first { $0.header.baseOffset <= offset && offset <= $0.header.lastOffset }?.header
             let state = batch.flatMap { $0.isControl ? "marker" : transactions.state(of: offset, in: $0) }
@@ -205,7 +206,9 @@ extension Parameters {
         let parts = try text(name, maximumBytes: 2000)?.split(
             separator: ",", omittingEmptySubsequences: false)
         let offsets = (parts ?? []).map { Int64($0) ?? -1 }
-        if offsets.contains(where: { $0 < 0 }) { throw .badRequest("'\(name)' is not a list of offsets, with commas") }
+        if offsets.contains(where: { $0 < 0 }) {
+            throw .badRequest("'\(name)' is not a comma-separated list of offsets")
+        }
         return offsets
     }
 }

@@ -22,7 +22,7 @@ final class OutcomeResource: AdminHandler {
         let request = try OutcomeRequest(parameters)
         let own = localID
         let missing = AdminError(
-            404, "unknown-partition", "there is no partition \(request.partition) of a topic '\(request.topic)'")
+            404, "unknown-partition", "there is no partition \(request.partition) in topic '\(request.topic)'")
         replica.outcome(
             topic: request.topic, partition: request.partition, producer: request.producer, sequence: request.sequence,
             searchBytes: request.searchBytes
@@ -49,7 +49,7 @@ final class OutcomeResource: AdminHandler {
     }
 
     /// Responds with an outcome. An application drops its own copy after "committed". So that outcome waits for the
-    /// topic's `min.insync.replicas`, as the acknowledgement of a repeat does.
+    /// topic's `min.insync.replicas`, as the acknowledgement of a duplicate does.
     private func report(
         _ outcome: Report<OutcomeFields>, in topic: ByteString, commit: UInt64, _ respond: @escaping Responder
     ) {

@@ -41,7 +41,7 @@ package final class OverviewResource: AdminHandler {
     package func access(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let caller = parameters.caller
         let ports: Document = ["listeners": context.listeners.documents]
-        guard caller.isUser, let check = RightsCheck(caller, context) else {
+        guard caller.isUser, let check = PermissionCheck(caller, context) else {
             return respond((caller.access + ports).response)
         }
         let document: Document = [
@@ -56,7 +56,7 @@ package final class OverviewResource: AdminHandler {
         try parameters.finish()
         let end = hub.agreedMilliseconds + SessionToken.lifetime.wholeMilliseconds
         guard let session = parameters.caller.makeSession?(end) else {
-            throw .badRequest("send name and password in the header 'Authorization: Basic'")
+            throw .badRequest("send the user name and password in the header 'Authorization: Basic'")
         }
         respond((["session": session, "expires": end] as Document).response)
     }
@@ -104,7 +104,7 @@ package final class OverviewResource: AdminHandler {
                 \.leaderSince: since,
                 \.nodes: reports.members.map { row($0, in: reports) },
                 \.counts: counts, \.traffic: traffic,
-                \.backup: best.backup, \.commits: best.commits, \.waiting: best.waiting,
+                \.backup: best.backup, \.commits: best.commits, \.pending: best.pending,
                 \.shards: shardDocuments,
             ]
             respond((best.source.document + (health.document + rest).document).response)
@@ -137,7 +137,7 @@ package final class OverviewResource: AdminHandler {
         return [
             \.source: source, \.status: status.nodeDocument, \.since: roleSince, \.followers: status.followersDocument,
             \.counts: counts, \.traffic: totalTraffic, \.commits: commits(), \.backup: backupDocument,
-            \.waiting: waitingDocument, \.admin: "\(context.configuration.adminListen)",
+            \.pending: pendingDocument, \.admin: "\(context.configuration.adminListen)",
             \.adminTLS: context.configuration.trust.adminFiles != nil,
             \.nodeAlarms: nodeAlarms, \.clusterAlarms: context.alarms.alarmsOfCluster(),
         ]

@@ -20,7 +20,7 @@ package final class QueueResource: AdminHandler {
 
     // MARK: Reads
 
-    /// Lists queues for the browser page: filtered, sorted, and with abridged arguments.
+    /// Lists queues for the web UI: filtered, sorted, and with abridged arguments.
     package func search(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let paging = try Paging(&parameters)
         let search = try NameSearch(&parameters)
@@ -35,11 +35,11 @@ package final class QueueResource: AdminHandler {
                 return nil
             }
             guard caller.sees(name) else { return nil }
-            let count = broker.size(ofTopic: numbers[position]).records + broker.waitingCount(for: numbers[position])
+            let count = broker.size(ofTopic: numbers[position]).records + broker.pendingCount(for: numbers[position])
             messages += count
             return isByName ? 0 : count
         } row: { [self] position in
-            name(position).flatMap(replica.report(ofQueue:)).map { $0.listing + accountDocument(of: $0, for: caller) }
+            name(position).flatMap(replica.report(ofQueue:)).map { $0.listing + countsDocument(of: $0, for: caller) }
         } then: { [self] total, rows in
             let drops = caller.isLimited ? [:] : broker.losses.queues.dropped
             send(["total": total, "messages": messages, "drops": drops.json, "queues": rows], respond)
@@ -64,9 +64,9 @@ package final class QueueResource: AdminHandler {
                 return reports.count <= limit
             } then: { [self] in
                 guard manager.isOpen else { return respond(AdminError.notReady.response) }
-                let shown = reports.prefix(limit).map { (report: $0, account: accountDocument(of: $0, for: caller)) }
+                let shown = reports.prefix(limit).map { (report: $0, counts: countsDocument(of: $0, for: caller)) }
                 computeList(respond) { [reports] in
-                    let rows = shown.page { ($0.report.row + $0.account).jsonValue }
+                    let rows = shown.page { ($0.report.row + $0.counts).jsonValue }
                     return [\.queues: rows, \.next: reports.dropFirst(rows.count).first?.declaration.name.topicName]
                 }
             }
@@ -104,9 +104,9 @@ package final class QueueResource: AdminHandler {
             \.bytes: bytes ?? 0, \.dedup: dedup, \.subscribers: subscriberRows, \.restoredCopy: report.isRestoredCopy,
             \.effectiveArguments: report.policy?.merged(into: report.declaration.arguments).json,
         ]
-        let account = accountDocument(of: report, for: caller)
+        let counts = countsDocument(of: report, for: caller)
         compute(respond) { [source, shown = bindings.report(for: caller, as: QueueFields.self)] in
-            let queue: Report<QueueFields> = report.row + account + usage + shown()
+            let queue: Report<QueueFields> = report.row + counts + usage + shown()
             return source.document + queue.document
         }
     }
@@ -155,7 +155,7 @@ package final class QueueResource: AdminHandler {
     func resumeExpiry(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         try changeQueues(parameters, respond) { [self, caller = parameters.caller] _ throws(AdminError) in
             let document: Report<ChangeFields> = [\.wasHeld: broker.backups.expiryHold != nil]
-            hub.submit([.backups(.resumeExpiry)], for: try caller.nodeRights(in: hub)) { [self] _ in
+            hub.submit([.backups(.resumeExpiry)], for: try caller.nodePermissions(in: hub)) { [self] _ in
                 respond(broker.backups.expiryHold != nil ? AdminError.noLeader(localID).response : document.response)
             }
         }

@@ -148,7 +148,7 @@ package final class TopicResource: AdminHandler {
         try beginChange(parameters)
         hub.topics.create(
             name, partitions: count ?? context.configuration.defaultPartitions, configs: settings,
-            for: try parameters.caller.rights(in: hub), by: parameters.caller.principal,
+            for: try parameters.caller.permissions(in: hub), by: parameters.caller.principal,
             completion: acknowledge(respond))
     }
 
@@ -157,7 +157,7 @@ package final class TopicResource: AdminHandler {
         let settings = try parameters.settings()
         try beginChange(parameters)
         hub.topics.configure(
-            name, settings, for: try parameters.caller.rights(in: hub), completion: acknowledge(respond))
+            name, settings, for: try parameters.caller.permissions(in: hub), completion: acknowledge(respond))
     }
 
     func grow(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
@@ -167,7 +167,7 @@ package final class TopicResource: AdminHandler {
         }
         try beginChange(parameters)
         hub.topics.addPartitions(
-            to: name, total: count, for: try parameters.caller.rights(in: hub), completion: acknowledge(respond))
+            to: name, total: count, for: try parameters.caller.permissions(in: hub), completion: acknowledge(respond))
     }
 
     package func delete(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
@@ -176,7 +176,7 @@ package final class TopicResource: AdminHandler {
             throw AdminError(409, "conflict", "'\(name)' is a queue; use \(AdminAPI.prefix)/queue/delete")
         }
         try beginChange(parameters)
-        hub.topics.delete(name, for: try parameters.caller.rights(in: hub), completion: acknowledge(respond))
+        hub.topics.delete(name, for: try parameters.caller.permissions(in: hub), completion: acknowledge(respond))
     }
 }
 

@@ -45,10 +45,11 @@ final class TransactionResource: AdminHandler {
         let name = try parameters.required("name")
         guard let number = try parameters.integer("number") else { throw .badRequest("'number' is missing") }
         try beginChange(parameters)
-        let rights = try parameters.caller.nodeRights(in: hub)
-        hub.proposer.abortTransaction(named: name, startIndex: UInt64(number), for: rights) { [self] error in
+        let permissions = try parameters.caller.nodePermissions(in: hub)
+        hub.proposer.abortTransaction(named: name, startIndex: UInt64(number), for: permissions) { [self] error in
             guard error == .refused(.invalidTransactionState) else { return acknowledge(respond)(error) }
-            let message = "'\(name)' has no open transaction with the number \(number); it may have ended meanwhile"
+            let message =
+                "'\(name)' has no open transaction with the number \(number); it may have ended in the meantime"
             respond(AdminError(404, "not-found", message).response)
         }
     }

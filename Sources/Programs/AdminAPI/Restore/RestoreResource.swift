@@ -13,7 +13,7 @@ import HoldfastRecords
 import HoldfastReports
 import HoldfastSystemIO
 
-/// Requests of `holdfast restore-topic`. A caller may repeat each of them after an unknown outcome.
+/// Requests of `holdfast restore-topic`. A caller may retry each of them after an unknown outcome.
 ///
 /// The batches bypass the checks for producers. Those would replace timestamps, and the exchanges and routing keys of
 /// messages. They would also refuse records that were stored under earlier settings.
@@ -27,7 +27,7 @@ package final class RestoreResource: AdminHandler {
     private typealias Owned = (command: Command, author: Principal)
 
     private static var ended: AdminError {
-        AdminError(404, "not-found", "the restore has ended, or its topic or queue is deleted")
+        AdminError(404, "not-found", "the restore has ended, or its topic or queue was deleted")
     }
 
     package let context: AdminContext
@@ -45,7 +45,7 @@ package final class RestoreResource: AdminHandler {
         }
         let event = parameters.caller.event(.change, "restore", AclResourceType.topic.label(name), "")
         try readQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
-            let rights = try caller.nodeRights(in: hub)
+            let permissions = try caller.nodePermissions(in: hub)
             let existing = broker.topicNumber(named: name)
             if let existing, progress(of: existing)?.source == plan.source {
                 return sendPosition(of: existing, warning: plan.appends ? limitWarning(for: existing) : nil, respond)
@@ -53,12 +53,12 @@ package final class RestoreResource: AdminHandler {
             if existing != nil || plan.appends {
                 let progress = try progress(appending: plan, to: name)
                 context.audit.record(event, isTrusted: true)
-                return propose([(.backups(.saveRestore(progress)), .cluster)], rights, respond) { [self] in
+                return propose([(.backups(.saveRestore(progress)), .cluster)], permissions, respond) { [self] in
                     sendPosition(of: progress.topic, warning: limitWarning(for: progress.topic), respond)
                 }
             }
             let (policy, policyWarning) = try policy(for: plan, manager)
-            let hasBucket = broker.backups.history != nil && replica.continuousBackup != nil
+            let hasBucket = broker.backups.timeline != nil && replica.continuousBackup != nil
             let settings = plan.settings.filter {
                 $0.name != ConfigCatalog.remoteStorageName || $0.value != "true" || hasBucket
             }
@@ -72,7 +72,7 @@ package final class RestoreResource: AdminHandler {
                     return respond(AdminError(.unknownTopic).response)
                 }
                 respondToErrors(respond) { () throws(AdminError) in
-                    propose(try commands(for: plan, settings, name, number)[...], rights, respond) { [self] in
+                    propose(try commands(for: plan, settings, name, number)[...], permissions, respond) { [self] in
                         sendPosition(of: number, warning: warning, respond)
                     }
                 }
@@ -91,7 +91,7 @@ package final class RestoreResource: AdminHandler {
             }
             let configs = settings.map { ConfigChange(name: $0.name, value: $0.value) }
             hub.topics.create(
-                name, partitions: Int(plan.partitionCount), configs: configs, for: rights, by: plan.owner,
+                name, partitions: Int(plan.partitionCount), configs: configs, for: permissions, by: plan.owner,
                 completion: acknowledge(created))
         }
     }
@@ -99,7 +99,7 @@ package final class RestoreResource: AdminHandler {
     /// The first progress of a restore into an existing queue. Throws unless the plan may append to it.
     private func progress(appending plan: RestorePlan, to name: ByteString) throws(AdminError) -> RestoreProgress {
         guard let number = broker.topicNumber(named: name) else {
-            throw AdminError(404, "not-found", "'\(name)' does not exist; leave out --append to create it")
+            throw AdminError(404, "not-found", "'\(name)' does not exist; omit --append to create it")
         }
         guard progress(of: number) == nil else {
             let advice = "run that command again, or choose a name with --as"
@@ -114,7 +114,7 @@ package final class RestoreResource: AdminHandler {
     }
 
     /// Commands that prepare a new topic or queue. The progress comes last, because no record is stored without it. So
-    /// a group's right alone never opens a record, and no restore ends without its settings.
+    /// a permission on a group alone never opens a record, and no restore ends without its settings.
     private func commands(
         for plan: RestorePlan, _ settings: [ConfigEntry], _ name: ByteString, _ topic: UInt32
     ) throws(AdminError) -> [Owned] {
@@ -155,13 +155,13 @@ package final class RestoreResource: AdminHandler {
 
     /// Proposes each command after the one before has succeeded. `respond` gets only an error.
     private func propose(
-        _ commands: ArraySlice<Owned>, _ rights: Rights, _ respond: @escaping Responder,
+        _ commands: ArraySlice<Owned>, _ permissions: Permissions, _ respond: @escaping Responder,
         then done: @escaping () -> Void
     ) {
         guard let (command, author) = commands.first else { return done() }
-        hub.submit([command], for: rights, by: author) { [self] in
+        hub.submit([command], for: permissions, by: author) { [self] in
             if let error = OperationError($0[0]) { return respond(AdminError(error).response) }
-            propose(commands.dropFirst(), rights, respond, then: done)
+            propose(commands.dropFirst(), permissions, respond, then: done)
         }
     }
 
@@ -176,7 +176,7 @@ package final class RestoreResource: AdminHandler {
         if chunk.position < position { return sendPosition(of: chunk.topic, respond) }
         guard let leader = replica.leader, chunk.position == position, !pendingChunks.contains(chunk.topic),
             progress.appends || recordCount(of: chunk.topic, { leader.admission.endOffset(of: $0, broker) }) == position
-        else { throw AdminError(503, "not-ready", "earlier records of the restore are not committed; ask again") }
+        else { throw AdminError(503, "not-ready", "earlier records of the restore are not committed; try again") }
         let batches = try batches(of: chunk)
         progress.before = position
         progress.after = batches.reduce(position) { $0 + Int64(RecordBatchFields($1.bytes).recordCount) }
@@ -204,14 +204,14 @@ package final class RestoreResource: AdminHandler {
         let topic = attachment.topic
         try changeQueues(parameters, respond) { [self, caller = parameters.caller] manager throws(AdminError) in
             guard var progress = progress(of: topic), broker.hasTopic(topic) else { throw Self.ended }
-            let rights = try caller.nodeRights(in: hub)
+            let permissions = try caller.nodePermissions(in: hub)
             var commands: [Command] = []
             switch attachment.content {
             case .binding(let binding, let exchange):
                 if progress.hasAllRecords { return try bind(topic, to: exchange, as: binding, manager, respond) }
                 // The first binding lets clients write. Their messages must not stop a later run of the command.
                 progress.finishRecords()
-                return propose([(.backups(.saveRestore(progress)), .cluster)], rights, respond) { [self] in
+                return propose([(.backups(.saveRestore(progress)), .cluster)], permissions, respond) { [self] in
                     respondToErrors(respond) { () throws(AdminError) in
                         try bind(topic, to: exchange, as: binding, manager, respond)
                     }
@@ -231,7 +231,7 @@ package final class RestoreResource: AdminHandler {
             // A group remembers the author of each position as one of its users.
             let users = attachment.users.isEmpty ? [.cluster] : attachment.users
             let owned = commands.flatMap { command in users.map { user -> Owned in (command, user) } }
-            propose(owned[...], rights, respond) { [self] in
+            propose(owned[...], permissions, respond) { [self] in
                 respond(([\.keepsOwnPosition: keepsOwnPosition(attachment)] as Report<RestoreFields>).response)
             }
         }
@@ -274,8 +274,8 @@ package final class RestoreResource: AdminHandler {
     package func end(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let name = try parameters.required("name")
         try changeQueues(parameters, respond) { [self, caller = parameters.caller] _ throws(AdminError) in
-            let rights = try caller.nodeRights(in: hub)
-            hub.submit([.backups(.endRestore(topic: try topic(named: name).number))], for: rights) { [self] in
+            let permissions = try caller.nodePermissions(in: hub)
+            hub.submit([.backups(.endRestore(topic: try topic(named: name).number))], for: permissions) { [self] in
                 acknowledge(respond)(OperationError($0[0]))
             }
         }
@@ -331,7 +331,7 @@ package final class RestoreResource: AdminHandler {
         if progress.hasAllRecords || progress.appends { return (progress, progress.after) }
         let position = recordCount(of: topic) { broker.partition($0)?.endOffset }
         guard position == progress.before || position == progress.after else {
-            let message = "a client has written to '\(name)' during its restore; restore it again with --as NAME"
+            let message = "a client wrote to '\(name)' during its restore; restore it again with --as NAME"
             throw AdminError(409, "conflict", message)
         }
         return (progress, position)
@@ -360,7 +360,7 @@ package final class RestoreResource: AdminHandler {
             try reader.requireEnd()
             return value
         } catch {
-            throw .badRequest("the body is no request of 'holdfast restore-topic': \(error)")
+            throw .badRequest("the body is not a request from 'holdfast restore-topic': \(error)")
         }
     }
 }

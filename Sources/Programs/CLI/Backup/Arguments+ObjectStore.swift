@@ -7,7 +7,7 @@ extension Flag {
     /// Flags that say how to reach a bucket. They have the names of a node's settings.
     static let bucket =
         BucketSettings.options.map { Flag($0.name, $0.placeholder, $0.help) }
-        + [Flag("config", "FILE", "configuration file of a node; only its object-store-* settings are used")]
+        + [Flag("config", "FILE", "node configuration file to read the object-store-* settings from")]
 }
 
 extension Arguments {

@@ -46,11 +46,11 @@ struct BackupRun {
             guard try writer.finish(manifest, state: state, keeping: count) else { continue }
             isUnfinished = false
             if let reused = writer.reusedEntries, reused > 0 {
-                Console.error("continuing earlier backups: \(reused) entries were copied already")
+                Console.error("continuing earlier backups: \(reused) entries were already copied")
             }
             return manifest
         }
-        throw BackupError("the entries are wrong again after they were written; check the disk")
+        throw BackupError("the entries are still damaged after being rewritten; check the disk")
     }
 
     /// Tells the cluster that the backup is complete. It sends a duration, because this machine's clock may differ.
@@ -71,7 +71,7 @@ struct BackupRun {
                     failures.append(failure)
                 }
             }
-            let advice = isUnfinished ? ["the same command continues this backup"] : []
+            let advice = isUnfinished ? ["run the same command again to resume this backup"] : []
             let reason = (failures.map(\.reason) + advice).joined(separator: "; ")
             try nodes.pause(reason, isReached: failures.contains(where: \.isReached))
         }

@@ -7,7 +7,7 @@ import HoldfastNode
 import HoldfastObjectStorage
 import HoldfastPorts
 
-extension BlockingObjectStore: WaitingStore {
+extension BlockingObjectStore: BlockingStore {
     package func startDownload(_ name: String, count: Int) -> Download {
         let pending = startGet(name, count: count)
         return { try pending.wait() }
@@ -18,12 +18,12 @@ extension BlockingObjectStore: WaitingStore {
 struct BackupSource {
     static let locationHelp = "s3://BUCKET/PREFIX, or a directory with backups"
     static let fromFlag = Flag("from", "BACKUP", locationHelp, need: .required)
-    static let historyFlag = Flag("history", "ID", "history to use, if several clusters have written to the backup")
+    static let timelineFlag = Flag("timeline", "ID", "timeline to use, if several clusters have written to the backup")
     static let flags =
         [
-            Flag("until", "TIME", "use only the changes up to this time [all]"),
-            Flag("until-entry", "N", "use only the log entries up to this one [all]"), historyFlag,
-            Flag("branch", "ID", "branch to use, if clones of one cluster have written to the history"),
+            Flag("until", "TIME", "include only changes up to this time [all]"),
+            Flag("until-entry", "N", "include only log entries up to this index [all]"), timelineFlag,
+            Flag("branch", "ID", "branch to use, if clones of one cluster have written to the timeline"),
         ] + Flag.bucket
 
     let location: String
@@ -36,8 +36,8 @@ struct BackupSource {
 
     static func isBucket(_ location: String) -> Bool { location.hasPrefix("s3://") }
 
-    /// Lists the objects at `location`. Without `needsHistory`, claims or packs will do.
-    init(_ location: String, _ arguments: Arguments, needsHistory: Bool = true) throws(CommandError) {
+    /// Lists the objects at `location`. Without `needsTimeline`, claims or remote segments will do.
+    init(_ location: String, _ arguments: Arguments, needsTimeline: Bool = true) throws(CommandError) {
         self.location = location
         try arguments.allowOne(of: "until", "until-entry")
         if arguments.has("until-entry") {
@@ -45,17 +45,17 @@ struct BackupSource {
         } else {
             target = try arguments.time("until").map { .time($0) } ?? .newest
         }
-        let history = arguments.given("history").flatMap { HistoryID(text: $0) }
+        let timeline = arguments.given("timeline").flatMap { TimelineID(text: $0) }
         branch = arguments.given("branch").flatMap(WriterID.init(text:))
-        for (flag, isValid) in [("history", history != nil), ("branch", branch != nil)] where !isValid {
-            if let text = arguments.given(flag) { throw .usage("'\(text)' is no \(flag) of 'holdfast backup list'") }
+        for (flag, isValid) in [("timeline", timeline != nil), ("branch", branch != nil)] where !isValid {
+            if let text = arguments.given(flag) { throw .usage("'\(text)' is not a \(flag) in 'holdfast backup list'") }
         }
         let objects = try arguments.objectStore(at: location)
         self.objects = objects
         Progress.show("listing \(location)")
         backups = try Command.namingErrors(with: location) {
-            let backups = try BackupStore(objects, only: history)
-            if needsHistory || backups.remnants.isEmpty { try backups.requireHistory() }
+            let backups = try BackupStore(objects, only: timeline)
+            if needsTimeline || backups.remnants.isEmpty { try backups.requireTimeline() }
             return backups
         }
     }
@@ -72,7 +72,7 @@ struct BackupSource {
         }
     }
 
-    /// The branches of a history that the flags allow; only nil if the history has no fork.
+    /// The branches of a timeline that the flags allow; only nil if the timeline has no fork.
     func branches(of listing: BackupListing) -> [WriterID?] {
         let all: [WriterID?] = BackupCatalog(listing).branches.map(\.writer)
         if branch != nil, all.contains(branch) { return [branch] }

@@ -6,7 +6,8 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastRecords
 
-/// Reads one topic or queue from a verified backup. It holds the offset index and one part or two packs in memory.
+/// Reads one topic or queue from a verified backup. It holds the offset index and one part or two remote segments in
+/// memory.
 struct BackupTopic {
     /// A batch to restore, with the offsets that its records had.
     typealias Batch = (bytes: ByteSlice, offsets: OffsetRanges)
@@ -14,14 +15,14 @@ struct BackupTopic {
     let topic: Topic
     private let point: RestorePoint
     /// Whether the records below the local start are left out.
-    private let skipsPacks: Bool
+    private let skipsRemoteSegments: Bool
     private var index: SegmentOffsetIndex
     /// Indexes of the entries with records of the topic, ascending.
     private var entries: [UInt64] = []
 
-    init(_ topic: Topic, at point: RestorePoint, skipsPacks: Bool = false) throws {
-        if !skipsPacks { try point.requirePacks(topic.partitions.flatMap(\.packs)) }
-        self.skipsPacks = skipsPacks
+    init(_ topic: Topic, at point: RestorePoint, skipsRemoteSegments: Bool = false) throws {
+        if !skipsRemoteSegments { try point.requireRemoteSegments(topic.partitions.flatMap(\.remoteSegments)) }
+        self.skipsRemoteSegments = skipsRemoteSegments
         self.topic = topic
         self.point = point
         index = SegmentOffsetIndex(first: point.image.first, last: point.last.index, chain: point.last.chain)
@@ -34,16 +35,17 @@ struct BackupTopic {
 
     /// Checksum of everything that decides which batches `forEachBatch` yields, and in which order.
     var checksum: UInt32 {
-        let text = "\(point.cluster) \(point.last.chain) \(topic.number)" + (skipsPacks ? " without packs" : "")
+        let text =
+            "\(point.cluster) \(point.last.chain) \(topic.number)" + (skipsRemoteSegments ? " without packs" : "")
         return CRC32C.checksum(ByteSlice(utf8: text))
     }
 
     /// Passes the committed, unsettled records to `body`, in the order of each partition. Moved and compacted records
     /// come after newer ones in the log, so this may take several passes over the entries.
     func forEachBatch(_ body: (_ partition: UInt32, _ batch: Batch) throws -> Void) throws {
-        for (number, partition) in topic.partitions.enumerated() where !skipsPacks {
-            try point.forEachPack(of: partition.packs) { pack, batches in
-                let start = max(pack.baseOffset, partition.logStartOffset)
+        for (number, partition) in topic.partitions.enumerated() where !skipsRemoteSegments {
+            try point.forEachRemoteSegment(of: partition.remoteSegments) { segment, batches in
+                let start = max(segment.baseOffset, partition.logStartOffset)
                 try forEachRestorable(in: batches, of: partition, from: start) { try body(UInt32(number), $0) }
             }
         }

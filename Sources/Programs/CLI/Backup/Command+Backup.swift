@@ -10,26 +10,27 @@ import HoldfastSystemIO
 
 extension Command {
     static let backup = Command(
-        "backup", "copy a running cluster into a directory",
+        "backup", "back up a running cluster to a directory",
         flags: [
-            Flag("to", "DIR", "directory that is empty or has backups; created if missing", need: .required),
+            Flag("to", "DIR", "backup directory, empty or with earlier backups; created if missing", need: .required),
             Flag("keep", "N", "keep only the newest N backups of this cluster [all]"),
-            Flag("bytes-per-second", "N", "copy records at most this fast [no limit]"),
+            Flag("bytes-per-second", "N", "maximum copy rate [no limit]"),
         ] + Flag.cluster,
         details: """
-            The backup has everything that a majority had acknowledged when the command began: records, topics, groups,
-            transactions, users, ACLs and quotas. It is not encrypted. The command needs --key-file or --token-file.
+            The backup contains everything that a majority had acknowledged when the command started: records, topics,
+            groups, transactions, users, ACLs and quotas. It is not encrypted. Requires --key-file or --token-file.
 
-            The first node of --admin that works sends the data; it need not be the leader. The command copies only the
-            log entries that DIR lacks. So run the same command every night, and again after an interruption.
+            The first working node in --admin sends the data; it does not have to be the leader. Backups are
+            incremental, so run the same command every night, and again after an interruption.
 
-            'holdfast backup list' shows the backups, 'holdfast verify' checks them, and 'holdfast restore' makes a new
-            cluster from one. With the setting object-store, the cluster backs itself up to a bucket each second.
-            """
+            Use 'holdfast backup list' to list backups, 'holdfast verify' to check them, and 'holdfast restore' to
+            create a cluster from one. For continuous backup to a bucket, set object-store on the nodes.
+            """,
+        examples: ["holdfast backup --to /mnt/backups --keep 7 --key-file /var/lib/holdfast/cluster.key"]
     ) { arguments throws(CommandError) in
         let path = try arguments.text("to")
         if BackupSource.isBucket(path) {
-            throw .usage("--to is a directory; for a bucket, set object-store on the nodes")
+            throw .usage("--to must be a directory; for a bucket, set object-store on the nodes")
         }
         let rate =
             arguments.has("bytes-per-second")
@@ -62,31 +63,31 @@ extension Command {
             let (point, reader) = try source.read()
             if source.isBucket, reader.problems.isEmpty {
                 try namingErrors(with: path) {
-                    try source.watching(reader) { try reader.checkPacks(of: point.image.state) }
+                    try source.watching(reader) { try reader.checkRemoteSegments(of: point.image.state) }
                 }
             }
             guard reader.problems.isEmpty else { throw .failed("\(path): the backup is damaged") }
             try Output.printAll("\(path): verified cluster \(point.cluster) at \(point.text)\n")
             return true
         }
-        let branches = source.backups.histories.flatMap { BackupCatalog($0).branches.map(\.writer) }
+        let branches = source.backups.timelines.flatMap { BackupCatalog($0).branches.map(\.writer) }
         if let branch = source.branch, !branches.contains(branch) {
             throw .failed("\(path): there is no branch \(branch.text); 'holdfast backup list' shows the branches")
         }
-        func hasBase(_ listing: BackupListing) -> Bool { listing.bases.contains { $0.manifestSize != nil } }
-        let complete = source.backups.histories.filter(hasBase)
+        func hasBaseBackup(_ listing: BackupListing) -> Bool { listing.baseBackups.contains { $0.manifestSize != nil } }
+        let complete = source.backups.timelines.filter(hasBaseBackup)
         var isDamaged = false
-        for listing in source.backups.histories where !complete.isEmpty && !hasBase(listing) {
-            // The first base of a large cluster may take hours.
+        for listing in source.backups.timelines where !complete.isEmpty && !hasBaseBackup(listing) {
+            // The first base backup of a large cluster may take hours.
             let dayAgo = SystemClock.wallMilliseconds - Duration.hours(24).wholeMilliseconds
-            let isNew = source.backups.firstWrittenMs(of: listing.history) > dayAgo
-            let problem = "history \(listing.history.text) has no complete base, so it cannot be restored"
+            let isNew = source.backups.firstWrittenMs(of: listing.timeline) > dayAgo
+            let problem = "timeline \(listing.timeline.text) has no complete base backup, so it cannot be restored"
             Console.error(isNew ? "warning: \(problem) yet" : "missing: \(problem); 'holdfast backup prune' removes it")
             isDamaged = isDamaged || !isNew
         }
-        for listing in complete.isEmpty ? source.backups.histories : complete {
+        for listing in complete.isEmpty ? source.backups.timelines : complete {
             for branch in source.branches(of: listing) {
-                let isIntact = try namingErrors(with: path) { try verify(listing.history, branch, of: source) }
+                let isIntact = try namingErrors(with: path) { try verify(listing.timeline, branch, of: source) }
                 isDamaged = isDamaged || !isIntact
             }
         }
@@ -94,13 +95,13 @@ extension Command {
         return true
     }
 
-    private static func verify(_ history: HistoryID, _ branch: WriterID?, of source: BackupSource) throws -> Bool {
-        let reader = try source.backups.reader(of: history, branch: branch)
+    private static func verify(_ timeline: TimelineID, _ branch: WriterID?, of source: BackupSource) throws -> Bool {
+        let reader = try source.backups.reader(of: timeline, branch: branch)
         let ranges = restorableRanges(of: reader.catalog)
         guard let manifest = try source.watching(reader, reader.verify), reader.problems.isEmpty else { return false }
         try Output.printAll(
-            "\(source.location): complete and verified backup of cluster \(manifest.cluster), history \(history.text)\n"
-                + ranges)
+            "\(source.location): complete and verified backup of cluster \(manifest.cluster), "
+                + "timeline \(timeline.text)\n" + ranges)
         return true
     }
 

@@ -8,39 +8,45 @@ import HoldfastSystemIO
 
 extension Command {
     static let backupList = Command(
-        "backup list", "show what a backup can restore, and its deletions and purges",
+        "backup list", "list the restore points, deletions and purges in a backup",
         flags: [
             Flag("from", "BACKUP", BackupSource.locationHelp, need: .required, isOperand: true),
-            BackupSource.historyFlag, Flag("limit", "N", "show the newest N deletions and purges", default: "20"),
+            BackupSource.timelineFlag, Flag("limit", "N", "show the newest N deletions and purges", default: "20"),
             .json,
         ] + Flag.bucket,
         details: """
-            Each cluster that has written to the backup has a history. To undo a deletion or a purge, give its
-            UNTIL-ENTRY to 'holdfast restore-topic' as --until-entry. Only a bucket has the deletions and purges.
-            A lowered retention is listed, too, and so is a policy that sets or lowers a limit.
+            Each cluster that has written to the backup has its own timeline. 'holdfast status' shows the timeline of a
+            running cluster.
 
-            'holdfast status' shows the history of a running cluster.
+            To undo a deletion or a purge, pass its UNTIL-ENTRY to 'holdfast restore-topic' as --until-entry. Only
+            continuous backups record deletions and purges. The list also includes retention decreases, and policies
+            that set or lower a limit.
 
-            The command judges by the names and sizes of the objects. 'holdfast verify' reads them all.
-            """
+            This command checks only the names and sizes of the objects. 'holdfast verify' reads their contents.
+            """,
+        examples: ["holdfast backup list s3://backups/production"]
     ) { arguments throws(CommandError) in
         let limit = try arguments.integer("limit", in: 0...1_000_000)
-        let source = try BackupSource(try arguments.text("from"), arguments, needsHistory: false)
+        let source = try BackupSource(try arguments.text("from"), arguments, needsTimeline: false)
         var documents: [JSONValue] = []
-        let listings = source.backups.histories + source.backups.remnants
+        let listings = source.backups.timelines + source.backups.remnants
         for listing in listings.sorted(by: { $0.modifiedMs < $1.modifiedMs }) {
             let size = NumberText.bytes(Int64(clamping: listing.bytes))
-            let firstMs = source.backups.firstWrittenMs(of: listing.history)
+            let firstMs = source.backups.firstWrittenMs(of: listing.timeline)
             var text =
-                "history \(listing.history.text): \(listing.count) objects, \(size), "
+                "timeline \(listing.timeline.text): \(listing.count) objects, \(size), "
                 + "written from \(TimeText.iso(firstMs)) to \(TimeText.iso(listing.modifiedMs))\n"
             var branches: [JSONValue] = []
-            if listing.hasOnlyClaims { text += "claim of a restore on packs; prune it once its cluster has run\n" }
-            if listing.hasOnlyPacks { text += "pruned, except for packs that another history needed\n" }
-            for branch in source.branches(of: listing) where !listing.hasOnlyClaims && !listing.hasOnlyPacks {
+            if listing.hasOnlyClaims {
+                text += "a restore's claim on remote segments; prune it once its cluster has run\n"
+            }
+            if listing.hasOnlyRemoteSegments {
+                text += "pruned, except for remote segments that another timeline needed\n"
+            }
+            for branch in source.branches(of: listing) where !listing.hasOnlyClaims && !listing.hasOnlyRemoteSegments {
                 if let branch { text += "branch \(branch.text):\n" }
                 text += try namingErrors(with: source.location) {
-                    let reader = try source.backups.reader(of: listing.history, branch: branch)
+                    let reader = try source.backups.reader(of: listing.timeline, branch: branch)
                     let removals = try source.watching(reader) {
                         reader.excludeTruncatedParts()
                         return try reader.removals(limit: limit)
@@ -50,7 +56,7 @@ extension Command {
                 }
             }
             let members: [(String, JSONValue)] = [
-                ("history", .string(listing.history.text)), ("objects", .integer(Int64(clamping: listing.count))),
+                ("timeline", .string(listing.timeline.text)), ("objects", .integer(Int64(clamping: listing.count))),
                 ("bytes", .integer(Int64(clamping: listing.bytes))), ("lastWrittenMs", .integer(listing.modifiedMs)),
                 ("firstWrittenMs", .integer(firstMs)), ("branches", .array(branches)),
             ]
@@ -62,53 +68,55 @@ extension Command {
     }
 
     static let backupPrune = Command(
-        "backup prune", "delete the history of a cluster that no longer runs",
+        "backup prune", "delete the timeline of a cluster that is no longer running",
         flags: [
-            Flag("history", "HISTORY", "id that 'holdfast backup list' shows", need: .required, isOperand: true),
-            Flag(switch: "give-up-packs", "also delete the packs that no other history names"),
-            Flag(switch: "replaced", "skip the 24 hours, because the cluster has begun another history"),
+            Flag("timeline", "TIMELINE", "timeline id from 'holdfast backup list'", need: .required, isOperand: true),
+            Flag(switch: "give-up-remote-segments", "also delete remote segments that no other timeline references"),
+            Flag(switch: "replaced", "skip the 24-hour check, because the cluster has started a new timeline"),
             BackupSource.fromFlag, .yes,
         ] + Flag.bucket,
         details: """
-            A cluster deletes only its own old objects. So the history of a lost cluster or of a drill stays until you
-            run this command. It refuses a history that was written in the last 24 hours. If it is interrupted, run it
-            again.
+            A cluster deletes only its own expired objects, so the timeline of a lost cluster or a recovery drill
+            remains until you prune it. A timeline that was written to in the last 24 hours is refused. If the command
+            is interrupted, run it again.
 
-            A history may have packs: the only copy of the old records of topics with remote.storage.enable. The command
-            keeps the packs that another history names, or that a restore has claimed. It refuses to delete the others,
-            or the claim of a restore, without --give-up-packs.
-            """
+            A timeline may contain remote segments, which are the only copy of records in tiered storage. Segments that
+            another timeline references, or that a restore has claimed, are kept. Deleting the other segments, or the
+            claim of a restore, requires --give-up-remote-segments.
+            """,
+        examples: [#"holdfast backup prune "$TIMELINE" --from s3://backups/production"#]
     ) { arguments throws(CommandError) in
-        let source = try BackupSource(try arguments.text("from"), arguments, needsHistory: false)
-        let listing = (source.backups.histories + source.backups.remnants)[0]
-        let history = "history \(listing.history.text)"
+        let source = try BackupSource(try arguments.text("from"), arguments, needsTimeline: false)
+        let listing = (source.backups.timelines + source.backups.remnants)[0]
+        let timeline = "timeline \(listing.timeline.text)"
         let written = "was last written \(TimeText.iso(listing.modifiedMs))"
         let isOld = listing.modifiedMs < SystemClock.wallMilliseconds - Duration.hours(24).wholeMilliseconds
         guard isOld || arguments.has("replaced") else {
             throw .failed(
-                "\(history) \(written), so its cluster may still run; stop it, and wait for 24 hours. "
-                    + "If that cluster has begun another history, add --replaced")
+                "\(timeline) \(written), so its cluster may still be running; stop it, and wait for 24 hours. "
+                    + "If that cluster has started another timeline, add --replaced")
         }
-        if listing.hasOnlyClaims, !arguments.has("give-up-packs") {
+        if listing.hasOnlyClaims, !arguments.has("give-up-remote-segments") {
             throw .failed(
-                "\(history) keeps packs for a restored cluster that may not have run yet. If that cluster has begun "
-                    + "its own history in this bucket, or is not needed, add --give-up-packs")
+                "\(timeline) keeps remote segments for a restored cluster that may not have run yet. If that cluster "
+                    + "has started its own timeline in this bucket, or is not needed, add --give-up-remote-segments")
         }
         func plan() throws(CommandError) -> BackupStore.Pruning {
-            try namingErrors(with: source.location) { try source.backups.pruning(of: listing.history) }
+            try namingErrors(with: source.location) { try source.backups.pruning(of: listing.timeline) }
         }
         let pruning = try plan()
-        if pruning.deletedPacks > 0, !arguments.has("give-up-packs") {
+        if pruning.deletedSegments > 0, !arguments.has("give-up-remote-segments") {
             throw .failed(
-                "\(history) has \(pruning.deletedPacks) packs with the only copy of old records. A stopped cluster "
-                    + "may need them, or a backup in a directory. If none does, add --give-up-packs")
+                "\(timeline) has \(pruning.deletedSegments) remote segments with the only copy of their records. "
+                    + "A stopped cluster may need them, or a backup in a directory. If none does, "
+                    + "add --give-up-remote-segments")
         }
-        let packs =
-            pruning.deletedPacks == 0
-            ? "" : ", and \(pruning.deletedPacks) packs with the only copy of its topics' old records"
-        try arguments.confirm("Delete \(history), which \(written)\(packs)", about: "Backup: \(source.location)")
-        if pruning.deletedPacks > 0, try plan().names != pruning.names {
-            throw .failed("nothing was deleted, because other packs are needed now; run the command again")
+        let segments =
+            pruning.deletedSegments == 0
+            ? "" : ", and \(pruning.deletedSegments) remote segments with the only copy of their records"
+        try arguments.confirm("Delete \(timeline), which \(written)\(segments)", about: "Backup: \(source.location)")
+        if pruning.deletedSegments > 0, try plan().names != pruning.names {
+            throw .failed("nothing was deleted, because other remote segments are needed now; run the command again")
         }
         let names = pruning.names
         try namingErrors(with: source.location) {
@@ -118,16 +126,17 @@ extension Command {
             }
         }
         Progress.show(nil)
-        try Output.printAll("deleted \(history): \(names.count) objects\n")
-        if pruning.keptPacks > 0 {
-            let reason = pruning.unreadable.map { "history \($0.text) has no readable base, and may need them" }
+        try Output.printAll("deleted \(timeline): \(names.count) objects\n")
+        if pruning.keptSegments > 0 {
+            let reason = pruning.unreadable.map { "timeline \($0.text) has no readable base backup, and may need them" }
             try Output.printAll(
-                "kept \(pruning.keptPacks) packs: \(reason ?? "another history or a restore needs them")\n")
+                "kept \(pruning.keptSegments) remote segments: "
+                    + "\(reason ?? "another timeline or a restore needs them")\n")
         }
         return 0
     }
 
-    /// Lines about the entries at which a history can be restored, and about what is missing.
+    /// Lines about the entries at which a timeline can be restored, and about what is missing.
     static func restorableRanges(of catalog: BackupCatalog) -> String {
         var lines = catalog.ranges.map {
             "restorable: entries \($0.entries.lowerBound) to \($0.entries.upperBound), "
@@ -137,7 +146,9 @@ extension Command {
         lines += catalog.holes.map {
             "\(reason(for: $0)): entries \($0.entries.lowerBound) to \($0.entries.upperBound)"
         }
-        lines += catalog.bases.compactMap(\.missing).map { "missing: the object \($0.name(in: catalog.history))" }
+        lines += catalog.baseBackups.compactMap(\.missing).map {
+            "missing: the object \($0.name(in: catalog.timeline))"
+        }
         return lines.map { $0 + "\n" }.joined()
     }
 
@@ -160,7 +171,7 @@ extension Command {
         }
     }
 
-    /// One branch of a history, for --json. `branch` is nil if the history has no fork.
+    /// One branch of a timeline, for --json. `branch` is nil if the timeline has no fork.
     private static func document(of catalog: BackupCatalog, branch: WriterID?, _ removals: [Removal]) -> JSONValue {
         func entry(_ index: UInt64) -> JSONValue { .integer(Int64(clamping: index)) }
         func object(_ members: [(String, JSONValue)]) -> JSONValue { .object(members) }
@@ -171,7 +182,7 @@ extension Command {
             span($0.entries, [("firstMs", .integer($0.firstMs)), ("lastMs", .integer($0.lastMs))])
         }
         let holes = catalog.holes.map { span($0.entries, [("reason", .string(reason(for: $0)))]) }
-        let missing = catalog.bases.compactMap(\.missing).map { JSONValue.string($0.name(in: catalog.history)) }
+        let missing = catalog.baseBackups.compactMap(\.missing).map { JSONValue.string($0.name(in: catalog.timeline)) }
         let changes = removals.map {
             object([
                 ("timeMs", .integer($0.timeMs)), ("entry", entry($0.entry)), ("change", .string(change(of: $0))),

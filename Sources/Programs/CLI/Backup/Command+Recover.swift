@@ -13,36 +13,39 @@ import HoldfastSystemIO
 
 extension Command {
     static let recover = Command(
-        "recover", "make a new cluster from one node, after a majority is lost",
+        "recover", "create a new cluster from one node after losing a majority",
         flags: [
             Flag("data", "DIR", "data directory of the surviving node, which must be stopped", need: .required),
-            Flag(switch: "accept-loss", "recover; without this flag, only print what may be lost"),
-            Flag("to", "DIR", "write the new cluster into this empty directory, and keep --data as it is"),
+            Flag(switch: "accept-loss", "perform the recovery; without this flag, only print what may be lost"),
+            Flag("to", "DIR", "write the new cluster to this empty directory and leave --data unchanged"),
             Flag(
-                switch: "salvage", "with --to: make a separate cluster to read from, although the old one still works"),
+                switch: "salvage", "with --to: create a separate cluster to read from while the old one still runs"),
             Flag("object-store", "BUCKET", "the cluster's backup, to compare with this node [from --config]"),
-            Flag(switch: "ignore-backup", "recover although the backup is newer than this node"),
-            Flag("packs-in", "BUCKET", "object-store of the node, to search it for the packs of damaged entries"),
-            NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.giveUpAtomicityFlag,
+            Flag(switch: "ignore-backup", "recover even if the backup is newer than this node"),
+            Flag(
+                "remote-segments-in", "BUCKET",
+                "the node's object-store, to search for remote segments of damaged entries"),
+            NewDirectory.giveUpFlag, NewDirectory.giveUpRemoteSegmentsFlag, NewDirectory.giveUpAtomicityFlag,
             NewDirectory.segmentFlag,
         ] + Flag.cluster + Flag.bucket,
         details: """
-            Use this only if half of the voters or more are lost permanently. Acknowledged records may be lost.
-              1. Stop one surviving node. Let the other survivors run.
-              2. Run this command on its machine. --admin lists all other nodes, also the lost ones. The command refuses
-                 if a majority answers, or a node with a newer log.
-              3. Run it again with --accept-loss. The log is copied, so the disk needs space for it.
-              4. Stop the other survivors, and start this node as before. It is now a cluster of one, with a new id.
+            Use this only if at least half of the voters are permanently lost. Acknowledged records may be lost.
+              1. Stop one surviving node. Leave the other survivors running.
+              2. Run this command on its host. List all other nodes in --admin, including the lost ones. The command
+                 refuses to continue if a majority responds, or if a node with a newer log does.
+              3. Run it again with --accept-loss. The disk needs enough free space for a copy of the log.
+              4. Stop the other survivors and start this node as usual. It is now a single-node cluster with a new id.
               5. Add empty nodes with 'holdfast format --join' and 'holdfast cluster add', or with auto-format.
 
-            Give it the node's --config. It then compares the node with the backup in the bucket, and says which is
-            newer. If the bucket does not answer, it warns and goes on.
+            With the node's --config, the command reports whether the node or the continuous backup is newer. If the
+            bucket is unreachable, it prints a warning and continues.
 
-            The command names damaged records, and leaves them out only with --give-up-damaged. That also helps a
-            cluster of one node that does not start because of damage.
+            Damaged records are listed, and are dropped only with --give-up-damaged. This also recovers a single-node
+            cluster that cannot start because of damage.
 
             If the command is interrupted, run it again. The exit code is 0 only if the node was recovered.
-            """
+            """,
+        examples: ["holdfast recover --data /var/lib/holdfast --admin node2:8081,node3:8081"]
     ) { arguments throws(CommandError) in
         if arguments.has("salvage"), !arguments.has("to") { throw .usage("--salvage needs --to") }
         return try makeCluster(arguments, isSalvage: arguments.has("salvage")) { disk, directory in
@@ -53,7 +56,8 @@ extension Command {
     /// Reads and checks a stopped node. Returns it, and the id for its new cluster; nil for a random id.
     typealias SurvivorCheck = (SystemDisk, NewDirectory) throws -> (survivor: SurvivingNode, cluster: ClusterID?)
 
-    /// Makes the node in `--data` the founder of a new cluster, or finishes an interrupted run. Returns the exit code.
+    /// Makes the node in `--data` the initial voter of a new cluster, or finishes an interrupted run. Returns the exit
+    /// code.
     static func makeCluster(_ arguments: Arguments, isSalvage: Bool = false, check: SurvivorCheck) throws(CommandError)
         -> Int32
     {
@@ -75,7 +79,7 @@ extension Command {
         }
         let advice =
             isSalvage
-            ? "Start it at other addresses, with only itself in --peers, and read the records from it."
+            ? "Start it on different addresses, with only itself in --peers, and read the records from it."
             : "Stop all other old nodes, then start this one. New nodes join with this cluster id and the same key."
         try Output.printAll(
             """
@@ -100,14 +104,17 @@ extension Command {
         let key = try ClusterKey.read(inDirectory: disk.root)
         var survivor = try SurvivingNode(
             disk, settings: directory.settings, entropy: SystemEntropy(), observer: try CrashReporter.watchEntries(),
-            bucket: try NewDirectory.packBucket(arguments))
+            bucket: try NewDirectory.tieredStorageBucket(arguments))
         if !arguments.has("salvage") { try checkOtherNodes(survivor, key: key, arguments) }
         try Output.printAll(losses(survivor.image.state))
         NewDirectory.warnAboutTransactions(of: survivor.image.state)
-        warnAboutPacks(of: survivor.image.state)
+        warnAboutRemoteSegments(of: survivor.image.state)
         if !arguments.has("salvage") { try compareBackup(with: survivor, arguments) }
-        try NewDirectory.check(
-            survivor.image.damage, arguments, advice: "If another node is left, run both: they repair each other")
+        let advice =
+            survivor.image.damage.hasDeletedRecords
+            ? "Another node or a backup may have these records"
+            : "If another node is left, run both: they will repair each other"
+        try NewDirectory.check(survivor.image.damage, arguments, advice: advice)
         guard arguments.has("accept-loss") || arguments.has("salvage") else {
             throw CommandError.failed("nothing was changed; add --accept-loss to recover from this node")
         }
@@ -119,27 +126,27 @@ extension Command {
     /// Says whether the node or its backup is newer. Throws if the backup is, unless `--ignore-backup` is set.
     private static func compareBackup(with survivor: SurvivingNode, _ arguments: Arguments) throws {
         let risk = "warning: the backup in the bucket may be newer than this node"
-        guard let location = try arguments.bucketValues()["object-store"] ?? arguments.given("packs-in"),
+        guard let location = try arguments.bucketValues()["object-store"] ?? arguments.given("remote-segments-in"),
             BackupSource.isBucket(location)
         else {
-            if survivor.image.state.backups.history == nil { return }
+            if survivor.image.state.backups.timeline == nil { return }
             return Console.error("\(risk); add --config or --object-store to compare them")
         }
         let store = try arguments.objectStore(at: location)
         store.retryTime = BlockingObjectStore.briefRetryTime
-        let newest: (history: HistoryID, last: Position, timeMs: Int64)?
+        let newest: (timeline: TimelineID, last: Position, timeMs: Int64)?
         do {
             newest = try BackupStore(store).newestPoint(of: survivor.identity.cluster)
         } catch {
             return Console.error("\(risk), but it cannot be read: \(error)")
         }
-        guard let (history, last, timeMs) = newest else {
+        guard let (timeline, last, timeMs) = newest else {
             return Console.error("warning: \(location) has no restorable backup of this cluster")
         }
         let backup = "The backup in \(location) ends at entry \(last.index) of \(TimeText.iso(timeMs))"
-        let restore = "'holdfast restore' with --from \(location) --history \(history.text)"
+        let restore = "'holdfast restore' with --from \(location) --timeline \(timeline.text)"
         guard (last.term, last.index) > (survivor.lastTerm, survivor.image.last) else {
-            let verdict = last.index == survivor.image.last ? "ends there, too" : "is newer"
+            let verdict = last.index == survivor.image.last ? "ends at the same entry" : "is newer"
             let damage = survivor.image.damage.isHarmless ? "" : " But it is damaged, so \(restore) may lose less."
             return try Output.printAll("\(backup). This node \(verdict).\(damage)\n")
         }
@@ -179,14 +186,14 @@ extension Command {
         let own = survivor.identity
         let voters = survivor.voters.filter { $0 != own.node.rawValue }
         if voters.isEmpty, survivor.isDamaged { return }
-        if voters.isEmpty { throw BackupError("node \(own.node) is alone in cluster \(own.cluster); start it") }
+        if voters.isEmpty { throw BackupError("node \(own.node) is the only node of cluster \(own.cluster); start it") }
         let selection = try ClusterSelection(arguments)
         let addresses = try selection.adminAddresses()
         // Require explicit addresses: silence at the default addresses says nothing about this cluster.
         guard arguments.has("admin") || arguments.has("context"), Set(addresses.map { "\($0)" }).count >= voters.count
         else {
             let names = voters.map { "\($0)" }.joined(separator: ", ")
-            throw CommandError.usage("--admin must list the admin addresses of nodes \(names), also of lost ones")
+            throw CommandError.usage("--admin must list the admin addresses of nodes \(names), including lost ones")
         }
         let others = OtherNodes(
             of: survivor, at: addresses, token: try key.map { AdminToken(.read, key: $0) } ?? selection.adminToken(),
@@ -204,16 +211,16 @@ extension Command {
                 let end = partition.endOffset
                 // An open transaction may have been committed by entries that this node lacks. Now it will be aborted.
                 let stable = partition.lastStableOffset
-                let open = stable < end ? "; open transactions from \(stable) on" : ""
+                let open = stable < end ? "; open transactions from \(stable) onwards" : ""
                 let kept = start < end ? "\(start) to \(end - 1)" : "none"
-                rows.append([topic.name.description, "\(number)", kept, "from \(end) on" + open])
+                rows.append([topic.name.description, "\(number)", kept, "from \(end) onwards" + open])
             }
         }
         return """
 
             \(TextTable(rows: rows).text)
             The last change on this node is from \(TimeText.iso(state.clock)).
-            Later changes may be lost, too: new topics, offsets of groups, users, ACLs and settings.
+            Later changes may be lost, too: new topics, group offsets, users, ACLs and settings.
 
             """
     }

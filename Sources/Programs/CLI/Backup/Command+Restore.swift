@@ -11,50 +11,52 @@ import HoldfastSystemIO
 
 extension Command {
     static let restore = Command(
-        "restore", "make a node of a new cluster from a backup",
+        "restore", "create a node of a new cluster from a backup",
         flags: [
             BackupSource.fromFlag,
             Flag("data", "DIR", "empty data directory; created if missing", need: .required),
-            Flag("node-id", "N", "number of this node, different on every node", need: .required),
-            Flag("peers", "1=HOST:PORT,...", "all nodes of the new cluster, this one included", need: .required),
+            Flag("node-id", "N", "unique id of this node", need: .required),
+            Flag("peers", "1=HOST:PORT,...", "all nodes of the new cluster, including this one", need: .required),
             Flag("key-file", "FILE", "cluster key to copy: cluster.key of the first new node [HOLDFAST_KEY_FILE]"),
             Flag("cluster-id", "UUID", "id of the new cluster [computed from the backup and the flags]"),
-            Flag(switch: "keep-records", "set retention.ms of all topics to -1, so that old records stay"),
-            Flag("packs-in", "BUCKET", "bucket with the old records of topics [--from, if that is a bucket]"),
-            Flag(switch: "without-claim", "store nothing in the bucket, and let the old cluster delete old records"),
-            NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.giveUpAtomicityFlag,
+            Flag(switch: "keep-records", "set retention.ms to -1 on all topics, so that old records are kept"),
+            Flag("remote-segments-in", "BUCKET", "bucket that holds the remote segments [--from, if that is a bucket]"),
+            Flag(switch: "without-claim", "do not write to the bucket; the old cluster may delete remote segments"),
+            NewDirectory.giveUpFlag, NewDirectory.giveUpRemoteSegmentsFlag, NewDirectory.giveUpAtomicityFlag,
             NewDirectory.segmentFlag,
         ] + BackupSource.flags,
         details: """
-            Run this instead of 'holdfast format', once for each node, with the same backup, --peers and --keep-records.
-            The first node creates DIR/cluster.key; give a copy to the others. Then start them with 'holdfast serve'.
+            Run this instead of 'holdfast format', once per node, with the same backup, --peers and --keep-records. The
+            first node creates DIR/cluster.key; copy it to the others. Then start the nodes with 'holdfast serve'.
 
-            The new cluster has a new id, and never contacts the old nodes. Its number of nodes may differ.
-            Its queues and messages do not expire until you run 'holdfast queue resume-expiry'.
-            To replace a single node of a working cluster, use 'holdfast format --join' instead.
+            The new cluster has a new id, never contacts the old nodes, and may have a different size. Its queues and
+            messages do not expire until you run 'holdfast queue resume-expiry'. To replace one node of a working
+            cluster, use 'holdfast format --join' instead.
 
-            The command copies no packs: the old records of topics with remote.storage.enable. It stores a claim in the
-            bucket, which keeps them until you prune it. For a drill, or with a read-only key, use --without-claim.
+            Remote segments in tiered storage are not copied. The command stores a claim in the bucket, which protects
+            them until you prune it. For a recovery drill, or with a read-only key, use --without-claim.
 
-            The command changes no object of the backup. It prints the last entry that it has restored. If the old
-            cluster still writes to the bucket, give that entry to the other nodes as --until-entry. If the command is
-            interrupted, run it again: it keeps its downloads in DIR until it writes the log. If the bucket is faster
-            than the disk, it keeps only the first ones, and downloads the others twice.
+            The command modifies no existing object, and prints the last entry that it restored. If the old cluster is
+            still writing to the bucket, pass that entry as --until-entry when you restore the other nodes.
+
+            If the command is interrupted, run it again: downloads are kept in DIR until the log is written. If the
+            bucket is faster than the disk, only the first downloads are kept, and the rest are downloaded twice.
 
             \(TimeText.help)
-            """
+            """,
+        examples: ["holdfast restore --from /mnt/backups --data /var/lib/holdfast --node-id 1 --peers 1=node1:7001"]
     ) { arguments throws(CommandError) in
         let path = try arguments.text("data")
         let directory = try NewDirectory(arguments)
         let given = try givenKey(arguments)
         let source = try BackupSource(try arguments.text("from"), arguments)
-        let named = try NewDirectory.packBucket(arguments)
+        let named = try NewDirectory.tieredStorageBucket(arguments)
         let (disk, copies) = try namingErrors(with: path) { () -> (SystemDisk, SystemDraftDisk?) in
             let disk = try SystemDisk(root: path)
             if try ClusterImage.pendingIdentity(on: disk) == nil { try NewDirectory.requireUnused(disk) }
             guard source.isBucket else { return (disk, nil) }
             let folder = try SystemDisk(root: "\(path)/\(downloadDirectory)")
-            return (disk, try SystemDraftDisk(folder, limit: waitingCalls))
+            return (disk, try SystemDraftDisk(folder, limit: pendingCalls))
         }
         let (point, reader) = try source.read(copies: copies, meter: CopyMeter { SystemClock.now })
         var image = point.image
@@ -65,7 +67,8 @@ extension Command {
         let changes = hold + image.damage.lines.joined()
         let cluster = try newCluster(arguments, at: point, changes: changes)
         let (identity, peers) = try identity(arguments, cluster: cluster)
-        try claimPacks(of: image.state, for: cluster, in: named ?? (source.isBucket ? source.objects : nil), arguments)
+        try claimRemoteSegments(
+            of: image.state, for: cluster, in: named ?? (source.isBucket ? source.objects : nil), arguments)
         let origin = try namingErrors(with: "\(source.location) to \(path)") {
             let pending = try ClusterImage.pendingIdentity(on: disk)
             if pending?.cluster == identity.cluster, pending?.node == identity.node {
@@ -93,14 +96,14 @@ extension Command {
             """)
         NewDirectory.warnAboutTransactions(of: image.state)
         warnAboutPausedExpiry(held, in: image.state)
-        warnAboutPacks(of: image.state, areClaimed: !arguments.has("without-claim"))
+        warnAboutRemoteSegments(of: image.state, areClaimed: !arguments.has("without-claim"))
         return 0
     }
 
     /// Folder for the downloaded parts, in the data directory.
     private static let downloadDirectory = "download"
-    /// Maximum number of waiting reads and removals of downloaded parts.
-    private static let waitingCalls = 16
+    /// Maximum number of pending reads and removals of downloaded parts.
+    private static let pendingCalls = 16
 
     /// Returns the id of the new cluster. Without `--cluster-id`, the id is derived from all inputs that must be equal
     /// on every node. So nodes that were restored from different backups refuse each other. `changes` describes what
@@ -110,59 +113,64 @@ extension Command {
     ) throws(CommandError) -> ClusterID {
         if arguments.has("cluster-id") {
             let given = try clusterID(arguments)
-            if given == point.cluster { throw .usage("--cluster-id \(given) is the old cluster's; leave it out") }
+            if given == point.cluster {
+                throw .usage("--cluster-id \(given) belongs to the old cluster; omit the flag")
+            }
             return given
         }
         let peers = try arguments.text("peers").split(separator: ",").sorted()
         return point.newCluster(inputs: peers.joined(separator: ",") + "\(arguments.has("keep-records"))" + changes)
     }
 
-    /// Says that a copy of `state` lacks the records in packs. It says nothing if there are none.
-    static func warnAboutPacks(of state: Broker, areClaimed: Bool = false) {
+    /// Says that a copy of `state` lacks the records in remote segments. It says nothing if there are none.
+    static func warnAboutRemoteSegments(of state: Broker, areClaimed: Bool = false) {
         let usage = state.remoteUsage
-        if usage.packs == 0 { return }
+        if usage.remoteSegments == 0 { return }
         let risk = areClaimed ? "" : ". Until that cluster runs with the bucket, the old cluster may delete them"
         Console.error(
-            "warning: \(NumberText.bytes(usage.bytes)) of old records were not copied. They are only in the bucket, in "
-                + "\(usage.packs) packs. The new cluster needs the same object-store settings to read them\(risk)")
+            "warning: \(NumberText.bytes(usage.bytes)) of records in tiered storage were not copied. They are only "
+                + "in the bucket, in \(usage.remoteSegments) remote segments. The new cluster needs the same "
+                + "object-store settings to read them\(risk)")
     }
 
-    /// Keeps the old cluster and `backup prune` from deleting the packs of `state`, and then names the missing ones.
-    private static func claimPacks(
+    /// Keeps the old cluster and `backup prune` from deleting the remote segments of `state`, and then names the
+    /// missing ones.
+    private static func claimRemoteSegments(
         of state: Broker, for cluster: ClusterID, in bucket: BlockingObjectStore?, _ arguments: Arguments
     ) throws(CommandError) {
-        let count = state.remoteUsage.packs
+        let count = state.remoteUsage.remoteSegments
         let isWanted = !arguments.has("without-claim")
-        let advice = "For a drill, or to go on at that risk, add --without-claim"
-        let risk = "nothing was restored, because the old cluster may delete \(count) packs that the new one needs"
+        let advice = "For a drill, or to accept that risk, add --without-claim"
+        let risk =
+            "nothing was restored, because the old cluster may delete \(count) remote segments that the new one needs"
         if count == 0 { return }
         guard let bucket else {
-            if isWanted { throw .failed("\(risk). Name their bucket in --packs-in. \(advice)") }
+            if isWanted { throw .failed("\(risk). Specify their bucket with --remote-segments-in. \(advice)") }
             return
         }
-        var claim: HistoryID?
+        var claim: TimelineID?
         do throws(ObjectStoreError) {
-            if isWanted { claim = try bucket.claimPacks(of: state, for: cluster) }
+            if isWanted { claim = try bucket.claimRemoteSegments(of: state, for: cluster) }
         } catch {
             throw .failed("\(risk). Their claim cannot be stored: \(error). \(advice)")
         }
-        let missing = try namingErrors(with: "\(bucket)") { try bucket.missingPacks(of: state) }
-        if isWanted, missing.count == count, arguments.has("packs-in") {
-            throw .failed("\(risk). --packs-in \(bucket) has none of them; correct it. \(advice)")
+        let missing = try namingErrors(with: "\(bucket)") { try bucket.missingRemoteSegments(of: state) }
+        if isWanted, missing.count == count, arguments.has("remote-segments-in") {
+            throw .failed("\(risk). --remote-segments-in \(bucket) has none of them; correct it. \(advice)")
         }
         warnAbout(missing: missing)
         guard let id = claim?.text else { return }
         Console.error(
-            "note: the claim \(id) keeps \(count) packs. When the new cluster has run for a day with this bucket, end "
-                + "it with 'holdfast backup prune \(id) --from \(bucket) --give-up-packs'")
+            "note: the claim \(id) keeps \(count) remote segments. When the new cluster has run for a day with this "
+                + "bucket, release it with 'holdfast backup prune \(id) --from \(bucket) --give-up-remote-segments'")
     }
 
-    private static func warnAbout(missing packs: [PackID]) {
-        for pack in packs.prefix(20) { Console.error("missing: the object \(pack.name)") }
-        if packs.isEmpty { return }
+    private static func warnAbout(missing segments: [RemoteSegmentID]) {
+        for segment in segments.prefix(20) { Console.error("missing: the object \(segment.name)") }
+        if segments.isEmpty { return }
         Console.error(
-            "warning: \(packs.count) packs are missing. Consumers wait at their records until you put the objects "
-                + "back, or delete the records")
+            "warning: \(segments.count) remote segments are missing. Consumers will block at their records until you "
+                + "put the objects back, or delete the records")
     }
 
     static func warnAboutPausedExpiry(_ queues: [QueueName], in state: Broker) {

@@ -10,33 +10,34 @@ import HoldfastSystemIO
 
 extension Command {
     static let restoreTopic = Command(
-        "restore-topic", "copy one topic or queue from a backup into a running cluster", operands: "NAME",
+        "restore-topic", "restore one topic or queue from a backup into a running cluster", operands: "NAME",
         flags: [
             BackupSource.fromFlag,
             Flag("as", "NAME", "name of the new topic or queue [the old name]"),
             Flag(switch: "append", "add the messages to an existing queue, which may be in use"),
             Flag("vhost", "NAME", "virtual host of the queue", default: "/"),
-            Flag("bytes-per-second", "N", "copy records at most this fast [no limit]"),
-            Flag(switch: "without-packs", "leave out the old records that only the bucket has"),
-            Flag("download-dir", "DIR", "directory for the downloads from a bucket", default: "holdfast-download"),
+            Flag("bytes-per-second", "N", "maximum copy rate [no limit]"),
+            Flag(switch: "without-remote-segments", "skip records that are only in tiered storage"),
+            Flag("download-dir", "DIR", "directory for downloaded objects", default: "holdfast-download"),
         ] + BackupSource.flags + Flag.cluster,
         details: """
-            The command creates the topic or queue, and never overwrites one. A topic gets its settings, its committed
-            records with new offsets, and the positions of its groups. A queue gets its arguments, its settings, its
-            unacknowledged messages and its bindings. A queue with a new name gets no bindings, and sends no dead
-            letters to the exchange of the original.
+            The command creates the topic or queue, and never overwrites an existing one. A topic is restored with its
+            settings, its committed records (at new offsets) and the positions of its groups. A queue is restored with
+            its arguments, settings, unacknowledged messages and bindings. A renamed queue gets no bindings, and does
+            not use the original's dead-letter exchange.
 
-            With --append, an existing queue gets only the messages, unchanged, behind its own. Its clients may go on.
-            They count for its length limit, so raise that first.
+            With --append, only the messages are restored, unchanged, at the end of an existing queue. Its clients can
+            keep running. The messages count toward its length limit, so raise that first.
 
-            'holdfast backup list' shows the entry before each deletion and purge. No client may write to a new topic or
-            queue until the command ends. If the command is interrupted, run it again with the --until-entry that it
-            has printed: it stores no record twice.
+            'holdfast backup list' shows the entry before each deletion and purge. Clients must not write to the new
+            topic or queue until the command finishes. If it is interrupted, run it again with the --until-entry that it
+            printed; this creates no duplicates.
 
             \(TimeText.help)
-            """
+            """,
+        examples: ["holdfast restore-topic orders --from s3://backups/production --until 2h --as orders-restored"]
     ) { arguments throws(CommandError) in
-        guard arguments.operands.count == 1 else { throw .usage("name one topic or queue; see --help") }
+        guard arguments.operands.count == 1 else { throw .usage("specify one topic or queue; see --help") }
         let rate =
             arguments.has("bytes-per-second")
             ? try arguments.integer("bytes-per-second", in: 1024...(1 << 40)) : nil
@@ -78,9 +79,9 @@ extension Command {
             "restoring from \(point.text); to continue an interrupted run, use --until-entry \(point.last.index)")
         Progress.show("finding the records")
         let removal = try reader.removals(limit: 1_000).last { $0.name == topic.name && $0.entry <= point.last.index }
-        var sources = [try BackupTopic(topic, at: point, skipsPacks: arguments.has("without-packs"))]
-        if state.waitingCount(for: topic.number) > 0,
-            let list = state.waitingList(of: topic.number).flatMap(state.storedTopic(number:))
+        var sources = [try BackupTopic(topic, at: point, skipsRemoteSegments: arguments.has("without-remote-segments"))]
+        if state.pendingCount(for: topic.number) > 0,
+            let list = state.pendingList(of: topic.number).flatMap(state.storedTopic(number:))
         {
             sources.append(try BackupTopic(list, at: point))
         }
@@ -94,17 +95,18 @@ extension Command {
         var text = "restored \(count) \(what) \(plan.name) from \(location)\n"
         if !bindings.isEmpty { text += "restored bindings: \(bindings.count)\n" }
         if let groups = positions?.groups, !groups.isEmpty {
-            text += "restored positions of groups: \(groups.count - run.movedGroups.count)\n"
+            text += "restored group offsets: \(groups.count - run.movedGroups.count)\n"
         }
         try Output.printAll(text)
         if let removal {
             Console.error(
                 "note: this point is after entry \(removal.entry) of \(TimeText.iso(removal.timeMs)) "
-                    + "(\(change(of: removal))). To get back what that has removed, restore with "
+                    + "(\(change(of: removal))). To get back what that entry removed, restore with "
                     + "--until-entry \(max(removal.entry, 1) - 1) and a new name in --as")
         }
         for group in run.movedGroups.sorted() {
-            Console.error("warning: group '\(group.description.printable)' has read meanwhile, and keeps its position")
+            Console.error(
+                "warning: group '\(group.description.printable)' has consumed in the meantime, so it keeps its offsets")
         }
         if plan.isCopy, let name = plan.queue?.name.name {
             let unbound = plan.isRenamed ? "gets no bindings, and " : ""

@@ -8,31 +8,32 @@ import HoldfastSystemIO
 
 extension Command {
     static let skipEntry = Command(
-        "skip-entry", "leave out a log entry at which all nodes crash",
+        "skip-entry", "skip a log entry that crashes every node",
         flags: [
             Flag("data", "DIR", "data directory of a node, which must be stopped", need: .required),
-            Flag("entry", "INDEX:TERM,...", "entries to leave out, as the crash names them", need: .required),
-            Flag("other-logs", "N=INDEX:TERM,...", "ends of the logs of the other nodes, as their dry runs print them"),
-            Flag(switch: "accept-loss", "leave the entries out; without this flag, only print what is lost"),
-            Flag(switch: "unread", "do not decode the entries; use it if this command crashes at one of them"),
-            Flag("to", "DIR", "write the new cluster into this empty directory, and keep --data as it is"),
-            NewDirectory.giveUpFlag, NewDirectory.giveUpPacksFlag, NewDirectory.giveUpAtomicityFlag,
+            Flag("entry", "INDEX:TERM,...", "entries to skip, as shown in the crash report", need: .required),
+            Flag("other-logs", "N=INDEX:TERM,...", "last log entry of each other node, as printed by its dry run"),
+            Flag(switch: "accept-loss", "skip the entries; without this flag, only print what would be lost"),
+            Flag(switch: "unread", "do not decode the entries; use this if one of them crashes the command"),
+            Flag("to", "DIR", "write the new cluster to this empty directory and leave --data unchanged"),
+            NewDirectory.giveUpFlag, NewDirectory.giveUpRemoteSegmentsFlag, NewDirectory.giveUpAtomicityFlag,
             NewDirectory.segmentFlag,
         ],
         details: """
-            Use this only if a bug stops half of the voters or more at the same entry, and no other build helps.
-              1. Stop all nodes, and keep them from restarting.
-              2. Run this command on each node. It prints where the log ends and what is lost, and changes nothing.
-              3. Choose the node with the highest term, then the highest index. Run the command there again, with
-                 --other-logs and --accept-loss. The log is copied, so the disk needs space for it.
-              4. Start this node as before. It is now a cluster of one, with a new id.
-              5. Empty the other nodes, and add them with 'holdfast format --join' and 'holdfast cluster add'.
+            Use this only if a bug crashes at least half of the voters at the same entry, and no other build avoids it.
+              1. Stop all nodes and prevent them from restarting.
+              2. Run this command on each node. This dry run prints where the log ends and what would be lost.
+              3. Choose the node with the highest term, then the highest index. Run the command there again with
+                 --other-logs and --accept-loss. The disk needs enough free space for a copy of the log.
+              4. Start this node as usual. It is now a single-node cluster with a new id.
+              5. Wipe the other nodes, and add them with 'holdfast format --join' and 'holdfast cluster add'.
 
-            All nodes thus get the same log. A node that keeps its old data cannot join. If the command crashes at
-            another entry, or names entries that depend on this one, add those to --entry.
+            This gives all nodes the same log; a node that keeps its old data cannot join. If the command crashes at
+            another entry, or reports entries that depend on this one, add them to --entry.
 
-            If the command is interrupted, run it again. The exit code is 0 only if the entries were left out.
-            """
+            If the command is interrupted, run it again. The exit code is 0 only if the entries were skipped.
+            """,
+        examples: ["holdfast skip-entry --data /var/lib/holdfast --entry 4711:3"]
     ) { arguments throws(CommandError) in
         let request = SkipRequest(try skippedEntries(arguments), decodes: !arguments.has("unread"))
         let others = try OtherLogs(arguments.given("other-logs"))

@@ -27,7 +27,7 @@ struct OtherLogs {
         let missing = voters.filter { voter in voter != node && !ends.contains { $0.node == voter } }
         guard voters.count - missing.count > voters.count / 2 else {
             let names = missing.map { "\($0)" }.joined(separator: ", ")
-            throw .usage("--other-logs lacks the nodes \(names); run this command there without --accept-loss")
+            throw .usage("--other-logs is missing nodes \(names); run this command there without --accept-loss")
         }
     }
 }

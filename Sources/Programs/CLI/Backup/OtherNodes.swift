@@ -26,23 +26,24 @@ struct OtherNodes {
                     address, path: ClusterStatus.fullPath, token: token,
                     timeoutMilliseconds: timeoutMilliseconds)
                 if response.status == 503, AdminErrorResponse(response).code == "not-formatted" {
-                    lines.append("\(address): an empty node, which waits to join")
+                    lines.append("\(address): an empty node that is waiting to join")
                     continue
                 }
                 guard response.status == 200 else { throw BackupError(AdminErrorResponse(response).message) }
                 try check(Report(json: try JSONValue(parsing: response.body.text)), at: address)
             } catch let error as BlockingError where !error.wasConnected && !error.isFailedHandshake {
-                lines.append("\(address): no answer (\(error))")
+                lines.append("\(address): no response (\(error))")
             } catch {
-                objections.append("\(address) runs, but tells no status (\(error)); stop it, or correct --admin")
+                objections.append(
+                    "\(address) is running, but did not report its status (\(error)); stop it, or correct --admin")
             }
         }
         Progress.show(nil)
         let left = survivor.voters.filter { responding.contains(Int64($0)) }
         if left.count > survivor.voters.count / 2 {
             objections = [
-                "a majority is left (\(left.count) of \(survivor.voters.count) voters, counting this node); start this "
-                    + "node again, and remove lost nodes with 'holdfast cluster remove'"
+                "a majority is still available (\(left.count) of \(survivor.voters.count) voters, counting this node); "
+                    + "start this node again, and remove lost nodes with 'holdfast cluster remove'"
             ]
         }
     }
@@ -50,7 +51,7 @@ struct OtherNodes {
     private mutating func check(_ status: Report<StatusFields>, at address: AdminAddress) throws(BackupError) {
         guard let node = status.node, let cluster = status.cluster, let last = status.last,
             let term = status.lastTerm
-        else { throw BackupError("the answer is not that of a Holdfast node") }
+        else { throw BackupError("the response is not from a Holdfast node") }
         guard ClusterID(cluster) == survivor.identity.cluster else {
             return lines.append("\(address): node \(node) of another cluster, \(cluster)")
         }

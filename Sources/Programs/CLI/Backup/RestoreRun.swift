@@ -27,7 +27,7 @@ struct RestoreRun {
         bindings: [RestoreAttachment.Content]
     ) throws -> Int64 {
         let start = try send("begin", plan)
-        if start.position > 0 { Console.error("continuing: \(start.position) records are restored already") }
+        if start.position > 0 { Console.error("continuing: \(start.position) records are already restored") }
         let hasExpiry = sources.contains { $0.topic.queue?.marks.contains(.hasExpiry) == true }
         var chunk = RestoreChunk(topic: start.topic, hasExpiry: hasExpiry)
         chunk.position = start.position
@@ -36,7 +36,7 @@ struct RestoreRun {
         func flush() throws {
             if chunk.batches.isEmpty { return }
             guard try send("records", chunk).position == position else {
-                throw CommandError.failed("another command restores '\(plan.name)' at the same time")
+                throw CommandError.failed("another command is restoring '\(plan.name)' at the same time")
             }
             Progress.show("restored \(position) records")
             if let bytesPerSecond { SystemClock.sleep(for: .seconds(bytes) / bytesPerSecond) }
@@ -92,7 +92,7 @@ struct RestoreRun {
         return (UInt32(clamping: topic), position)
     }
 
-    /// Repeats the request until a node has carried it out or refused it.
+    /// Retries the request until a node has carried it out or refused it.
     private mutating func post(_ action: String, _ body: ByteSlice, type: String) throws -> ByteSlice {
         nodes.restart()
         while true {
@@ -123,7 +123,7 @@ struct RestoreRun {
                 preferred = (preferred + 1) % nodes.addresses.count
                 isKnown = false
             }
-            let reason = (reasons + ["the same command continues this restore"]).joined(separator: "; ")
+            let reason = (reasons + ["run the same command again to resume this restore"]).joined(separator: "; ")
             try nodes.pause(reason, isReached: isReached)
         }
     }

@@ -15,13 +15,13 @@ struct BenchPlan {
 
     static let flags: [Flag] =
         [
-            Flag("topic", "NAME", "name of the topic; a missing one is created", need: .required, isOperand: true),
+            Flag("topic", "NAME", "name of the topic; created if missing", need: .required, isOperand: true),
             Flag("records", "N", "number of records", default: "100000"),
             Flag("size", "BYTES", "size of each record's value", default: "1024"),
-            Flag("mode", "produce|consume|latency|pipeline", "what to measure, see below", default: "produce"),
-            Flag("in-flight", "N", "unanswered requests per partition [5, or 1000 in mode pipeline]"),
-            Flag("acks", "none|leader|quorum", "nodes that must confirm a record", default: "quorum"),
-            Flag("batch", "BYTES", "largest size of a batch", default: "1000000"),
+            Flag("mode", "produce|consume|latency|pipeline", "what to measure (see below)", default: "produce"),
+            Flag("in-flight", "N", "maximum in-flight requests per partition [5, or 1000 in pipeline mode]"),
+            Flag.acks,
+            Flag("batch", "BYTES", "maximum batch size", default: "1000000"),
             Flag("partitions", "N", "number of partitions, if the topic is created", default: "1"),
         ] + Flag.cluster
 

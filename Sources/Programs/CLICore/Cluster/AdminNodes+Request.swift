@@ -24,7 +24,7 @@ extension AdminNodes {
         as: Fields.Type = ChangeFields.self
     ) throws(CommandError) -> Report<Fields> {
         restart()
-        var last = "no node answers"
+        var last = "no node is responding"
         Progress.show("waiting for the cluster")
         defer { Progress.show(nil) }
         while true {

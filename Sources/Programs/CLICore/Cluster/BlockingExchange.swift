@@ -88,7 +88,7 @@ final class BlockingExchange: StreamHandler {
             switch phase {
             case .resolving: "resolving"
             case .connecting: "connecting to"
-            case .shakingHands: "shaking hands with"
+            case .shakingHands: "the TLS handshake with"
             case .open: isSent ? "receiving from" : "sending to"
             }
         let limit = phase == .open ? timeout : connectTimeout

@@ -60,7 +60,7 @@ package enum BlockingHTTP {
 
     static func parse(_ bytes: ByteSlice, _ target: String) throws(BlockingError) -> Response {
         guard let bodyStart = bytes.withUnsafeBytes(headLength) else {
-            throw .badResponse("\(target) sent no whole HTTP response")
+            throw .badResponse("\(target) sent an incomplete HTTP response")
         }
         // Only ASCII counts here. `String` would take seconds to compare a long run of accents.
         let ascii = bytes.slice(0, bodyStart).array.map { $0 < 0x80 ? $0 : UInt8(ascii: "?") }
@@ -74,7 +74,7 @@ package enum BlockingHTTP {
             let sides = line.split(separator: ":", maxSplits: 1)
             guard sides.count == 2, sides[0].lowercased() == "content-length" else { continue }
             guard Int(sides[1].filter { $0 != " " }) == bytes.count - bodyStart else {
-                throw .badResponse("\(target) sent another amount of bytes than it announced")
+                throw .badResponse("\(target) sent a different number of bytes than it announced")
             }
         }
         return Response(status: status, body: bytes.dropFirst(bodyStart))

@@ -2,8 +2,8 @@ import HoldfastBytes
 import HoldfastClient
 import HoldfastSystemIO
 
-/// Addresses, TLS and login for the cluster that a command uses. Each value comes from a flag, an environment variable,
-/// a cluster saved with `holdfast context`, or the default, in this order.
+/// Addresses, TLS and credentials for the cluster that a command uses. Each value comes from a flag, an environment
+/// variable, a cluster saved with `holdfast context`, or the default, in this order.
 package struct ClusterSelection: Sendable {
     static let passwordVariable = "HOLDFAST_PASSWORD"
 
@@ -159,8 +159,8 @@ package struct ClusterSelection: Sendable {
         case .context(let name): "The addresses are those of context '\(name)'."
         case .environment: addresses.map { "\(Self.variable($0)) is \($1)." }.sorted().joined(separator: " ")
         case .local:
-            "No cluster was named, so the command tried the default addresses on this machine.\n"
-                + "Start a local cluster with 'holdfast dev' or 'cluster/up', or name a cluster with\n"
+            "No cluster was specified, so the command tried the default addresses on this machine.\n"
+                + "Start a local cluster with 'holdfast dev' or 'cluster/up', or specify a cluster with\n"
                 + "--bootstrap HOST:PORT, --admin HOST:PORT, HOLDFAST_BOOTSTRAP or 'holdfast context use'."
         }
     }
@@ -199,7 +199,7 @@ package struct ClusterSelection: Sendable {
     }
 
     /// The user's token, or else the key of a cluster on this machine; nil if neither can be read. It suits a command
-    /// that also works without rights, and so must not ask for a password.
+    /// that also works without permissions, and so must not ask for a password.
     func optionalToken(for admin: AdminAddress) -> AdminToken? {
         let file = KeyFile.ofLocalCluster(at: [Address(host: admin.host, port: admin.port)], environment: environment)
         do throws(CommandError) {
@@ -232,8 +232,8 @@ package struct ClusterSelection: Sendable {
         // Nodes know this id: only a password that it sets closes the user's connections.
         settings.clientID = "holdfast-cli"
         if ports.contains(where: \.usesTLS) { settings.tls = try tls() ?? .system }
-        if ports.first?.needsLogin != false { settings.login = try login() }
-        if settings.login != nil, !settings.amqp.isEmpty, let reason = try objection(toPasswordAt: ports) {
+        if ports.first?.needsAuthentication != false { settings.credentials = try saslCredentials() }
+        if settings.credentials != nil, !settings.amqp.isEmpty, let reason = try objection(toPasswordAt: ports) {
             throw .failed(reason)
         }
         if let limit = try timeoutMilliseconds() {
@@ -260,7 +260,7 @@ package struct ClusterSelection: Sendable {
     private static func milliseconds(_ text: String) throws(CommandError) -> Int {
         if Int(text) == nil, let time = Quantity.milliseconds.parse(text), 1...3_600_000 ~= time { return time }
         guard let seconds = Double(text), seconds >= 0.001, seconds <= 3600 else {
-            throw .usage("--timeout '\(text)' is not a time of up to an hour, such as 5, 0.5 or 2m")
+            throw .usage("--timeout '\(text)' is not a duration of up to an hour, such as 5, 0.5 or 2m")
         }
         return Int(seconds * Duration.seconds(1).fractional(.milliseconds))
     }
@@ -275,15 +275,15 @@ package struct ClusterSelection: Sendable {
         return try isOn("tls") || tls != TLSSettings() ? tls : nil
     }
 
-    private func login() throws(CommandError) -> Login? {
+    private func saslCredentials() throws(CommandError) -> SASLCredentials? {
         guard let user else { return nil }
-        let name = value("sasl-mechanism") ?? Login.Mechanism.scramSHA512.name
-        guard let mechanism = Login.Mechanism.allCases.first(where: { $0.name == name }) else {
-            let names = Login.Mechanism.allCases.map(\.name).joined(separator: ", ")
+        let name = value("sasl-mechanism") ?? SASLCredentials.Mechanism.scramSHA512.name
+        guard let mechanism = SASLCredentials.Mechanism.allCases.first(where: { $0.name == name }) else {
+            let names = SASLCredentials.Mechanism.allCases.map(\.name).joined(separator: ", ")
             throw .usage("--sasl-mechanism '\(name)' is not one of \(names)")
         }
         let password = try password(of: user)
-        return Login(user: user, mechanism: mechanism) { password }
+        return SASLCredentials(user: user, mechanism: mechanism) { password }
     }
 
     /// Password for `user`. The saved cluster's password is used only if it belongs to the same user.
@@ -296,7 +296,7 @@ package struct ClusterSelection: Sendable {
         if let password = try own?.password() { return password }
         if let password = Password.promptOnce("password of \(user): ") { return password }
         throw .usage(
-            "there is no password for '\(user)': set \(Self.passwordVariable), or name a file with --password-file")
+            "there is no password for '\(user)': set \(Self.passwordVariable), or specify a file with --password-file")
     }
 
     /// Next step for the user after a connection error or a timeout; nil if there is none.
@@ -304,19 +304,19 @@ package struct ClusterSelection: Sendable {
         switch error.code {
         case .unreachable: return origin
         case .untrusted:
-            return "If your own authority signed the brokers' certificates, name its certificate with --tls-ca FILE."
+            return "If your own CA signed the brokers' certificates, pass its certificate with --tls-ca FILE."
         case .tlsMismatch:
             return try !wantsTLS
                 ? "Add --tls to connect with TLS."
-                : "Check the TLS flags: the port may have no TLS, or require --client-certificate."
+                : "Check the TLS flags: the port may not use TLS, or may require --client-certificate."
         case .timedOut:
             let status = "'holdfast status --admin HOST:PORT,...' shows the nodes, the leader and the alarms."
             if error.description.hasSuffix("(KAFKA_STORAGE_ERROR)") {
-                return "A disk is low or damaged, or the bucket with the old records fails.\n" + status
+                return "A disk is low on space or damaged, or the tiered storage bucket is failing.\n" + status
             }
             guard arguments.command == "produce" else { return status }
-            return status + "\nA quota may also be used up; 'holdfast quota list' prints the quotas."
-        case .notAuthorized: return MissingRight.sentence(for: error, arguments, user: user)
+            return status + "\nA rate quota may also be used up; 'holdfast quota list' prints them."
+        case .notAuthorized: return MissingPermission.sentence(for: error, arguments, user: user)
         default: return nil
         }
     }

@@ -6,7 +6,7 @@ package enum NodeReport: Sendable {
     case responded(AdminAddress, JSONValue)
     case unreachable(AdminAddress, String)
     /// The node at the address gets no report from this member.
-    case silent(Int64, via: AdminAddress)
+    case unreachableMember(Int64, via: AdminAddress)
     /// The node runs, but has responded with an error.
     case refused(AdminAddress, AdminErrorResponse)
 
@@ -34,7 +34,7 @@ package enum NodeReport: Sendable {
 /// State of the cluster for `holdfast status`, combined from the reports of all nodes.
 package struct ClusterStatus {
     let nodes: [NodeReport]
-    /// Node that a majority names as leader in the same term, or that leads with a majority in touch; nil if none.
+    /// Node that a majority names as leader in the same term, or that leads and reaches a majority; nil if none.
     let leader: Int64?
     /// Highest term in the reports.
     let term: Int64
@@ -57,7 +57,7 @@ package struct ClusterStatus {
         }
         let claimant = documents.first { [term] document in
             document.role == "leader" && document.term == term
-                && 2 * (document.inTouch ?? 0) > document.voters.count
+                && 2 * (document.reachableVoters ?? 0) > document.voters.count
         }
         leader = votes.first { $0.count > nodes.count / 2 }?.leader ?? claimant?.node
     }
@@ -78,7 +78,7 @@ package struct ClusterStatus {
     var json: JSONValue {
         let own: Document = [
             "nodes": nodes.map(Self.json), "leader": leader, "term": term, "topics": topics, "groups": groups,
-            "queues": best?.queues, "waiting": best?.waiting, "shards": shards,
+            "queues": best?.queues, "pending": best?.pending, "shards": shards,
         ]
         return (own + (verdict?.document ?? [:])).jsonValue
     }
@@ -94,7 +94,7 @@ package struct ClusterStatus {
                 ("id", .null), ("address", .string("\(address)")), ("reachable", .bool(true)),
                 ("error", .string(response.message)),
             ])
-        case .silent(let id, let address):
+        case .unreachableMember(let id, let address):
             return .object([
                 ("id", .integer(id)), ("address", .null), ("reachable", .bool(false)),
                 ("error", .string("no report through the node at \(address)")),
@@ -111,7 +111,7 @@ package struct ClusterStatus {
 
     var table: String {
         let titles = [
-            "NODE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "READY", "HEARS", "DISK FREE", "ADMIN",
+            "NODE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAG", "READY", "PEERS", "DISK FREE", "ADMIN",
         ]
         var text = TextTable(rows: [titles] + nodes.map(row)).text + shardTable
         if !topics.isEmpty {
@@ -133,7 +133,7 @@ package struct ClusterStatus {
             text += "\n" + TextTable(rows: [titles] + rows).text
             text += hint("group", shown: groups.count, of: best?.groupCount)
         }
-        text += queueTable + GroupText.lines(ofWaiting: best?.waiting) + "\n"
+        text += queueTable + GroupText.lines(ofPending: best?.pending) + "\n"
         return text + copiesInProgress + backupLine + summary + "\n" + (verdict.map { $0.headline + $0.lines } ?? "")
     }
 
@@ -142,8 +142,8 @@ package struct ClusterStatus {
         if shards.isEmpty { return "" }
         let rows = shards.map { shard -> [String] in
             let addresses = shard.admin.joined(separator: ",")
-            // The last status of a silent shard is old: its leader and nodes may be gone.
-            let current: Report<ShardFields> = shard.state == "silent" && !shard.own ? [:] : shard
+            // The last status of an unreachable shard is old: its leader and nodes may be gone.
+            let current: Report<ShardFields> = shard.state == "unreachable" && !shard.own ? [:] : shard
             let working = current.nodes.map { "\(shard.cell(\.working)) of \($0)" }
             return [
                 shard.cell(\.shard) + (shard.own ? " (this)" : ""),
@@ -157,14 +157,14 @@ package struct ClusterStatus {
     /// Lines about the continuous backup; empty without a bucket. An error shows here before it raises an alarm.
     private var backupLine: String {
         guard let backup = best?.continuousBackup, let bucket = backup.bucket else { return "" }
-        let failure = backup.error.map { "last error of the bucket: \($0.printable)\n" } ?? ""
-        guard let age = backup.ageSeconds, backup.bases > 0 else {
+        let failure = backup.error.map { "last bucket error: \($0.printable)\n" } ?? ""
+        guard let age = backup.ageSeconds, backup.baseBackups > 0 else {
             return "backup to \(bucket.printable): nothing can be restored yet\n" + failure
         }
         let verified = backup.verifiedSecondsAgo.map { "verified \($0) s ago" } ?? "not verified yet"
-        let history = backup.history ?? "-"
+        let timeline = backup.timeline ?? "-"
         return "backup to \(bucket.printable): \(age) s behind, stored through entry \(backup.cell(\.mark)), "
-            + "\(verified), history \(history.printable)\n\(failure)"
+            + "\(verified), timeline \(timeline.printable)\n\(failure)"
     }
 
     /// One line for each node that copies the leader's data.
@@ -182,7 +182,7 @@ package struct ClusterStatus {
             ? "a snapshot: \(NumberText.bytes(done)) of \(NumberText.bytes(total))"
             : "the log: \(done) of \(total) entries"
         let percent = done &* 100 / max(total, 1)
-        return "node \(follower.node) copies \(amount), \(percent) %"
+        return "node \(follower.node) is copying \(amount), \(percent) %"
     }
 
     /// Line that says where to find the topics or groups that the report leaves out; empty if there are none.
@@ -230,7 +230,7 @@ package struct ClusterStatus {
         switch report {
         case .refused(let address, let response):
             return ["?", "refuses", "-", "-", "-", "-", "-", "-", "-", "-", "\(address) (\(response.message))"]
-        case .silent(let id, let address):
+        case .unreachableMember(let id, let address):
             return ["\(id)", "unreachable", "-", "-", "-", "-", "-", "no", "-", "-", "via \(address)"]
         case .unreachable(let address, let reason):
             return ["?", "unreachable", "-", "-", "-", "-", "-", "no", "-", "-", "\(address) (\(reason))"]
@@ -239,27 +239,27 @@ package struct ClusterStatus {
             return [
                 document.cell(\.node), role(of: document), document.cell(\.term),
                 document.cell(\.leader), document.cell(\.commit), document.cell(\.applied),
-                lag(of: document), document.ready ? "yes" : "no", heard(by: document), free(of: document),
+                lag(of: document), document.ready ? "yes" : "no", peers(of: document), free(of: document),
                 (document.relayed ? "via " : "") + "\(address)",
             ]
         }
     }
 
     private func role(of document: Report<StatusFields>) -> String {
-        if document.oldCopy { return "old copy (waits for the others)" }
+        if document.oldCopy { return "old copy (waiting for the others)" }
         if document.learners.contains(where: { $0 == document.node }) { return "learner" }
         if document.member == false {
             // A new node learns of its membership only at the end of its copy.
-            return best?.learners.contains { $0 == document.node } == true ? "learner" : "no member"
+            return best?.learners.contains { $0 == document.node } == true ? "learner" : "not a member"
         }
         return document.role + (document.rejoining ? " (rejoining)" : "")
     }
 
-    /// Ids of the members that the node hears; "none" if it hears none, and "-" if there are no others.
-    private func heard(by document: Report<StatusFields>) -> String {
+    /// The members that the node cannot reach; "ok" if it reaches all, and "-" if there are no others.
+    private func peers(of document: Report<StatusFields>) -> String {
         if document.links.isEmpty { return "-" }
-        let ids = document.links.filter { $0.heard }.map { $0.cell(\.node) }
-        return ids.isEmpty ? "none" : ids.joined(separator: ",")
+        let ids = document.links.filter { !$0.reachable }.map { $0.cell(\.node) }
+        return ids.isEmpty ? "ok" : "cannot reach " + ids.joined(separator: ",")
     }
 
     /// Free space on the node's disk, with "(low)" if that is less than `min-free-bytes`.
@@ -290,8 +290,9 @@ package struct ClusterStatus {
     private func copies(of topic: Report<TopicStatusFields>) -> String {
         let copies = topic.copies
         guard let voters = best?.voters.count else { return "-" }
-        let inTouch = best?.role == "leader" ? best?.inTouch : nil
-        return "\(voters), ack after \(copies)" + (inTouch.map { $0 < copies ? " (only \($0) in touch)" : "" } ?? "")
+        let reachableVoters = best?.role == "leader" ? best?.reachableVoters : nil
+        return "\(voters), ack after \(copies)"
+            + (reachableVoters.map { $0 < copies ? " (only \($0) reachable)" : "" } ?? "")
             + (topic.flush == "async" ? ", in memory" : "")
             + (topic.leaderAcks ? ", acks=1: leader" : "")
     }

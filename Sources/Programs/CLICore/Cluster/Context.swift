@@ -1,4 +1,4 @@
-/// A cluster whose addresses and login are saved under a name. Commands then need only this name.
+/// A cluster whose addresses and credentials are saved under a name. Commands then need only this name.
 struct Context: Equatable {
     /// The cluster that `cluster/up` starts. This context exists even if the file of contexts does not have it.
     static let local = Context(

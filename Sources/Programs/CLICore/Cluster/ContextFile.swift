@@ -37,7 +37,8 @@ package struct ContextFile {
 
     mutating func add(_ context: Context) throws(CommandError) {
         guard !contexts.contains(where: { $0.name == context.name }) else {
-            throw .failed("context '\(context.name)' exists; 'holdfast context remove \(context.name)' deletes it")
+            throw .failed(
+                "context '\(context.name)' already exists; 'holdfast context remove \(context.name)' deletes it")
         }
         contexts.append(context)
     }
@@ -67,7 +68,7 @@ package struct ContextFile {
             }
         }
         if let chosen, !all.contains(where: { $0.name == chosen }) {
-            throw .failed("\(path): 'use = \(chosen)' names a context that is not there")
+            throw .failed("\(path): 'use = \(chosen)' names a context that does not exist")
         }
     }
 
@@ -86,7 +87,7 @@ package struct ContextFile {
         let value = name == "password" ? sides[1].dropFirst(sides[1].hasPrefix(" ") ? 1 : 0) : Self.trimmed(sides[1])
         if contexts.isEmpty {
             guard name == "use", chosen == nil else {
-                throw .failed("before the first [NAME] only one 'use = NAME' can stand")
+                throw .failed("only one 'use = NAME' is allowed before the first [NAME]")
             }
             chosen = String(value)
             return

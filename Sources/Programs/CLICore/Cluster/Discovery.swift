@@ -40,14 +40,15 @@ struct Discovery: Sendable {
         }
         if !own.isEmpty { return Found(ports: own, cluster: known.first?.cluster) }
         guard let cluster = known.first?.cluster else {
-            let reasons = greetings.map { $0.failure ?? "\($0.port.address) does not name its other ports" }
+            let reasons = greetings.map { $0.failure ?? "\($0.port.address) does not advertise its other ports" }
             throw selection.unreachable(missing(kind, reasons).reason)
         }
         return Found(ports: try verified(try candidates(kind, known), of: cluster), cluster: cluster)
     }
 
     private func missing(_ kind: PortKind, _ reasons: [String]) -> CommandError {
-        let head = "the cluster's \(kind.title) port was not found; you can name it with --\(kind.rawValue) HOST:PORT"
+        let head =
+            "the cluster's \(kind.title) port was not found; you can specify it with --\(kind.rawValue) HOST:PORT"
         return .failed(([head] + reasons).joined(separator: "\n"))
     }
 
@@ -56,27 +57,29 @@ struct Discovery: Sendable {
         let wantsTLS = try selection.wantsTLS
         let hasLogin = selection.user != nil
         var classes: [Int: [NodePort]] = [:]
-        var reason = "the nodes name no such port"
+        var reason = "the nodes advertise no such port"
         for greeting in greetings {
             let host = greeting.port.address.host
             for other in greeting.others.prefix(32) where other.protocol == kind.title.lowercased() {
                 guard let number = UInt16(exactly: other.port) else { continue }
                 let usesTLS = other.tls
-                let needsLogin = other.login
+                let needsAuthentication = other.authentication
                 if wantsTLS, !usesTLS {
-                    if !reason.hasSuffix("--login") { reason = "port \(number) has no TLS, but you have chosen TLS" }
+                    if !reason.hasSuffix("--login") {
+                        reason = "port \(number) does not use TLS, but you asked for TLS"
+                    }
                     continue
                 }
-                if needsLogin, !hasLogin {
-                    reason = "port \(number) takes no token, and needs --login"
+                if needsAuthentication, !hasLogin {
+                    reason = "port \(number) does not accept tokens, and needs --login"
                     continue
                 }
                 let address = other.advertised.flatMap(Address.init) ?? Address(host: host, port: number)
                 let isNear = address.host == host || isLoopback(host) && isLoopback(address.host)
-                let rank = (needsLogin == hasLogin ? 0 : 4) + (usesTLS == wantsTLS ? 0 : 2) + (isNear ? 0 : 1)
+                let rank = (needsAuthentication == hasLogin ? 0 : 4) + (usesTLS == wantsTLS ? 0 : 2) + (isNear ? 0 : 1)
                 let port = NodePort(
                     kind: kind, address: address, usesTLS: usesTLS, isClear: greeting.port.isClear,
-                    needsLogin: needsLogin)
+                    needsAuthentication: needsAuthentication)
                 if classes[rank]?.contains(port) != true { classes[rank, default: []].append(port) }
             }
         }
@@ -111,7 +114,7 @@ struct Discovery: Sendable {
                 let others = document.ports
                 return Greeting(port: port, cluster: document.cluster, others: others)
             } catch {
-                let reason = error is BlockingError ? "\(error)" : "\(port.address) is no \(port.kind.title) port"
+                let reason = error is BlockingError ? "\(error)" : "\(port.address) is not the \(port.kind.title) port"
                 return Greeting(port: port, failure: reason)
             }
         }
@@ -125,7 +128,8 @@ struct Discovery: Sendable {
                 AdminAddress(host: host, port: number, tls: tls), path: "/ports", timeoutMilliseconds: limit)
             if response.status == 200 { return Report(json: try JSONValue(parsing: response.body.text)) }
             if response.status == 401 || response.status == 404 { return [:] }
-            throw BlockingError.badResponse("\(port.address) refuses: \(AdminErrorResponse(response).message)")
+            throw BlockingError.badResponse(
+                "\(port.address) refused the request: \(AdminErrorResponse(response).message)")
         }
         let exchange = BlockingExchange(
             with: BrokerAddress(host: host, port: number), connectMilliseconds: limit, timeoutMilliseconds: limit,
@@ -139,7 +143,7 @@ struct Discovery: Sendable {
             bytes.count >= 4 && (bytes.uint32(at: 0) <= bytes.count - 4 || bytes.uint32(at: 0) > maximumGreeting)
         }
         guard frame.uint32(at: 0) == frame.count - 4 else {
-            throw BlockingError.badResponse("\(port.address) is no \(port.kind.title) port")
+            throw BlockingError.badResponse("\(port.address) is not the \(port.kind.title) port")
         }
         let response = try ApiVersionsResponse.decode(frame: frame.dropFirst(4), version: 3)
         let names = response.body.supportedFeatures.compactMap { Command.setting($0.name.description) }

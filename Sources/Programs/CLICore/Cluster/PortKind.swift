@@ -32,7 +32,7 @@ package enum PortKind: String, CaseIterable, Sendable {
         let fallback = prefersTLS || found.contains { $0?.usesTLS == true }
         var ports: [NodePort] = []
         for (part, scheme) in zip(parts, found) {
-            // An address that is copied from the web page ends with "/#/view".
+            // An address that is copied from the web UI ends with "/#/view".
             var bare = part.dropFirst(scheme.map { $0.name.count + 3 } ?? 0).prefix { $0 != "#" }
             if bare.hasSuffix("/") { bare.removeLast() }
             let usesTLS = scheme?.usesTLS ?? fallback
@@ -55,6 +55,6 @@ struct NodePort: Sendable, Hashable {
     let usesTLS: Bool
     /// Whether the user has chosen a scheme without TLS, and so accepts that a password is readable.
     var isClear = false
-    /// Whether the port requires a login; nil if that is unknown.
-    var needsLogin: Bool?
+    /// Whether the port requires authentication; nil if that is unknown.
+    var needsAuthentication: Bool?
 }

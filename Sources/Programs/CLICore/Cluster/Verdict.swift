@@ -8,14 +8,15 @@ struct Verdict {
     let overview: Report<OverviewFields>
 
     var isRed: Bool { overview.health == "red" }
-    var document: Document { overview.selecting([\.health, \.summary, \.alarms, \.incidents]).document }
+    var document: Document { overview.selecting([\.health, \.summary, \.alarms, \.notices]).document }
     var headline: String { "\(overview.cell(\.health)): \(overview.cell(\.summary))\n" }
 
-    /// Each alarm and incident with its advice, and its section of the handbook.
+    /// Each alarm and notice with its advice, and its section of the handbook.
     var lines: String {
-        [("ALARM", overview.alarms), ("INCIDENT", overview.incidents)].flatMap { title, alarms in
+        [("ALARM", overview.alarms), ("NOTICE", overview.notices)].flatMap { title, alarms in
             alarms.map {
-                "\(title): \($0.cell(\.text)) \($0.cell(\.advice)) (handbook: Operations/Troubleshooting.md#\($0.cell(\.code)))\n"
+                "\(title): \($0.cell(\.text)) \($0.cell(\.advice)) "
+                    + "(handbook: Operations/Troubleshooting.md#\($0.cell(\.code)))\n"
             }
         }.joined()
     }
@@ -27,7 +28,7 @@ struct Verdict {
         case .responded(_, let overview): return Verdict(overview: Report(json: overview))
         case .refused(_, let response): Console.error("the alarms are not known: \(response.message)")
         case .unreachable(_, let reason): Console.error("the alarms are not known: \(reason)")
-        case .silent: break
+        case .unreachableMember: break
         }
         return nil
     }

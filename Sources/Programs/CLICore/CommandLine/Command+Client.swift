@@ -18,9 +18,10 @@ extension Command {
     /// Makes a command that uses the async client.
     package static func awaiting(
         _ name: String, _ summary: String, operands: String = "", flags: [Flag], details: String = "",
-        run: @escaping @Sendable (Arguments) async throws -> Int32
+        examples: [String] = [], run: @escaping @Sendable (Arguments) async throws -> Int32
     ) -> Command {
-        Command(name, summary, operands: operands, flags: flags, details: details) { arguments throws(CommandError) in
+        Command(name, summary, operands: operands, flags: flags, details: details, examples: examples) {
+            arguments throws(CommandError) in
             try ThreadExecutor.run { try await run(arguments) }
         }
     }
@@ -42,15 +43,18 @@ extension JSONValue {
     static func text(_ value: String?) -> JSONValue { value.map { .string($0) } ?? .null }
 }
 
-/// Value of `--acks`.
+/// Value of `--acks`: the name of a level, or Kafka's value for it.
 enum AcksOption: String, CaseIterable {
     case none, leader, quorum
+    case zero = "0"
+    case one = "1"
+    case all
 
     var acknowledgement: Acknowledgement {
         switch self {
-        case .none: .none
-        case .leader: .leader
-        case .quorum: .quorum
+        case .none, .zero: .none
+        case .leader, .one: .leader
+        case .quorum, .all: .quorum
         }
     }
 }

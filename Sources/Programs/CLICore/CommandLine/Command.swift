@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 package struct Command: Sendable {
     /// Name of the command: one word, or two as in "topic create".
     let name: String
@@ -7,18 +9,21 @@ package struct Command: Sendable {
     let flags: [Flag]
     /// Text that the help page shows below the flags.
     let details: String
+    /// Complete command lines for a shell, which the help page shows.
+    let examples: [String]
     /// Runs the command and returns the exit code.
     let run: @Sendable (Arguments) throws(CommandError) -> Int32
 
     package init(
         _ name: String, _ summary: String, operands: String = "", flags: [Flag] = [], details: String = "",
-        run: @escaping @Sendable (Arguments) throws(CommandError) -> Int32
+        examples: [String] = [], run: @escaping @Sendable (Arguments) throws(CommandError) -> Int32
     ) {
         self.name = name
         self.summary = summary
         self.operands = operands
         self.flags = flags
         self.details = details
+        self.examples = examples
         self.run = run
     }
 
@@ -28,44 +33,73 @@ package struct Command: Sendable {
         var words = own.filter(\.isOperand).map(\.synopsis) + (operands.isEmpty ? [] : [operands])
         // If there are many flags, do not repeat them here: the help page lists them below the usage line.
         words += named.count > 8 ? ["[flags]"] : named.map(\.synopsis)
-        if flags.contains(where: \.isClusterFlag) { words.append("[cluster flags]") }
+        if flags.contains(where: \.isClusterFlag) { words.append("[common flags]") }
         return (["\(program) \(name)"] + words).joined(separator: " ")
     }
 
     func helpPage(in program: String) -> String {
         var page = "\(summary)\n\nusage: \(synopsis(in: program))\n"
+        if !examples.isEmpty { page += examples.count == 1 ? "\nexample:\n" : "\nexamples:\n" }
+        for example in examples { page += "  \(example)\n" }
         let own = flags.filter { !$0.isClusterFlag }
         if !own.isEmpty { page += "\nflags:\n" + table(of: own) }
-        let shared = flags.filter(\.isClusterFlag)
-        if !shared.isEmpty {
-            let example = ClusterSelection.variable(shared[0].name)
-            page += "\ncluster flags (or environment variables, such as \(example)):\n" + table(of: shared)
-        }
-        if !details.isEmpty { page += "\n\(details)\n" }
-        if !usualSwitches.isEmpty {
-            page += "\nThe command always works as these flags ask: \(usualSwitches.joined(separator: ", "))\n"
-        }
-        if !otherNames.isEmpty {
-            page += "\nOther names: \(otherNames.map { "\(program) \($0)" }.joined(separator: ", "))\n"
+        for note in notes(in: program) { page += "\n\(note)\n" }
+        if flags.contains(where: \.isClusterFlag) {
+            page += "\nFor the common flags (addresses, TLS, authentication), see '\(program) help flags'.\n"
         }
         return page
     }
 
+    /// The contents of the help page, for `help --json`.
+    func reference(in program: String, section: String?) -> Document {
+        let own: [Document] = reference(of: flags.filter { !$0.isClusterFlag })
+        let text: String = notes(in: program).joined(separator: "\n\n")
+        return [
+            "name": name, "section": section, "summary": summary, "usage": synopsis(in: program), "examples": examples,
+            "flags": own, "details": text,
+        ]
+    }
+
+    func reference(of flags: [Flag]) -> [Document] {
+        flags.map { flag -> Document in ["label": label(of: flag), "help": flag.helpWithDefault] }
+    }
+
+    /// Paragraphs below the flags.
+    private func notes(in program: String) -> [String] {
+        var paragraphs = details.isEmpty ? [] : [details]
+        let switches = usualSwitches.joined(separator: ", ")
+        if !switches.isEmpty { paragraphs.append("Accepted for compatibility, with no effect: \(switches)") }
+        let aliases = otherNames.map { "'\(program) \($0)'" }.joined(separator: ", ")
+        if !aliases.isEmpty { paragraphs.append("Also available as \(aliases).") }
+        return paragraphs
+    }
+
+    private func label(of flag: Flag) -> String {
+        let operand = flag.isOperand ? "\(flag.placeholder ?? ""), " : ""
+        return operand + flag.label(synonyms: synonyms(of: flag))
+    }
+
     /// Maximum width of the first column of the help page. If a flag is longer, its help is on the next line.
     private static let maximumFlagWidth = 36
+    private static let pageWidth = 120
 
-    private func table(of flags: [Flag]) -> String {
-        let rows = flags.flatMap { flag -> [[String]] in
-            let suffix = flag.defaultValue.map { " [\($0)]" } ?? (flag.need == .required ? " (required)" : "")
-            let operand = flag.isOperand ? "\(flag.placeholder ?? ""), " : ""
-            let left = "  " + operand + flag.label(synonyms: synonyms(of: flag))
-            let right = flag.help + suffix
-            return left.count > Self.maximumFlagWidth ? [[left], ["", right]] : [[left, right]]
+    func table(of flags: [Flag]) -> String {
+        let labels: [String] = flags.map { "  " + label(of: $0) }
+        let width: Int = labels.map(\.count).filter { $0 <= Self.maximumFlagWidth }.max() ?? 0
+        var text = ""
+        for (flag, left) in zip(flags, labels) {
+            if left.count > width { text += left + "\n" }
+            var line = left.count > width ? "" : left
+            line += String(repeating: " ", count: width + 1 - line.count)
+            for word in flag.helpWithDefault.split(separator: " ") {
+                if line.count + word.count >= Self.pageWidth {
+                    text += line + "\n"
+                    line = String(repeating: " ", count: width + 1)
+                }
+                line += " \(word)"
+            }
+            text += line + "\n"
         }
-        // A flag that is too long for the first column has a row of its own, and does not count for the width.
-        let width = rows.filter { $0.count > 1 }.map { $0[0].count }.max() ?? 0
-        return rows.map { row in
-            row.count == 1 ? row[0] : row[0] + String(repeating: " ", count: width - row[0].count + 2) + row[1]
-        }.joined(separator: "\n") + "\n"
+        return text
     }
 }

@@ -14,21 +14,26 @@ package struct CommandLineTool: Sendable {
     private let sections: KeyValuePairs<String, String>
     /// Names of settings, to correct a wrong one.
     private let settings: @Sendable () -> [String]
+    /// Descriptions of all settings, for `help --json`.
+    private let settingsReference: @Sendable () -> Document
 
     package init(
         program: String, title: String, commands: [Command], sections: KeyValuePairs<String, String> = [:],
-        settings: @escaping @Sendable () -> [String] = { [] }
+        settings: @escaping @Sendable () -> [String] = { [] },
+        settingsReference: @escaping @Sendable () -> Document = { [:] }
     ) {
         self.sections = sections
         self.settings = settings
+        self.settingsReference = settingsReference
         self.program = program
         self.title = title
         self.commands = commands
     }
 
-    /// Runs the command that the arguments of the process name, then ends the process with its exit code.
+    /// Runs the command that the arguments of the process name, then exits with its exit code.
     package func main() -> Never {
-        // Ignore SIGPIPE: otherwise, writing to a closed pipe or connection would end the process without a message.
+        // Ignore SIGPIPE: otherwise, writing to a closed pipe or connection would terminate the process without a
+        // message.
         signal(SIGPIPE, SIG_IGN)
         // A socket must not get the number of a closed standard stream. The wrong mode lets each use of it fail.
         for stream in STDIN_FILENO...STDERR_FILENO where fcntl(stream, F_GETFD) < 0 {
@@ -38,7 +43,7 @@ package struct CommandLineTool: Sendable {
         let words = (0..<Int(CommandLine.argc)).dropFirst().compactMap { CommandLine.unsafeArgv[$0] }.map {
             String(escapingInvalid: Array(UnsafeRawBufferPointer(start: $0, count: strlen($0))))
         }
-        endProcess(code: run(words))
+        exitProcess(code: run(words))
     }
 
     func run(_ words: [String]) -> Int32 {
@@ -90,7 +95,7 @@ package struct CommandLineTool: Sendable {
             case (.outputClosed, _): throw error
             case (.usage, _):
                 let synopsis = command.synopsis(in: program)
-                throw .usage("\(reason)\nusage: \(synopsis)\n'\(program) \(command.name) --help' explains it")
+                throw .usage("\(reason)\nusage: \(synopsis)\nRun '\(program) \(command.name) --help' for details.")
             case (.cluster(let cause), let arguments?):
                 if cause.code == .notFound { reason += Command.suggestion(for: reason, arguments) }
                 if let advice = try ClusterSelection(arguments).advice(on: cause) { reason += "\n" + advice }
@@ -115,14 +120,39 @@ package struct CommandLineTool: Sendable {
     func help(for words: [String]) throws(CommandError) -> String {
         let name = words.joined(separator: " ")
         if name == "--all" { return fullList + "\n" }
+        if name == "--json" { return reference.jsonValue.encoded + "\n" }
+        if name == "flags" { return Self.common.details + "\n\n" + Self.common.table(of: Flag.cluster) }
         let group = commands.filter { $0.name.hasPrefix(name + " ") }
         if !group.isEmpty && !commands.contains(where: { $0.name == name }) {
             return TextTable(rows: group.map { [$0.name, $0.summary] }).text
-                + "\n'\(program) \(name) COMMAND --help' explains one of them.\n"
+                + "\nRun '\(program) \(name) COMMAND --help' for details.\n"
         }
         let (command, rest) = try find(words)
         if let extra = rest.first { throw .usage("there is no command '\(command.name) \(extra)'") }
         return command.helpPage(in: program)
+    }
+
+    /// The page `help flags`. It is a command, so that its flags get their synonyms.
+    private static let common = Command(
+        "flags", "", flags: Flag.cluster,
+        details: """
+            Commands that connect to a cluster accept these common flags. Each can also be set as an environment
+            variable, such as HOLDFAST_BOOTSTRAP for --bootstrap. To save them, use 'holdfast context add'.
+            """
+    ) { _ throws(CommandError) in 0 }
+
+    /// All help as data. The reference pages, the manual page and the packaged configuration are generated from it.
+    private var reference: Document {
+        let pages: [Document] = commands.map { command in
+            let noun: Substring = command.name.prefix { $0 != " " }
+            let section = sections.first { $0.value.split(separator: " ").contains(noun) }
+            return command.reference(in: program, section: section?.key)
+        }
+        let titles: [String] = sections.map { $0.key }
+        let common: Document = ["details": Self.common.details, "flags": Self.common.reference(of: Flag.cluster)]
+        return [
+            "title": title, "sections": titles, "commands": pages, "common": common, "settings": settingsReference(),
+        ]
     }
 
     private func find(_ words: [String]) throws(CommandError) -> (Command, [String]) {
@@ -139,12 +169,12 @@ package struct CommandLineTool: Sendable {
         let group = commands.filter { $0.name.hasPrefix(first + " ") }
         if !group.isEmpty {
             let choices = group.map { "'\($0.name)'" }.joined(separator: ", ")
-            guard words.count > 1, !words[1].hasPrefix("-") else { return "'\(first)' needs one more word: \(choices)" }
+            guard words.count > 1, !words[1].hasPrefix("-") else { return "'\(first)' needs a subcommand: \(choices)" }
             let verbs = group.map { String($0.name.dropFirst(first.count + 1)) }
             let near =
                 Spelling.nearest(to: words[1], among: verbs).map { "did you mean '\(first) \($0)'?" }
                 ?? commands.first { $0.name == words[1] }.map { "did you mean '\($0.name)'?" }
-            return "unknown command '\(first) \(words[1])'; " + (near ?? "there is \(choices)")
+            return "unknown command '\(first) \(words[1])'; " + (near ?? "choose from \(choices)")
         }
         let names = commands.map(\.name)
         // "create topic" means "topic create".
@@ -181,7 +211,7 @@ package struct CommandLineTool: Sendable {
             usage: \(program) COMMAND [flags]
 
             \(TextTable(rows: rows).text)
-            '\(program) help COMMAND' explains one command, and '\(program) help --all' sums up each.
+            Run '\(program) help COMMAND' for details, or '\(program) help --all' for a summary of each command.
             """
     }
 
@@ -194,7 +224,7 @@ package struct CommandLineTool: Sendable {
 
             commands:
             \(TextTable(rows: rows).text)
-            '\(program) help COMMAND' or '\(program) COMMAND --help' explains one of them.
+            Run '\(program) help COMMAND' or '\(program) COMMAND --help' for details.
             """
     }
 }

@@ -41,6 +41,7 @@ package struct Completion {
     }
 
     private func all(after words: [String]) -> [Candidate] {
+        if words == ["help"] { return next([]) + [Candidate(word: "flags", help: "list the common flags")] }
         // "holdfast help topic …" continues like "holdfast topic …".
         let words = words.first == "help" ? Array(words.dropFirst()) : words
         guard let (command, rest) = commands.named(by: words) else { return next(words) }

@@ -10,7 +10,7 @@ package struct Flag: Sendable {
     /// True if the value may also be given without the flag, as in `holdfast topic create orders`.
     let isOperand: Bool
     let alias: String?
-    /// True for flags that say how to reach a cluster. The help page lists them separately.
+    /// True for flags that say how to reach a cluster. Only `help flags` lists them.
     var isClusterFlag = false
 
     package init(
@@ -43,6 +43,12 @@ package struct Flag: Sendable {
         return placeholder.map { "\(names) \($0)" } ?? names
     }
 
+    /// Text of the right column of the help page.
+    var helpWithDefault: String {
+        if let defaultValue { return "\(help) [\(defaultValue)]" }
+        return need == .required ? "\(help) (required)" : help
+    }
+
     var synopsis: String {
         let text = isOperand ? placeholder ?? name : placeholder.map { "--\(name) \($0)" } ?? "--\(name)"
         switch need {
@@ -62,4 +68,7 @@ package struct Flag: Sendable {
     }
 
     package static let json = Flag(switch: "json", "print JSON instead of text")
+    static let acks = Flag(
+        "acks", AcksOption.allCases.map(\.rawValue).joined(separator: "|"),
+        "acknowledgement level: none (0), leader (1) or quorum (all)", default: "quorum")
 }

@@ -46,7 +46,7 @@ struct FlagSynonym: Sendable {
         guard let colon = value.firstIndex(of: ":"), !value[..<colon].contains("=") else { return value }
         let pair = "\(value[..<colon])=\(value[colon...].dropFirst())"
         guard value.contains("=") else { return pair }
-        throw .usage("\(word) '\(value)' has two readings; write --header '\(pair)' or --header '\(value)'")
+        throw .usage("\(word) '\(value)' is ambiguous; write --header '\(pair)' or --header '\(value)'")
     }
 
     private static func start(_ value: String, _ word: String) throws(CommandError) -> String {

@@ -45,7 +45,7 @@ enum Synonyms {
         FlagSynonym("-f --format -D", .refused("each line is a record; write -K, --json or --file"), in: produce),
         FlagSynonym("-l", .refused("write '< FILE' for a record per line, or --file FILE for one record"), in: produce),
         FlagSynonym("-c -n", .refused("limit the input with 'head -n N'"), in: produce),
-        FlagSynonym("-n --num", .refused("write --total N, the number afterwards"), in: ["topic add-partitions"]),
+        FlagSynonym("-n --num", .refused("write --total N, the new total"), in: ["topic add-partitions"]),
         FlagSynonym("-s --set", .refused("write SETTING=VALUE after the topic's name"), in: ["topic configure"]),
         FlagSynonym("-a -c -p", .refused("partitions and settings are always printed"), in: ["topic describe"]),
         FlagSynonym("--topics", .refused("write --topic NAME, for one topic"), in: ["group reset-offsets"]),

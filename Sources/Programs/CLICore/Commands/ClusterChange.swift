@@ -51,7 +51,7 @@ package struct ClusterChange {
 
     /// Sends the request to one node after another, until the result is not a temporary error. Returns nil on success.
     private func request(_ action: String, _ body: String) -> AdminErrorResponse? {
-        var last = AdminErrorResponse(code: "unreachable", message: "no node answers")
+        var last = AdminErrorResponse(code: "unreachable", message: "no node is responding")
         for admin in nodes.addresses {
             do throws(BlockingError) {
                 let response = try BlockingHTTP.post(
@@ -95,7 +95,7 @@ package struct ClusterChange {
             }
             guard SystemClock.now < deadline else {
                 throw .failed(
-                    "\(failure.message)\nnode \(node) stays a learner; check that it runs, then use "
+                    "\(failure.message)\nnode \(node) remains a learner; check that it is running, then use "
                         + "'holdfast cluster promote --node \(node)'")
             }
             SystemClock.sleep(for: Self.retryDelay)
@@ -115,7 +115,7 @@ package struct ClusterChange {
     mutating func awaitLeader(_ node: Int) throws(CommandError) {
         nodes.restart()
         while !isLeading(node) {
-            try nodes.pause("node \(node) has not become the leader in time; see 'holdfast status'", isReached: true)
+            try nodes.pause("node \(node) did not become the leader in time; see 'holdfast status'", isReached: true)
         }
     }
 

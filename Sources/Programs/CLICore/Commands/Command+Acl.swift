@@ -8,17 +8,19 @@ extension Command {
         Flag("topic", "NAME", "topic that the rule applies to, or * for all topics"),
         Flag("group", "NAME", "consumer group that the rule applies to, or *"),
         Flag("transactional-id", "NAME", "transactional id that the rule applies to, or *"),
-        Flag(switch: "cluster", "the rule applies to operations on the whole cluster"),
-        Flag(switch: "prefix", "the rule applies to all names that begin with the given name"),
+        Flag(switch: "cluster", "apply the rule to cluster-wide operations"),
+        Flag(switch: "prefix", "match all names that start with the given name"),
         Flag("host", "ADDRESS", "IP address of the clients that the rule applies to", default: "*"),
         Flag(switch: "deny", "deny the operation, even if another rule allows it"),
     ]
 
     private static let needsAuthorization =
-        "Access rules need the setting 'authorization = true' on every node. Without it, nodes refuse this command."
+        "ACLs require 'authorization = true' on every node. Otherwise, the nodes reject this command."
 
     static let aclList = Command.awaiting(
-        "acl list", "list the access rules (ACLs)", flags: [.json] + Flag.cluster, details: needsAuthorization
+        "acl list", "list ACLs", flags: [.json] + Flag.cluster,
+        details: needsAuthorization,
+        examples: ["holdfast acl list"]
     ) { arguments in
         let admin = try KafkaCluster(arguments).admin()
         let rules = try await admin.listAccessRules()
@@ -42,12 +44,9 @@ extension Command {
     }
 
     static let aclAdd = Command.awaiting(
-        "acl add", "allow or deny a user an operation", flags: ruleFlags + Flag.cluster,
-        details: """
-            Example: holdfast acl add --user alice --operation write --topic orders
-
-            \(needsAuthorization)
-            """
+        "acl add", "add an ACL that allows or denies an operation", flags: ruleFlags + Flag.cluster,
+        details: needsAuthorization,
+        examples: ["holdfast acl add --user alice --operation write --topic orders"]
     ) { arguments in
         let rule = try rule(arguments)
         let admin = try KafkaCluster(arguments).admin()
@@ -58,8 +57,13 @@ extension Command {
     }
 
     static let aclRemove = Command.awaiting(
-        "acl remove", "remove an access rule", flags: ruleFlags + Flag.cluster,
-        details: "Give the same flags as for 'holdfast acl add'. \(needsAuthorization)"
+        "acl remove", "remove an ACL", flags: ruleFlags + Flag.cluster,
+        details: """
+            Pass the same flags as for 'holdfast acl add'.
+
+            \(needsAuthorization)
+            """,
+        examples: ["holdfast acl remove --user alice --operation write --topic orders"]
     ) { arguments in
         let rule = try rule(arguments)
         let admin = try KafkaCluster(arguments).admin()
@@ -67,7 +71,7 @@ extension Command {
         guard existed else {
             let advice =
                 rule.user.hasPrefix("User:")
-                ? "leave out the prefix 'User:'" : "a rule for the operation 'all' or for a prefix may grant the right"
+                ? "omit the prefix 'User:'" : "a rule for the operation 'all' or for a prefix may grant the permission"
             throw CommandError.failed("there is no such rule; \(advice). 'holdfast acl list' prints all rules")
         }
         try Output.printAll("removed\n")

@@ -3,8 +3,10 @@ import HoldfastReports
 
 extension Command {
     static let alarmList = Command(
-        "alarm list", "show the cluster's health, its alarms with advice, and what is muted",
-        flags: [.json] + Flag.cluster, details: "The exit code is 1 if the health is red."
+        "alarm list", "show cluster health, active alarms with suggested fixes, and muted warnings",
+        flags: [.json] + Flag.cluster,
+        details: "The exit code is 1 if the health is red.",
+        examples: ["holdfast alarm list"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let verdict = Verdict(overview: try admin.get("/overview", as: OverviewFields.self))
@@ -19,7 +21,8 @@ extension Command {
 
     static let alarmHistory = Command(
         "alarm history", "show recent alarms and elections, newest first", flags: [.json] + Flag.cluster,
-        details: "Each node keeps its part of the list in memory, until it restarts."
+        details: "The history is kept in memory, so a node loses its part when it restarts.",
+        examples: ["holdfast alarm history"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let list = try admin.get("/events")
@@ -31,13 +34,15 @@ extension Command {
         return try admin.print(events, or: TextTable(rows: [["BEGAN", "ENDED", "CODE", "EVENT"]] + rows).text)
     }
 
-    static let alarmMute = muting("mute", "stop the warnings about a queue or an exchange, for everybody")
-    static let alarmUnmute = muting("unmute", "resume the warnings about a queue or an exchange")
+    static let alarmMute = muting("mute", "mute the warnings about a queue or an exchange for all users")
+    static let alarmUnmute = muting("unmute", "unmute the warnings about a queue or an exchange")
 
     private static func muting(_ verb: String, _ summary: String) -> Command {
         let names = ["queue", "exchange"].map { Flag($0, "NAME", "name of the \($0)") }
-        return Command("alarm \(verb)", summary, flags: names + [.vhost] + Flag.cluster) {
-            arguments throws(CommandError) in
+        return Command(
+            "alarm \(verb)", summary, flags: names + [.vhost] + Flag.cluster,
+            examples: ["holdfast alarm \(verb) --queue jobs"]
+        ) { arguments throws(CommandError) in
             if arguments.has("queue") == arguments.has("exchange") { throw .usage("give either --queue or --exchange") }
             let kind = arguments.has("queue") ? "queue" : "exchange"
             let name = arguments.given(kind) ?? ""

@@ -3,22 +3,23 @@ import HoldfastReports
 
 extension Command {
     static let bench = Command.awaiting(
-        "bench", "measure throughput and latency of a cluster", flags: BenchPlan.flags,
+        "bench", "measure the throughput and latency of a cluster", flags: BenchPlan.flags,
         details: """
             Modes:
-              produce   sends full batches as fast as the nodes accept them
+              produce   sends full batches as fast as the cluster accepts them
               latency   sends one record at a time and waits for its acknowledgement
-              pipeline  sends one record per request, with up to --in-flight unanswered requests
-              consume   reads records from the start of the topic
+              pipeline  sends one record per request, with up to --in-flight outstanding requests
+              consume   reads records from the beginning of the topic
 
-            With more than 5 unanswered requests, a retry can store a record twice.
-            """
+            With more than 5 requests in flight, a retry can create duplicates.
+            """,
+        examples: ["holdfast bench load-test", "holdfast bench load-test --mode latency --records 1000"]
     ) { arguments in
         let result = try await BenchRun(plan: try BenchPlan(arguments)).run()
         try Output.printAll(result)
         if nodesRunDevelopmentBuild(arguments) {
             Console.error(
-                "note: the nodes run a development build, which is slow; for the fast one: "
+                "note: the nodes are running a development build, which is slow; for the fast one: "
                     + "cluster/down; cluster/up --release")
         }
         return 0

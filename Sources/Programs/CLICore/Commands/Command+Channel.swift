@@ -3,7 +3,8 @@ import HoldfastReports
 
 extension Command {
     static let channelList = Command(
-        "channel list", "list the AMQP channels with the most unacked messages", flags: [.json] + Flag.cluster
+        "channel list", "list the AMQP channels with the most unacked messages", flags: [.json] + Flag.cluster,
+        examples: ["holdfast channel list"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let channels = try admin.list("/channels", \.channels)
@@ -16,10 +17,14 @@ extension Command {
     }
 
     static let connectionList = Command(
-        "connection list", "list the clients of all nodes and protocols",
-        flags: [Flag("search", "TEXT", "only clients whose name, user, host or listener has this text"), .json]
+        "connection list", "list client connections across all nodes and protocols",
+        flags: [
+            Flag(
+                "search", "TEXT", "show only clients whose name, user, host or listener contains this text"), .json,
+        ]
             + Flag.cluster,
-        details: "Connections that differ only in their ports share one row."
+        details: "Connections that differ only by port are shown in one row.",
+        examples: ["holdfast connection list --search billing"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let search = [("search", arguments.given("search") ?? ""), ("limit", "1000")]
@@ -41,11 +46,12 @@ extension Command {
     }
 
     static let connectionClose = Command(
-        "connection close", "close an AMQP connection, and requeue its unacked messages",
+        "connection close", "close an AMQP connection and requeue its unacked messages",
         flags: [
-            Flag("connection", "HOST:PORT", "the client, as in 'channel list'", need: .required, isOperand: true),
-            Flag("node", "ID", "node that has the connection", need: .required), .json,
-        ] + Flag.cluster
+            Flag("connection", "HOST:PORT", "client address from 'channel list'", need: .required, isOperand: true),
+            Flag("node", "ID", "node that the client is connected to", need: .required), .json,
+        ] + Flag.cluster,
+        examples: ["holdfast connection close 10.0.0.7:51234 --node 2"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let connection = try arguments.text("connection")

@@ -6,20 +6,21 @@ extension Command {
     static let clusterAdd = Command(
         "cluster add", "add a node to a running cluster",
         flags: [
-            Flag("node", "N", "number of the new node", need: .required),
-            Flag("peer", "HOST:PORT", "its address for the other nodes", need: .required),
-            Flag("kafka", "HOST:PORT", "its address for Kafka clients [the one in its own settings]"),
-            Flag(switch: "learner", "only copy the data to it; it does not vote"),
-            Flag("wait-s", "SECONDS", "longest time to wait while the copy does not advance", default: "600"),
+            Flag("node", "N", "id of the new node", need: .required),
+            Flag("peer", "HOST:PORT", "peer address of the new node", need: .required),
+            Flag("kafka", "HOST:PORT", "Kafka address of the new node [from its own settings]"),
+            Flag(switch: "learner", "add the node as a non-voting learner"),
+            Flag("wait-s", "SECONDS", "maximum time to wait without copy progress", default: "600"),
         ] + Flag.cluster,
         details: """
             Prepare the new node first:
-              1. 'holdfast format --join --key-file FILE' prepares an empty data directory with the cluster's key.
-              2. 'holdfast serve' starts the node. Its --peers lists the existing nodes and the new one.
+              1. 'holdfast format --join --key-file FILE' initializes an empty data directory with the cluster key.
+              2. 'holdfast serve' starts the node. List the existing nodes and the new one in its --peers.
 
-            The node first copies all data (as a learner) and then becomes a voting member. If a node has lost its data,
-            remove it with 'holdfast cluster remove' before you add it again. It may keep its number.
-            """
+            The node joins as a learner, copies all data, and then becomes a voter. If a node has lost its data, remove
+            it with 'holdfast cluster remove' before adding it again. It can keep its id.
+            """,
+        examples: ["holdfast cluster add --node 4 --peer node4:7001 --key-file /var/lib/holdfast/cluster.key"]
     ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
         let node = try number("node", arguments)
@@ -35,12 +36,13 @@ extension Command {
     }
 
     static let clusterPromote = Command(
-        "cluster promote", "make a learner a voting member",
-        flags: [Flag("node", "N", "number of the learner", need: .required)] + Flag.cluster,
+        "cluster promote", "promote a learner to a voter",
+        flags: [Flag("node", "N", "id of the learner", need: .required)] + Flag.cluster,
         details: """
-            'holdfast cluster add --learner' adds a learner: a node that copies the data but does not vote. It must have
-            caught up with the leader before it can vote.
-            """
+            A learner, added with 'holdfast cluster add --learner', replicates the data but does not vote. It must catch
+            up with the leader before it can be promoted.
+            """,
+        examples: ["holdfast cluster promote --node 4 --key-file /var/lib/holdfast/cluster.key"]
     ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
         let node = try number("node", arguments)
@@ -51,13 +53,14 @@ extension Command {
 
     static let clusterRemove = Command(
         "cluster remove", "remove a node from the cluster",
-        flags: [Flag("node", "N", "number of the node", need: .required)] + Flag.cluster,
+        flags: [Flag("node", "N", "id of the node", need: .required)] + Flag.cluster,
         details: """
-            The removed node stops with exit code 0. If it is down now, it stops at its next start. Its data directory
-            cannot be used again. The leader can be removed, too: another node takes over.
+            The removed node exits with code 0. If it is down, it exits the next time it starts. Its data directory
+            cannot be reused. If you remove the leader, another node takes over.
 
-            To replace a node, add the new one before you remove the old one.
-            """
+            To replace a node, add the new one before removing the old one.
+            """,
+        examples: ["holdfast cluster remove --node 3 --key-file /var/lib/holdfast/cluster.key"]
     ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
         let node = try number("node", arguments)
@@ -67,27 +70,28 @@ extension Command {
     }
 
     static let clusterTransfer = Command(
-        "cluster transfer", "make another node the leader",
-        flags: [Flag("to", "N", "number of the new leader, a voting member that has caught up", need: .required)]
-            + Flag.cluster
+        "cluster transfer", "transfer leadership to another node",
+        flags: [Flag("to", "N", "id of the new leader, which must be an in-sync voter", need: .required)]
+            + Flag.cluster,
+        examples: ["holdfast cluster transfer --to 2 --key-file /var/lib/holdfast/cluster.key"]
     ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
         let node = try number("to", arguments)
         try run.post("transfer", node, doneCode: "already-leads")
         try run.awaitLeader(node)
-        Console.error("node \(node) leads")
+        Console.error("node \(node) is the leader")
         return 0
     }
 
     static let clusterUpgrade = Command(
-        "cluster upgrade", "raise the cluster level after all nodes have got a new build",
-        flags: Flag.cluster,
+        "cluster upgrade", "raise the cluster level after upgrading all nodes", flags: Flag.cluster,
         details: """
-            The cluster level says which formats and features the cluster uses. This command raises it to the highest
-            level that all nodes support. All nodes must be running.
+            The cluster level determines which formats and features the cluster uses. This command raises it to the
+            highest level that all nodes support. All nodes must be running.
 
-            Until then, any node can go back to its old build. Afterwards, an old build refuses to start.
-            """
+            Until you run it, any node can be rolled back to its old build. Afterwards, an old build refuses to start.
+            """,
+        examples: ["holdfast cluster upgrade --key-file /var/lib/holdfast/cluster.key"]
     ) { arguments throws(CommandError) in
         var run = try ClusterChange(arguments)
         let level = try run.upgrade().map { "level \($0), the highest" } ?? "the highest level"
@@ -96,25 +100,26 @@ extension Command {
     }
 
     static let clusterAcceptLoss = Command(
-        "cluster accept-loss", "elect a leader although acknowledged records may be lost",
+        "cluster accept-loss", "force a leader election even if acknowledged records may be lost",
         flags: [.yes] + Flag.cluster,
         details: """
             A node that may have lost the end of its log waits for the nodes that may still have it. 'holdfast status'
-            names them. Start them if you can: nothing is lost then.
+            lists them. Start those nodes if you can, because that loses nothing.
 
-            This command lets a majority go on without them, and without committed entries that no node has intact.
-            Give it the admin address of a node that waits. If an absent node returns with committed entries that the
-            cluster lacks, it stops and keeps them.
-            """
+            This command lets a majority continue without them, and without committed entries of which no node has an
+            intact copy. Pass the admin address of a node that is waiting. If a missing node later returns with
+            committed entries that the cluster does not have, it exits and preserves them.
+            """,
+        examples: ["holdfast cluster accept-loss --admin node1:8081 --key-file /var/lib/holdfast/cluster.key"]
     ) { arguments throws(CommandError) in
         var nodes = try AdminNodes(arguments)
         let path = "/cluster/accept-loss"
         let preview = try nodes.request(path, posting: .object([("dryRun", .bool(true))]), skipping: "not-waiting")
         Console.error(preview.loss.printable)
-        try arguments.confirm("Go on without these records?")
+        try arguments.confirm("Continue without these records?")
         _ = try nodes.request(path, posting: .object([("dryRun", .bool(false))]), skipping: "not-waiting")
-        Console.error("the loss is accepted; 'holdfast status' shows the leader in a few seconds")
-        Console.error("restart all clients: new records get the offsets of the lost ones")
+        Console.error("the loss is accepted; 'holdfast status' will show the leader in a few seconds")
+        Console.error("restart all clients: new records will reuse the offsets of the lost ones")
         return 0
     }
 

@@ -1,18 +1,19 @@
 import HoldfastBytes
 
-/// Commands for contexts. A context is a cluster whose addresses and login are saved under a name.
+/// Commands for contexts. A context is a cluster whose addresses and credentials are saved under a name.
 extension Command {
     private static let contextFlag = Flag("context", "NAME", "name of the context", need: .required, isOperand: true)
 
     static let contextUse = Command(
-        "context use", "choose the saved cluster that commands use by default", flags: [contextFlag],
+        "context use", "select the context that commands use by default", flags: [contextFlag],
         details: """
-            Commands use the first cluster that they find here:
-              1. their own flags, such as --bootstrap or --context
-              2. the environment, such as HOLDFAST_BOOTSTRAP or HOLDFAST_CONTEXT
-              3. the context that this command has chosen
+            Commands select a cluster in this order:
+              1. flags, such as --bootstrap or --context
+              2. environment variables, such as HOLDFAST_BOOTSTRAP or HOLDFAST_CONTEXT
+              3. the context selected with this command
               4. 'local', the cluster that 'cluster/up' starts on this machine
-            """
+            """,
+        examples: ["holdfast context use production"]
     ) { arguments throws(CommandError) in
         let name = try arguments.text("context")
         try ContextFile.update { file throws(CommandError) in try file.choose(name) }
@@ -21,7 +22,8 @@ extension Command {
     }
 
     static let contextList = Command(
-        "context list", "list the saved clusters; * marks the chosen one", flags: [.json]
+        "context list", "list saved contexts; * marks the current one", flags: [.json],
+        examples: ["holdfast context list"]
     ) { arguments throws(CommandError) in
         let file = try ContextFile.read()
         let chosen = file.chosen ?? Context.local.name
@@ -38,8 +40,9 @@ extension Command {
     }
 
     static let contextShow = Command(
-        "context show", "show the settings of a saved cluster, without the password",
-        flags: [Flag("context", "NAME", "name of the context [the chosen one]", isOperand: true), .json]
+        "context show", "show the settings of a context, except its password",
+        flags: [Flag("context", "NAME", "name of the context [the current one]", isOperand: true), .json],
+        examples: ["holdfast context show production"]
     ) { arguments throws(CommandError) in
         let file = try ContextFile.read()
         let context = try file.context(arguments.given("context") ?? file.chosen ?? Context.local.name)
@@ -52,15 +55,16 @@ extension Command {
     }
 
     static let contextAdd = Command(
-        "context add", "save the addresses and the login of a cluster under a name",
+        "context add", "save the addresses and credentials of a cluster as a named context",
         flags: [contextFlag] + addFlags,
         details: """
-            With --login, the command asks for the password, or reads it from the first line of standard input. It does
-            not use HOLDFAST_PASSWORD. With --password-file, it saves only the path of that file.
+            With --login, the command prompts for the password or reads it from the first line of standard input;
+            HOLDFAST_PASSWORD is ignored. With --password-file, only the path of the file is saved.
 
-            Contexts are saved in $XDG_CONFIG_HOME/holdfast/contexts, usually ~/.config/holdfast/contexts. Only you can
+            Contexts are stored in $XDG_CONFIG_HOME/holdfast/contexts, usually ~/.config/holdfast/contexts. Only you can
             read this file.
-            """
+            """,
+        examples: ["holdfast context add production --bootstrap node1:9092,node2:9092,node3:9092"]
     ) { arguments throws(CommandError) in
         let name = try arguments.text("context")
         guard Context.isName(name) else {
@@ -84,7 +88,8 @@ extension Command {
     }
 
     static let contextRemove = Command(
-        "context remove", "delete a saved cluster from the list", flags: [contextFlag]
+        "context remove", "delete a saved context", flags: [contextFlag],
+        examples: ["holdfast context remove staging"]
     ) { arguments throws(CommandError) in
         let name = try arguments.text("context")
         try ContextFile.update { file throws(CommandError) in try file.remove(name) }

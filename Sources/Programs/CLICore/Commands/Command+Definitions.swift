@@ -4,18 +4,20 @@ import HoldfastSystemIO
 
 extension Command {
     static let definitionsImport = Command(
-        "definitions import", "take over users, queues and policies from RabbitMQ",
+        "definitions import", "import users, queues and policies from RabbitMQ",
         flags: [
-            Flag("file", "FILE", "definitions in RabbitMQ's JSON form", need: .required, isOperand: true),
-            Flag(switch: "dry-run", "only say what would happen"),
-            Flag(switch: "skip-problems", "leave out what cannot be taken over"),
-            Flag(switch: "yes", "go on even if policies remove messages, or queues expire"),
+            Flag("file", "FILE", "definitions in RabbitMQ's JSON format", need: .required, isOperand: true),
+            Flag(switch: "dry-run", "show what would change without changing it"),
+            Flag(switch: "skip-problems", "skip definitions that cannot be imported"),
+            Flag(switch: "yes", "continue even if policies would remove messages or expire queues"),
             Flag("vhost", "NAME", "import into this virtual host, without users"), .json,
         ] + Flag.cluster,
         details: """
-            Everything is checked first. If there is a problem, nothing changes, and the exit code is 1.
-            An import deletes nothing, and can be repeated. Users, permissions and policies replace those of their name.
-            """
+            The whole file is validated first. If there is a problem, nothing is changed and the exit code is 1. An
+            import deletes nothing and is safe to run again. It overwrites users, permissions and policies that have the
+            same name.
+            """,
+        examples: ["holdfast definitions import definitions.json --dry-run"]
     ) { arguments throws(CommandError) in
         let path = try arguments.text("file")
         let text = try readDefinitions(path, limit: 32 << 20)
@@ -38,19 +40,22 @@ extension Command {
     }
 
     static let definitionsExport = Command(
-        "definitions export", "write users, queues and policies in RabbitMQ's form",
+        "definitions export", "export users, queues and policies in RabbitMQ's format",
         flags: [
             Flag("file", "FILE", "new file, or - for standard output", need: .required, isOperand: true),
-            Flag("vhost", "NAME", "only this virtual host, without users"),
+            Flag("vhost", "NAME", "export only this virtual host, without users"),
         ] + Flag.cluster,
-        details: "The file contains password hashes, so only its owner can read it. It has no messages and no ACLs."
+        details: """
+            The file contains password hashes, so only its owner can read it. Messages and ACLs are not exported.
+            """,
+        examples: ["holdfast definitions export definitions.json"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let path = try arguments.text("file")
         let definitions = try admin.post("/definitions/export", as: ExportFields.self)
         // A real hash has at least 48 characters. A short text stands for a password that only SCRAM can check.
         for user in definitions.users where user.passwordHash.utf8.count < 48 {
-            Console.error("user \(user.cell(\.name)) is exported without a password")
+            Console.error("user \(user.cell(\.name)) was exported without a password")
         }
         let text = definitions.jsonValue.encoded + "\n"
         if path == "-" { return try admin.print(definitions, or: text) }
@@ -74,12 +79,13 @@ extension Command {
             SystemClock.sleep(for: .milliseconds(100))
             progress = try nodes.request("/definitions/progress", as: ImportProgressFields.self)
             guard progress.number == first.number else {
-                throw .failed("another import has begun, so the result of this one is unknown; repeat the command")
+                throw .failed("another import has started, so the result of this one is unknown; repeat the command")
             }
         }
         guard let failure = progress.failure?.printable else { return }
         let count = progress.cell(\.failed)
-        throw .failed("imported all but \(count) definitions, which met changes of other clients; first: \(failure)")
+        throw .failed(
+            "imported all but \(count) definitions, which conflicted with changes by other clients; first: \(failure)")
     }
 }
 

@@ -6,13 +6,14 @@ extension Command {
     private static let exchangeFlags = [.vhost, .json] + Flag.cluster
     private static let bindingFlags =
         [
-            exchangeFlag, Flag("queue", "QUEUE", "queue that gets the messages"),
-            Flag("to-exchange", "EXCHANGE", "exchange that gets the messages, instead of a queue"),
+            exchangeFlag, Flag("queue", "QUEUE", "destination queue"),
+            Flag("to-exchange", "EXCHANGE", "destination exchange, instead of a queue"),
             Flag("key", "KEY", "routing key or pattern [empty]"), .argument,
         ] + exchangeFlags
 
     static let exchangeList = Command(
-        "exchange list", "list the exchanges of a virtual host", flags: exchangeFlags
+        "exchange list", "list the exchanges in a virtual host", flags: exchangeFlags,
+        examples: ["holdfast exchange list --vhost shop"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let exchanges = try admin.exchanges()
@@ -20,7 +21,8 @@ extension Command {
     }
 
     static let exchangeDescribe = Command(
-        "exchange describe", "show an exchange's type, arguments and bindings", flags: [exchangeFlag] + exchangeFlags
+        "exchange describe", "show an exchange's type, arguments and bindings", flags: [exchangeFlag] + exchangeFlags,
+        examples: ["holdfast exchange describe events"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
         let exchange = try admin.getAll("/exchange", as: ExchangeFields.self, rows: \.bindings, total: \.bindingCount)
@@ -28,14 +30,15 @@ extension Command {
     }
 
     static let exchangeDeclare = Command(
-        "exchange declare", "create a durable exchange, unless it exists",
+        "exchange declare", "create a durable exchange if it does not exist",
         flags: [
             exchangeFlag,
             Flag(
                 "type", "TYPE", "direct, fanout, topic, headers, x-consistent-hash or x-delayed-message",
                 default: "direct"),
-            Flag(switch: "internal", "only other exchanges may send to it"), .argument,
-        ] + exchangeFlags
+            Flag(switch: "internal", "accept messages only from other exchanges"), .argument,
+        ] + exchangeFlags,
+        examples: ["holdfast exchange declare events --type topic"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
         let response = try admin.post(
@@ -48,21 +51,26 @@ extension Command {
     }
 
     static let exchangeBind = Command(
-        "exchange bind", "route messages of an exchange to a queue or another exchange", flags: bindingFlags,
-        details: "Example: holdfast exchange bind events --queue audit --key 'order.#'"
+        "exchange bind", "bind a queue or another exchange to an exchange", flags: bindingFlags,
+        examples: ["holdfast exchange bind events --queue audit --key 'order.#'"]
     ) { arguments throws(CommandError) in try changeBinding("bind", arguments, done: "added") }
 
     static let exchangeUnbind = Command(
         "exchange unbind", "remove a binding", flags: bindingFlags,
-        details: "Key and arguments must be those of the binding. It is not an error if there is no such binding."
+        details: "The key and arguments must match the binding. Removing a missing binding is not an error.",
+        examples: ["holdfast exchange unbind events --queue audit --key 'order.#'"]
     ) { arguments throws(CommandError) in try changeBinding("unbind", arguments, done: "removed") }
 
     static let exchangeRoute = Command(
-        "exchange route", "list the queues that a message would reach",
+        "exchange route", "list the queues that a message would be routed to",
         flags: [
             exchangeFlag, Flag("key", "KEY", "routing key [empty]"),
-            Flag("header", "NAME=VALUE", "header; write a text of digits in double quotes", need: .repeated),
-        ] + exchangeFlags, details: "Nothing is sent. The exit code is 1 if the message would reach no queue."
+            Flag(
+                "header", "NAME=VALUE", "message header; put digits in double quotes to pass a string",
+                need: .repeated),
+        ] + exchangeFlags,
+        details: "No message is sent. The exit code is 1 if the message would be unroutable.",
+        examples: ["holdfast exchange route events --key order.paid"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
         let headers = try admin.declaredArguments("header").1.encoded
@@ -70,14 +78,15 @@ extension Command {
             "/exchange/route", [("key", arguments.given("key") ?? ""), ("headers", headers)], as: RouteFields.self)
         let queues = route.queues
         _ = try admin.print(route, or: queues.map { $0.printable + "\n" }.joined())
-        if route.total > queues.count { Console.error("these are \(queues.count) of \(route.total)") }
+        if route.total > queues.count { Console.error("showing \(queues.count) of \(route.total)") }
         if queues.isEmpty { throw .failed("the message would reach no queue") }
         return 0
     }
 
     static let exchangeDelete = Command(
         "exchange delete", "delete an exchange and its bindings",
-        flags: [exchangeFlag, Flag(switch: "if-unused", "refuse if the exchange has bindings"), .yes] + exchangeFlags
+        flags: [exchangeFlag, Flag(switch: "if-unused", "fail if the exchange has bindings"), .yes] + exchangeFlags,
+        examples: ["holdfast exchange delete events --if-unused"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "exchange")
         if arguments.asksFirst {

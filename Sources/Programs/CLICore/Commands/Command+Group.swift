@@ -6,7 +6,8 @@ extension Command {
     static let groupFlag = Flag("group", "NAME", "name of the group", need: .required, isOperand: true)
 
     static let groupList = Command.awaiting(
-        "group list", "list the consumer groups", flags: [.json] + Flag.cluster
+        "group list", "list consumer groups", flags: [.json] + Flag.cluster,
+        examples: ["holdfast group list"]
     ) { arguments in
         let admin = try KafkaCluster(arguments).admin()
         let groups = try await admin.listGroups()
@@ -22,7 +23,7 @@ extension Command {
                 // Kafka's port knows only Kafka's members.
                 let state = report?.state ?? group.state
                 let kind = report?.protocol ?? group.protocolType
-                let progress = [report?.cell(\.lag) ?? "-", AccountText.state(of: report?.account)]
+                let progress = [report?.cell(\.lag) ?? "-", MessageCountText.state(of: report?.counts)]
                 return [shown(group: group.name), state, kind.isEmpty ? "-" : kind] + progress
             },
             json: { [("name", .text($0.name)), ("state", .text($0.state)), ("protocol", .text($0.protocolType))] })
@@ -32,7 +33,8 @@ extension Command {
     static let groupDescribe = Command.awaiting(
         "group describe", "show a group's members, committed offsets and lag",
         flags: [groupFlag, .json] + Flag.cluster,
-        details: "This command sees only Kafka's members. 'holdfast group status' shows those of RocketMQ, too."
+        details: "Only Kafka members are shown. 'holdfast group status' also shows RocketMQ members.",
+        examples: ["holdfast group describe billing"]
     ) { arguments in
         let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
@@ -40,14 +42,15 @@ extension Command {
         let report = askIfPossible(arguments) {
             try $0.get("/group", [("name", name), ("limit", "1")], as: GroupFields.self)
         }
-        let account = AccountText.lines(of: report?.account)
-        try Output.printAll(arguments.has("json") ? group.json.encoded + "\n" : page(group, account: account))
+        let counts = MessageCountText.lines(of: report?.counts)
+        try Output.printAll(arguments.has("json") ? group.json.encoded + "\n" : page(group, counts: counts))
         return 0
     }
 
     static let groupStatus = Command(
-        "group status", "show a group of any protocol, with its subscriptions, locks, retries and dead letters",
-        flags: [groupFlag, .json] + Flag.cluster
+        "group status", "show a group's subscriptions, locks, retries and dead letters, for any protocol",
+        flags: [groupFlag, .json] + Flag.cluster,
+        examples: ["holdfast group status billing"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let parameters = [("name", try groupName(arguments)), ("limit", "1000")]
@@ -56,15 +59,14 @@ extension Command {
     }
 
     static let groupConfigure = Command(
-        "group configure", "change settings of a share group, also of RocketMQ's", operands: "[SETTING=VALUE]...",
+        "group configure", "change the settings of a share group or a RocketMQ group", operands: "[SETTING=VALUE]...",
         flags: [groupFlag, Flag("delete", "SETTING", "reset this setting to its default", need: .repeated)]
             + Flag.cluster,
         details: """
-            The settings apply to share, POP and gRPC consumers. The group need not exist yet. 'holdfast group status'
-            shows the settings as soon as it has had such a consumer.
-
-            Example: holdfast group configure resizers share.auto.offset.reset=earliest
-            """
+            The settings apply to share, POP and gRPC consumers. The group does not have to exist yet. 'holdfast group
+            status' shows the settings once such a consumer has joined.
+            """,
+        examples: ["holdfast group configure resizers share.auto.offset.reset=earliest"]
     ) { arguments throws(CommandError) in
         let name = try groupName(arguments)
         let changes = try settingChanges(arguments)
@@ -79,11 +81,14 @@ extension Command {
     }
 
     static let groupRedrive = Command(
-        "group redrive", "give a RocketMQ group or a share group its dead letters again",
-        flags: [groupFlag, Flag("limit", "N", "move at most this many messages [all that are there now]"), .json]
+        "group redrive", "redeliver the dead letters of a RocketMQ group or a share group",
+        flags: [groupFlag, Flag("limit", "N", "maximum number of messages to move [all current dead letters]"), .json]
             + Flag.cluster,
-        details: "Only this group gets the messages, the oldest first. Each has all its retries again.\n"
-            + "The dead letter of a Kafka share group stays if its topic no longer keeps the original."
+        details: """
+            Only this group receives the messages, oldest first, and their retry counts are reset. A dead letter of a
+            Kafka share group is left in place if its topic no longer has the original record.
+            """,
+        examples: ["holdfast group redrive billing --limit 100"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "group")
         let limit = arguments.has("limit") ? Int64(try arguments.integer("limit", in: 1...Int.max)) : .max
@@ -104,7 +109,8 @@ extension Command {
 
     static let groupDelete = Command.awaiting(
         "group delete", "delete a stopped group and its committed offsets", flags: [groupFlag, .yes] + Flag.cluster,
-        details: "Stop all consumers of the group first."
+        details: "Stop all consumers of the group first.",
+        examples: ["holdfast group delete billing"]
     ) { arguments in
         let name = try groupName(arguments)
         let admin = try KafkaCluster(arguments).admin()
@@ -124,8 +130,8 @@ extension Command {
         ByteString(escaped: try arguments.text("group")).description
     }
 
-    /// Fetches accounts from the admin port, for a command that otherwise needs only Kafka's port. Returns nil with
-    /// `--json`, and if the admin port does not serve this user.
+    /// Fetches message counts from the admin port, for a command that otherwise needs only Kafka's port. Returns nil
+    /// with `--json`, and if the admin port does not serve this user.
     private static func askIfPossible<Value>(_ arguments: Arguments, _ ask: (inout QueueAdmin) throws -> Value)
         -> Value?
     {
@@ -138,10 +144,10 @@ extension Command {
         }
     }
 
-    private static func page(_ group: GroupDescription, account: String) -> String {
+    private static func page(_ group: GroupDescription, counts: String) -> String {
         var text = "group '\(shown(group: group.name))': \(group.state)"
         if !group.assignor.isEmpty { text += ", assigned by '\(group.assignor.printable)'" }
-        text += ", \(NumberText.count(group.members.count, "member"))\n" + account
+        text += ", \(NumberText.count(group.members.count, "member"))\n" + counts
         if !group.progress.isEmpty {
             let titles = ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "HOST"]
             text += "\n" + TextTable(rows: [titles] + group.progress.map { row($0, group.members) }).text
@@ -150,7 +156,7 @@ extension Command {
             text += "\nThis group has had RocketMQ members; 'holdfast group status' shows them.\n"
         }
         if group.protocolType == "share" {
-            text += "\nThis is a share group. 'holdfast group status' shows more, also its RocketMQ members.\n"
+            text += "\nThis is a share group. 'holdfast group status' shows more, including its RocketMQ members.\n"
         }
         let idle = group.members.filter(\.partitions.isEmpty)
         if !idle.isEmpty {

@@ -5,16 +5,17 @@ extension Command {
     static let halfList = Command(
         "half list", "list the half messages of RocketMQ transactions, oldest first",
         flags: [
-            Flag(switch: "parked", "list those that no producer has decided in time, instead of the open ones"),
-            Flag("limit", "N", "list at most this many", default: "1000"), .json,
+            Flag(switch: "parked", "list parked messages, which no producer resolved in time, instead of open ones"),
+            Flag("limit", "N", "maximum number of messages to list", default: "1000"), .json,
         ] + Flag.cluster,
         details: """
-            AGE counts from the send of an open message, and from the parking of a parked one.
+            AGE is the time since an open message was sent, or since a parked message was parked.
 
-            To see the keys and the body of a parked message: holdfast find TRANS_CHECK_MAX_TIME_TOPIC --id TRANSACTION
+            'holdfast find TRANS_CHECK_MAX_TIME_TOPIC --id TRANSACTION' shows the keys and body of a parked message.
 
-            For the transactions of Kafka producers, see 'holdfast transaction list'.
-            """
+            For Kafka transactions, see 'holdfast transaction list'.
+            """,
+        examples: ["holdfast half list --parked"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let limit = try arguments.integer("limit", in: 1...Int.max)
@@ -50,18 +51,19 @@ extension Command {
         Command(
             "half \(verb)", summary,
             flags: [
-                Flag("offset", "OFFSET", "offset in 'holdfast half list --parked'", need: .required, isOperand: true),
-                Flag("transaction", "ID", "transaction id in the same row", need: .required), .json,
+                Flag("offset", "OFFSET", "offset from 'holdfast half list --parked'", need: .required, isOperand: true),
+                Flag("transaction", "ID", "transaction id from the same row", need: .required), .json,
             ] + Flag.cluster,
-            details: "This cannot be undone. First look the transaction up in the producer's database."
+            details: "This cannot be undone. Check the outcome in the producer's database first.",
+            examples: ["holdfast half \(verb) 12 --transaction 7F0000010B5C18B4AAC2"]
         ) { arguments throws(CommandError) in
             var admin = try QueueAdmin(arguments)
             let offset = try arguments.integer("offset", in: 0...Int.max)
             let id = try arguments.text("transaction")
             let response = try admin.post(
                 "/half-message/\(verb)", [("offset", .number(offset)), ("transactionId", .string(id))])
-            let result = response.topicDeleted ? "dropped, because its topic is deleted" : done
-            return try admin.print(response, or: "the message is \(result)\n")
+            let result = response.topicDeleted ? "dropped, because its topic was deleted" : done
+            return try admin.print(response, or: "the message was \(result)\n")
         }
     }
 }

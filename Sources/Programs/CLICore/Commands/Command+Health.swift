@@ -5,18 +5,19 @@ import HoldfastSystemIO
 extension Command {
     /// Health check for containers and service managers, where curl may be missing.
     static let health = Command(
-        "health", "check whether nodes are ready for clients",
+        "health", "check whether nodes are ready to serve clients",
         flags: [
-            Flag("wait-s", "SECONDS", "longest time to wait until the nodes are ready", default: "0"),
-            Flag(switch: "container", "check only the node in this container, with or without TLS; shows no alarms"),
+            Flag("wait-s", "SECONDS", "maximum time to wait for the nodes to become ready", default: "0"),
+            Flag(switch: "container", "check only the node in this container, with or without TLS; skip alarms"),
         ] + Flag.cluster,
         details: """
-            A node is ready when it has caught up with the leader and has processed the committed data. The exit code is
-            0 if every named node is ready, otherwise 1. Without addresses, all members must be ready.
+            A node is ready when it has caught up with the leader and applied the committed entries. The exit code is 0
+            if every specified node is ready, and 1 otherwise. If you specify no addresses, all members are checked.
 
-            Alarms go to standard error, if the command may read them. They do not change the exit code, so that nothing
-            restarts a node for a queue's trouble.
-            """
+            Alarms are printed to standard error if you have permission to read them. They do not affect the exit code,
+            so a problem with a queue never causes a node to be restarted.
+            """,
+        examples: ["holdfast health --wait-s 30"]
     ) { arguments throws(CommandError) in
         let selection = try ClusterSelection(arguments)
         let timeout = Duration.seconds(try arguments.integer("wait-s", in: 0...1_000_000))
@@ -60,7 +61,7 @@ extension Command {
         var problems: [String] = []
         let named = try selection.namedPorts(.kafka).count
         if try selection.namedPorts(.admin).isEmpty, ports.count < named {
-            problems.append("only \(ports.count) of \(named) nodes answer at their admin port")
+            problems.append("only \(ports.count) of \(named) nodes are responding on their admin port")
         }
         var all = try selection.adminAddresses(of: ports)
         if selection.isDefault {
@@ -120,7 +121,7 @@ extension Command {
     /// Returns one message for each member that the command knows only through another node, and that is not ready.
     private static func unreadyMembers(_ members: [NodeReport]) -> [String] {
         members.compactMap { member in
-            if case .silent(let id, _) = member { return "node \(id) does not answer" }
+            if case .unreachableMember(let id, _) = member { return "node \(id) is not responding" }
             guard let status = member.document, status.relayed, !status.ready else {
                 return nil
             }

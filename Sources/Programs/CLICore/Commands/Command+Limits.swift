@@ -3,19 +3,20 @@ import HoldfastReports
 
 extension Command {
     static let limits = Command(
-        "limits", "show each limit, its use, and its largest user", flags: [.json] + Flag.cluster,
+        "limits", "show resource limits, their usage and their largest users", flags: [.json] + Flag.cluster,
         details: """
-            SHARE is the most that this user may have now. It falls when other users take more.
+            QUOTA is the most that the user can currently have. It shrinks as other users take more.
 
-            If each node has a table of its own, the row shows the node with the largest use.
-            With --json, each limit has its ten largest users.
-            """
+            For a per-node limit, the row shows the node with the highest usage. With --json, each limit lists its ten
+            largest users.
+            """,
+        examples: ["holdfast limits"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let list = try admin.get("/limits")
         list.warnOfMissingNodes()
         let limits = list.limits
-        let titles = ["NAME", "WHERE", "LIMIT", "USED", "LARGEST USER", "HAS", "SHARE"]
+        let titles = ["NAME", "WHERE", "LIMIT", "USED", "LARGEST USER", "HAS", "QUOTA"]
         return try admin.print(limits, or: TextTable(rows: [titles] + limits.map(cells(ofLimit:))).text)
     }
 
@@ -29,7 +30,7 @@ extension Command {
         return [
             limit.cell(\.name), isOnNode ? "node \(limit.cell(\.node))" : limit.cell(\.scope),
             amount(limit.limit), amount(limit.used), largest?.cell(\.owner) ?? "-", amount(largest?.used),
-            amount(largest?.share),
+            amount(largest?.quota),
         ]
     }
 }

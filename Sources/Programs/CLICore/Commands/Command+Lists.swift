@@ -19,6 +19,11 @@ extension Command {
 
     /// Entry for `help` in the list of commands. `CommandLineTool` itself prints the help.
     package static let help = Command(
-        "help", "explain a command", operands: "[COMMAND|--all]"
+        "help", "show help for a command", operands: "[COMMAND|flags|--all|--json]",
+        details: """
+            'flags' lists the common flags, and --all summarizes every command. --json prints all commands and settings
+            in machine-readable form.
+            """,
+        examples: ["holdfast help topic create", "holdfast help flags"]
     ) { _ throws(CommandError) in 0 }
 }

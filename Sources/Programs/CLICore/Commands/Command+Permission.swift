@@ -8,7 +8,8 @@ extension Command {
         "user set-tags", "set a user's roles in RabbitMQ's management API",
         flags: [userFlag, Flag("tags", "TAG,...", "the new tags; '' for none", need: .required, isOperand: true)]
             + Flag.cluster,
-        details: "The tags with a meaning are administrator, monitoring, policymaker and management."
+        details: "The recognized tags are administrator, monitoring, policymaker and management.",
+        examples: ["holdfast user set-tags alice monitoring,policymaker"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "name")
         let result = try admin.post("/user/set-tags", [("tags", .string(arguments.given("tags") ?? ""))])
@@ -16,7 +17,8 @@ extension Command {
     }
 
     static let permissionList = Command(
-        "permission list", "list the users with their tags and permissions", flags: [.json] + Flag.cluster
+        "permission list", "list users with their tags and permissions", flags: [.json] + Flag.cluster,
+        examples: ["holdfast permission list"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let users = try admin.list("/users", \.users)
@@ -33,23 +35,23 @@ extension Command {
     }
 
     static let permissionSet = Command(
-        "permission set", "let a user use the queues and exchanges whose names match",
+        "permission set", "grant a user access to the queues and exchanges that match patterns",
         flags: [userFlag]
             + patternNames.map {
                 Flag($0, $0.uppercased(), "regular expression for the names to \($0)", need: .required, isOperand: true)
             } + [.vhost] + Flag.cluster,
         details: """
-            The patterns work as in RabbitMQ: '.*' matches all names, and '' none. They apply only to RabbitMQ clients.
-
-            Example: holdfast permission set worker '^jobs' '' '^jobs' --vhost shop
-            """
+            As in RabbitMQ, '.*' matches all names and '' matches none. These permissions apply only to RabbitMQ
+            clients.
+            """,
+        examples: ["holdfast permission set worker '^jobs' '' '^jobs' --vhost shop"]
     ) { arguments throws(CommandError) in
         try changePermission("set", arguments, patternNames.map { ($0, .string(arguments.given($0) ?? "")) })
     }
 
     static let permissionDelete = Command(
-        "permission delete", "delete a user's permission in a virtual host",
-        flags: [userFlag, .vhost] + Flag.cluster
+        "permission delete", "revoke a user's permissions in a virtual host", flags: [userFlag, .vhost] + Flag.cluster,
+        examples: ["holdfast permission delete worker --vhost shop"]
     ) { arguments throws(CommandError) in try changePermission("delete", arguments, []) }
 
     private static func changePermission(

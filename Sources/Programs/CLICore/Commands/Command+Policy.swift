@@ -5,13 +5,14 @@ extension Command {
     private static let policyFlag = Flag("policy", "NAME", "name of the policy", need: .required, isOperand: true)
     private static let policyFlags =
         [
-            Flag(switch: "dry-run", "only say what would happen"),
-            Flag(switch: "yes", "go on even if messages leave their queues, or queues expire"), .vhost, .json,
+            Flag(switch: "dry-run", "show what would change without changing it"),
+            Flag(switch: "yes", "continue even if this would remove messages or expire queues"), .vhost, .json,
         ] + Flag.cluster
 
     static let policyList = Command(
-        "policy list", "list the policies, the strongest first",
-        flags: [Flag("vhost", "NAME", "only this virtual host [all]"), .json] + Flag.cluster
+        "policy list", "list policies, highest priority first",
+        flags: [Flag("vhost", "NAME", "only this virtual host [all]"), .json] + Flag.cluster,
+        examples: ["holdfast policy list"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let policies = try admin.list("/policies", \.policies)
@@ -23,23 +24,23 @@ extension Command {
     }
 
     static let policySet = Command(
-        "policy set", "set limits or dead letters for all queues whose names match",
+        "policy set", "set limits or dead-lettering for all queues that match a pattern",
         flags: [
             policyFlag,
-            Flag("pattern", "PATTERN", "regular expression for a part of the name", need: .required, isOperand: true),
+            Flag("pattern", "PATTERN", "regular expression to search for in names", need: .required, isOperand: true),
             Flag("definition", "JSON", "keys and values, as a JSON object", need: .required, isOperand: true),
-            Flag("priority", "N", "of the matching policies, only the highest applies", default: "0"),
+            Flag("priority", "N", "only the matching policy with the highest priority applies", default: "0"),
             Flag("apply-to", "KIND", "queues, classic_queues, quorum_queues, streams or exchanges", default: "all"),
         ] + policyFlags,
         details: """
-            The keys are message-ttl, expires, max-length, max-length-bytes, max-age, overflow, dead-letter-exchange,
-            dead-letter-routing-key, dead-letter-strategy, delivery-limit, consumer-timeout, alternate-exchange and
-            min-insync-replicas (nodes that must have a message before its confirm).
-            A new or shorter message-ttl holds only for later messages. The other keys also apply to the messages that
-            wait already. If some would leave, the command needs --yes.
+            The supported keys are message-ttl, expires, max-length, max-length-bytes, max-age, overflow,
+            dead-letter-exchange, dead-letter-routing-key, dead-letter-strategy, delivery-limit, consumer-timeout,
+            alternate-exchange and min-insync-replicas (nodes that must store a message before it is confirmed).
 
-            Example: holdfast policy set retry '^jobs' '{"message-ttl": 60000, "dead-letter-exchange": "late"}'
-            """
+            A new or shorter message-ttl applies only to messages published afterwards. The other keys also apply to the
+            existing backlog. If the policy would remove messages, --yes is required.
+            """,
+        examples: [#"holdfast policy set retry '^jobs' '{"message-ttl": 60000, "dead-letter-exchange": "late"}'"#]
     ) { arguments throws(CommandError) in
         let text = try arguments.text("definition")
         let definition: JSONValue
@@ -55,7 +56,8 @@ extension Command {
 
     static let policyDelete = Command(
         "policy delete", "delete a policy", flags: [policyFlag] + policyFlags,
-        details: "A policy with a lower priority may then apply. If it would remove messages, this needs --yes."
+        details: "A lower-priority policy may then apply. If it would remove messages, --yes is required.",
+        examples: ["holdfast policy delete retry --dry-run"]
     ) { arguments throws(CommandError) in try changePolicy("delete", arguments, []) }
 
     private static func changePolicy(
@@ -68,7 +70,7 @@ extension Command {
             let text = QueueText.effect(ofPolicy: effect)
             if arguments.has("dry-run") { return try admin.print(effect, or: text + "nothing was changed\n") }
             if [effect.dropped, effect.deadLettered, effect.expiringQueues] != [0, 0, 0] || !effect.exact {
-                _ = try admin.print(effect, or: text + "nothing was changed; to go on, add --yes\n")
+                _ = try admin.print(effect, or: text + "nothing was changed; to continue, add --yes\n")
                 return 1
             }
         }

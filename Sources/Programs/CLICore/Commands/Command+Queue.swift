@@ -6,18 +6,20 @@ extension Command {
     private static let queueFlags = [.vhost, .json] + Flag.cluster
 
     static let queueList = Command(
-        "queue list", "list the queues",
+        "queue list", "list queues",
         flags: [Flag("vhost", "NAME", "only this virtual host [all]"), .json] + Flag.cluster,
         details: """
-            READY        messages that wait for a consumer
-            UNACKED      messages that consumers hold, or that wait to become dead letters
-            WAITING      messages that wait for room in a full queue; shown only if there are some
-            IN/S, OUT/S  messages published and delivered per second
-            REDELIVERED  deliveries with the flag 'redelivered', under the current leader
-            DEAD         messages moved out as dead letters, under the current leader
-            DROPPED      messages removed without an ack, under the current leader; 'queue describe' says why
-            OLDEST       age of the oldest message that is not acked
-            """
+            Columns:
+              READY        messages ready for delivery
+              UNACKED      messages held by consumers, or pending dead-lettering
+              PENDING      messages that do not fit into a full queue yet; shown only if there are any
+              IN/S, OUT/S  messages published and delivered per second
+              REDELIVERED  deliveries with the 'redelivered' flag, under the current leader
+              DEAD         messages dead-lettered under the current leader
+              DROPPED      messages removed without an ack under the current leader; 'queue describe' shows why
+              OLDEST       age of the oldest unacked message
+            """,
+        examples: ["holdfast queue list --vhost shop"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let queues = try admin.queues()
@@ -26,8 +28,10 @@ extension Command {
     }
 
     static let queueDescribe = Command(
-        "queue describe", "show a queue's messages, consumers, arguments and bindings", flags: [queueFlag] + queueFlags,
-        details: "The counts of published, delivered, acked and dropped messages restart at 0 when the leader changes."
+        "queue describe", "show a queue's messages, consumers, arguments and bindings",
+        flags: [queueFlag] + queueFlags,
+        details: "The published, delivered, acked and dropped counters reset when the leader changes.",
+        examples: ["holdfast queue describe jobs"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let queue = try admin.describeQueue()
@@ -35,8 +39,8 @@ extension Command {
     }
 
     static let queueDeclare = Command(
-        "queue declare", "create a durable queue, unless it exists", flags: [queueFlag, .argument] + queueFlags,
-        details: "Example: holdfast queue declare jobs --argument x-message-ttl=10m"
+        "queue declare", "create a durable queue if it does not exist", flags: [queueFlag, .argument] + queueFlags,
+        examples: ["holdfast queue declare jobs --argument x-message-ttl=10m"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let response = try admin.post("/queue/declare", [try admin.declaredArguments()])
@@ -44,32 +48,34 @@ extension Command {
     }
 
     static let queuePurge = Command(
-        "queue purge", "delete the ready messages of a queue", flags: [queueFlag, .yes] + queueFlags,
+        "queue purge", "delete the ready messages in a queue", flags: [queueFlag, .yes] + queueFlags,
         details: """
-            Dead letters that have raised an alarm are deleted, too. Messages that consumers hold stay. Messages that
-            wait for room then enter the queue.
-            """
+            Dead letters that have raised an alarm are also deleted. Messages held by consumers are kept. Pending
+            messages that did not fit into the full queue then enter it.
+            """,
+        examples: ["holdfast queue purge jobs"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         if arguments.asksFirst {
             let queue = try admin.queue()
-            let dead = queue.deadLettersWaiting
+            let dead = queue.deadLettersPending
             let more = dead > 0 ? " and up to " + NumberText.count(dead, "dead letter") : ""
-            let waiting = queue.waitingForRoom
-            let kept = waiting > 0 ? ", and keep \(messages(waiting)) in its waiting list" : ""
+            let pending = queue.pending
+            let kept = pending > 0 ? ", and keep \(messages(pending)) in its pending list" : ""
             try arguments.confirm("Delete \(messages(queue.ready))\(more) of \(title(of: queue))\(kept)")
         }
         let response = try admin.post("/queue/purge")
         let count = messages(response.messages)
-        return try admin.print(response, or: "deleted \(count) of queue '\(try arguments.text("queue"))'\n")
+        return try admin.print(response, or: "deleted \(count) from queue '\(try arguments.text("queue"))'\n")
     }
 
     static let queueDelete = Command(
         "queue delete", "delete a queue, its messages and its bindings",
         flags: [
-            queueFlag, Flag(switch: "if-unused", "refuse if the queue has consumers"),
-            Flag(switch: "if-empty", "refuse if the queue has messages"), .yes,
-        ] + queueFlags
+            queueFlag, Flag(switch: "if-unused", "fail if the queue has consumers"),
+            Flag(switch: "if-empty", "fail if the queue has messages"), .yes,
+        ] + queueFlags,
+        examples: ["holdfast queue delete jobs --if-empty"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         if arguments.asksFirst {
@@ -84,15 +90,18 @@ extension Command {
     }
 
     static let queueRedrive = Command(
-        "queue redrive", "move dead letters back to the queues they came from",
-        flags: [queueFlag, Flag("limit", "N", "move at most this many messages [all that are there now]")] + queueFlags,
+        "queue redrive", "move dead letters back to their original queues",
+        flags: [
+            queueFlag,
+            Flag(
+                "limit", "N", "maximum number of messages to move [all current dead letters]"),
+        ] + queueFlags,
         details: """
-            NAME is the queue that holds the dead letters. Each message moves in one log entry, so it is never in both
-            queues, and never in neither. The exit code is 1 if a message that should move stays, for example because
-            its queue is gone. A message that a client has published to NAME stays, whatever its header x-death says.
-
-            Example: holdfast queue redrive dlq.jobs
-            """
+            NAME is the dead-letter queue. Each message moves atomically, so it is always in exactly one of the two
+            queues. The exit code is 1 if a message cannot be moved, for example because its queue was deleted. Messages
+            that a client published directly to NAME are never moved, regardless of their x-death header.
+            """,
+        examples: ["holdfast queue redrive dlq.jobs"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let limit = arguments.has("limit") ? Int64(try arguments.integer("limit", in: 1...Int.max)) : .max
@@ -110,33 +119,35 @@ extension Command {
         let isStuck = moved < wanted && left > 0
         let text =
             "moved \(messages(moved)); \(left) left in queue '\(try arguments.text("queue"))'\n"
-            + (isStuck ? "The broker has not dead-lettered these messages, or their queue is full or deleted.\n" : "")
+            + (isStuck ? "The broker did not dead-letter these messages, or their queue is full or deleted.\n" : "")
         _ = try admin.print([\.moved: moved, \.left: left] as Report<ChangeFields>, or: text)
         return isStuck ? 1 : 0
     }
 
     static let queueResumeExpiry = Command(
-        "queue resume-expiry", "let the queues and messages of a restored backup expire",
+        "queue resume-expiry", "resume the expiry of queues and messages after a restore",
         flags: [.json] + Flag.cluster,
         details: """
-            After 'holdfast restore', messages stay beyond their time to live, and unused queues are not deleted. This
-            command ends that. Messages that are too old then expire within seconds.
-            """
+            After 'holdfast restore', messages outlive their TTL and unused queues are not deleted. This command turns
+            expiry back on. Overdue messages then expire within seconds.
+            """,
+        examples: ["holdfast queue resume-expiry"]
     ) { arguments throws(CommandError) in
         var nodes = try AdminNodes(arguments)
         let response = try nodes.request("/queue/resume-expiry", posting: .object([]))
-        let text = response.wasHeld ? "queues and messages expire again" : "expiry was not held"
+        let text = response.wasHeld ? "expiry of queues and messages has resumed" : "expiry was not paused"
         try Output.printAll((arguments.has("json") ? response.jsonValue.encoded : text) + "\n")
         return 0
     }
 
     static let queueConsumers = Command(
-        "queue consumers", "list the consumers of a queue", flags: [queueFlag] + queueFlags
+        "queue consumers", "list the consumers of a queue", flags: [queueFlag] + queueFlags,
+        examples: ["holdfast queue consumers jobs"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "queue")
         let queue = try admin.queue()
         let rows = queue.subscribers
-        if queue.consumers > rows.count { Console.error("these are \(rows.count) of \(queue.consumers)") }
+        if queue.consumers > rows.count { Console.error("showing \(rows.count) of \(queue.consumers)") }
         let columns: [Report<SubscriberFields>.Column] = [
             ("TAG", \.tag), ("CLIENT", \.client), ("USER", \.user), ("HOST", \.host), ("ACKNOWLEDGES", \.acknowledges),
         ]
@@ -148,7 +159,7 @@ extension Command {
     }
 
     static func messages(in queues: [Report<QueueFields>]) -> String {
-        messages(queues.flatMap { [$0.ready, $0.unacked, $0.waitingForRoom] }.reduce(0, +))
+        messages(queues.flatMap { [$0.ready, $0.unacked, $0.pending] }.reduce(0, +))
     }
 
     private static func messages(_ count: Int64) -> String { NumberText.count(count, "message") }

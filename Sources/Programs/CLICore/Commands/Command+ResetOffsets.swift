@@ -8,16 +8,15 @@ extension Command {
             groupFlag, Flag("topic", "NAME", "topic whose offsets are reset", need: .required),
             Flag("partition", "N", "reset only this partition [all partitions]"),
             Flag("to", "earliest|latest|OFFSET|TIME", "next record that the group will read", need: .required),
-            Flag(switch: "dry-run", "only say what would happen"),
+            Flag(switch: "dry-run", "show the new offsets without committing them"),
             Flag(switch: "create", "create the group if it does not exist"), .yes, .json,
         ] + Flag.cluster,
         details: """
-            Stop all consumers of the group first. When they start again, they read from the new offsets.
+            Stop all consumers of the group first. When they restart, they read from the new offsets.
 
             \(TimeText.help)
-
-            Example: holdfast group reset-offsets billing --topic orders --to 2h --dry-run
-            """
+            """,
+        examples: ["holdfast group reset-offsets billing --topic orders --to 2h --dry-run"]
     ) { arguments in
         let name = try groupName(arguments)
         let topic = try arguments.topic()
@@ -31,7 +30,7 @@ extension Command {
             if !group.members.isEmpty, arguments.has("dry-run") { Console.error("stop the group's members first") }
         } catch {
             guard error.code == .notFound else { throw error }
-            if !arguments.has("create") { throw CommandError.missing("\(error); --create makes a new group") }
+            if !arguments.has("create") { throw CommandError.missing("\(error); --create creates a new group") }
         }
         var offsets: [TopicPartition: Int64] = [:]
         var rows: [[String]] = []
@@ -52,7 +51,7 @@ extension Command {
             sorted.map { key, next in
                 .object(key.json + [("nextOffset", .number(next))] + (isDry ? [("committed", .number(old[key]))] : []))
             })
-        let text = isDry ? table + "nothing was changed\n" : arguments.asksFirst ? "the offsets are reset\n" : table
+        let text = isDry ? table + "nothing was changed\n" : arguments.asksFirst ? "the offsets were reset\n" : table
         try Output.printAll(arguments.has("json") ? json.encoded + "\n" : text)
         return 0
     }
@@ -61,7 +60,7 @@ extension Command {
         guard let old else { return ["-", "-"] }
         let step = next - max(old, range.start)
         let records = NumberText.count(abs(step), "record")
-        return ["\(old)", step == 0 ? "none" : step > 0 ? "skips \(records)" : "repeats \(records)"]
+        return ["\(old)", step == 0 ? "none" : step > 0 ? "skips \(records)" : "replays \(records)"]
     }
 }
 

@@ -7,21 +7,23 @@ extension Command {
     static let status = Command(
         "status", "show nodes, leader, topics, consumer groups, queues and alarms",
         flags: [
-            .json, Flag(switch: "watch", "show the status again every two seconds, until Ctrl-C"),
+            .json, Flag(switch: "watch", "refresh every two seconds until Ctrl-C"),
         ] + Flag.cluster,
         details: """
-            COMMIT   last log entry that a majority of the nodes has stored
-            APPLIED  last log entry that the node has processed
-            LAG      of a node: log entries that it has not stored yet and, unless it is in sync, how long ago the first
-                     was committed; of a group: records that it has not read yet
-            HEARS    nodes from which something has arrived in the last two seconds
-            COPIES   voting nodes that store each record, and how many of them must have it before it is acknowledged
+            Columns:
+              COMMIT   last log entry stored by a majority of the nodes
+              APPLIED  last log entry applied by the node
+              LAG      for a node: log entries not stored yet and, if it is out of sync, the time since the first of
+                       them was committed; for a group: records not read yet
+              PEERS    ok, or the nodes from which this node has received nothing for two seconds
+              COPIES   voters that store each record, and how many must have it before it is acknowledged
 
-            'holdfast help queue list' explains the columns of the queues.
+            For the queue columns, see 'holdfast help queue list'.
 
-            One address is enough: that node asks the others. The exit code is 0 if a majority of the nodes agree on a
-            leader, otherwise 1.
-            """
+            One address is enough, because that node queries the others. The exit code is 0 if a majority of the nodes
+            agree on a leader, and 1 otherwise.
+            """,
+        examples: ["holdfast status", "holdfast status --admin node1:8081 --watch"]
     ) { arguments throws(CommandError) in
         let nodes = try AdminNodes(arguments)
         guard arguments.has("watch") else { return try showStatus(of: nodes, asJSON: arguments.has("json")) }
@@ -57,7 +59,7 @@ extension Command {
         try Output.printAll(start + (asJSON ? status.json.encoded + "\n" : status.table))
         guard source != nil else {
             for case .refused(_, let response) in reports { throw nodes.refusal(response) }
-            throw nodes.selection.unreachable("no node answers")
+            throw nodes.selection.unreachable("no node is responding")
         }
         // The default addresses are only guesses.
         for case .unreachable(_, let reason) in reports where !nodes.selection.isDefault { Console.error(reason) }
@@ -95,7 +97,7 @@ extension ClusterStatus {
         if ids.count == direct.count { return ids.compactMap { direct[$0] } }
         // The node itself waits a second for the others.
         let relayed = query(address, "/status?all=true", token, timeout + 2_000).document?.members
-        if relayed == nil { Console.error("\(address) does not report on the other nodes; name them all with --admin") }
+        if relayed == nil { Console.error("\(address) does not report on the other nodes; list them all with --admin") }
         return ids.map { id in
             if let report = direct[id] { return report }
             let member = relayed?.first { $0.id == id }
@@ -104,9 +106,9 @@ extension ClusterStatus {
                 return .responded(address, status.jsonValue)
             }
             if member?.connected == true {
-                Console.error("node \(id) is connected, but sends no report; it is slow, or hangs")
+                Console.error("node \(id) is connected, but is not sending a report; it is slow or hung")
             }
-            return .silent(id, via: address)
+            return .unreachableMember(id, via: address)
         }
     }
 

@@ -16,8 +16,9 @@ extension Command {
             topicFlag,
             Flag("partitions", "N", "number of partitions [the cluster's default]"),
             Flag("replicas", "N", "fail if the cluster has fewer voters; every node stores every topic"),
-            Flag("config", "NAME=VALUE", "setting of the topic, such as retention.ms=7d", need: .repeated),
-        ] + Flag.cluster
+            Flag("config", "NAME=VALUE", "topic setting, such as retention.ms=7d", need: .repeated),
+        ] + Flag.cluster,
+        examples: ["holdfast topic create orders --partitions 6 --config retention.ms=7d"]
     ) { arguments in
         let name = try arguments.topic()
         let count = arguments.has("partitions") ? try arguments.integer("partitions", in: 1...1_000_000) : nil
@@ -35,7 +36,8 @@ extension Command {
     }
 
     static let topicDelete = Command.awaiting(
-        "topic delete", "delete a topic and its records", flags: [topicFlag, .yes] + Flag.cluster
+        "topic delete", "delete a topic and its records", flags: [topicFlag, .yes] + Flag.cluster,
+        examples: ["holdfast topic delete orders"]
     ) { arguments in
         let name = try arguments.topic()
         let admin = try adminForChange(arguments)
@@ -50,9 +52,10 @@ extension Command {
     }
 
     static let topicAddPartitions = Command.awaiting(
-        "topic add-partitions", "raise the number of a topic's partitions",
-        flags: [topicFlag, Flag("total", "N", "number of partitions afterwards", need: .required)] + Flag.cluster,
-        details: "Keys then go to other partitions than before. Partitions cannot be removed."
+        "topic add-partitions", "increase the partition count of a topic",
+        flags: [topicFlag, Flag("total", "N", "new total number of partitions", need: .required)] + Flag.cluster,
+        details: "This changes which partition a key maps to. Partitions cannot be removed.",
+        examples: ["holdfast topic add-partitions orders --total 12"]
     ) { arguments in
         let name = try arguments.topic()
         let total = try arguments.integer("total", in: 2...1_000_000)
@@ -62,15 +65,11 @@ extension Command {
     }
 
     static let topicConfigure = Command.awaiting(
-        "topic configure", "change settings of a topic",
-        operands: "[SETTING=VALUE]...",
+        "topic configure", "change the settings of a topic", operands: "[SETTING=VALUE]...",
         flags: [topicFlag, Flag("delete", "SETTING", "reset this setting to its default", need: .repeated)]
             + Flag.cluster,
-        details: """
-            Settings that you do not name stay as they are.
-
-            Example: holdfast topic configure orders retention.ms=7d --delete max.message.bytes
-            """
+        details: "Settings that you do not specify are left unchanged.",
+        examples: ["holdfast topic configure orders retention.ms=7d --delete max.message.bytes"]
     ) { arguments in
         let name = try arguments.topic()
         let changes = try settingChanges(arguments)
@@ -93,7 +92,8 @@ extension Command {
     }
 
     static let topicList = Command.awaiting(
-        "topic list", "list the topics", flags: [.json] + Flag.cluster
+        "topic list", "list topics", flags: [.json] + Flag.cluster,
+        examples: ["holdfast topic list"]
     ) { arguments in
         let admin = try KafkaCluster(arguments).admin()
         let topics = try await admin.listTopics()
@@ -109,8 +109,9 @@ extension Command {
     }
 
     static let topicDescribe = Command.awaiting(
-        "topic describe", "show a topic's partitions, leaders, offsets and changed settings",
-        flags: [topicFlag, .json] + Flag.cluster
+        "topic describe", "show a topic's partitions, leaders, offsets and non-default settings",
+        flags: [topicFlag, .json] + Flag.cluster,
+        examples: ["holdfast topic describe orders"]
     ) { arguments in
         let name = try arguments.topic()
         let admin = try KafkaCluster(arguments).admin()
@@ -158,7 +159,7 @@ extension Command {
             if isAsync { text += "flush: on disk within 10 ms; if most machines crash earlier, records may be lost\n" }
         }
         if configs.contains(where: { $0.name == "holdfast.acks.leader" && $0.value == "allow" }) {
-            text += "acks=1: only the leader must have a record on disk; a change of leader may lose it\n"
+            text += "acks=1: only the leader must have a record on disk; a failover may lose it\n"
         }
         let own = configs.filter { !$0.isDefault }
         if !own.isEmpty {

@@ -3,13 +3,13 @@ import HoldfastReports
 
 extension Command {
     static let transactionList = Command(
-        "transaction list", "list the open transactions of Kafka producers, oldest first",
-        flags: [.json] + Flag.cluster,
+        "transaction list", "list open Kafka transactions, oldest first", flags: [.json] + Flag.cluster,
         details: """
-            Consumers that read only committed records wait at the first record of an open transaction.
+            Consumers with isolation.level=read_committed cannot read past the start of an open transaction.
 
-            For the transactions of RocketMQ producers, see 'holdfast half list'.
-            """
+            For RocketMQ transactions, see 'holdfast half list'.
+            """,
+        examples: ["holdfast transaction list"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let open = try admin.list("/transactions", \.transactions)
@@ -17,19 +17,20 @@ extension Command {
     }
 
     static let transactionAbort = Command(
-        "transaction abort", "abort an open transaction, and fence its producer",
+        "transaction abort", "abort an open transaction and fence its producer",
         flags: [
-            Flag("id", "ID", "transactional id in 'holdfast transaction list'", need: .required, isOperand: true),
-            Flag("number", "N", "number in the same row", need: .required), .json,
+            Flag("id", "ID", "transactional id from 'holdfast transaction list'", need: .required, isOperand: true),
+            Flag("number", "N", "transaction number from the same row", need: .required), .json,
         ] + Flag.cluster,
         details: """
-            Consumers of committed records never get its records, and the producer's commit fails. This cannot be
-            undone. The number keeps a later transaction of the same producer from being aborted.
-            """
+            Consumers with isolation.level=read_committed never receive its records, and the producer's commit fails.
+            This cannot be undone. The number prevents you from aborting a later transaction of the same producer.
+            """,
+        examples: ["holdfast transaction abort payments-1 --number 4711"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "id")
         let number = try arguments.integer("number", in: 0...Int.max)
         let response = try admin.post("/transaction/abort", [("number", .number(number))])
-        return try admin.print(response, or: "the transaction is aborted\n")
+        return try admin.print(response, or: "the transaction was aborted\n")
     }
 }

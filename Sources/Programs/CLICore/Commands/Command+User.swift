@@ -6,7 +6,8 @@ extension Command {
     static let userFlag = Flag("name", "NAME", "name of the user", need: .required, isOperand: true)
 
     static let userList = Command.awaiting(
-        "user list", "list the users", flags: [.json] + Flag.cluster
+        "user list", "list users", flags: [.json] + Flag.cluster,
+        examples: ["holdfast user list"]
     ) { arguments in
         let admin = try KafkaCluster(arguments).admin()
         let users = try await admin.listUsers()
@@ -15,14 +16,15 @@ extension Command {
     }
 
     static let userSet = Command.awaiting(
-        "user set", "create a user, or change the password", flags: [userFlag] + Flag.cluster,
+        "user set", "create a user or change a password", flags: [userFlag] + Flag.cluster,
         details: """
-            The command asks for the new password, or reads it from the first line of standard input.
-            The user's open connections are closed.
+            The command prompts for the new password or reads it from the first line of standard input. The user's open
+            connections are closed.
 
-            Users log in at separate ports of the nodes: see --sasl-port-offset and --sasl-ssl-port-offset in
-            'holdfast serve --help'.
-            """
+            Kafka clients authenticate on separate ports: see --sasl-port-offset and --sasl-ssl-port-offset in 'holdfast
+            help serve'.
+            """,
+        examples: ["holdfast user set alice"]
     ) { arguments in
         let name = try arguments.text("name")
         let cluster = try KafkaCluster(arguments)
@@ -35,7 +37,8 @@ extension Command {
 
     static let userDelete = Command.awaiting(
         "user delete", "delete a user", flags: [userFlag, .yes] + Flag.cluster,
-        details: "The user cannot log in any more, and loses the access key. The user's open connections are closed."
+        details: "This also deletes the user's access key and closes their open connections.",
+        examples: ["holdfast user delete alice"]
     ) { arguments in
         let name = try arguments.text("name")
         let admin = try KafkaCluster(arguments).admin()
@@ -46,7 +49,8 @@ extension Command {
     }
 
     static let userListKeys = Command(
-        "user list-keys", "list the users who have an access key", flags: [.json] + Flag.cluster
+        "user list-keys", "list the users who have an access key", flags: [.json] + Flag.cluster,
+        examples: ["holdfast user list-keys"]
     ) { arguments throws(CommandError) in
         var nodes = try AdminNodes(arguments)
         let users = try nodes.request("/user/keys", as: AccessKeyFields.self).users
@@ -55,13 +59,15 @@ extension Command {
     }
 
     static let userSetKey = Command(
-        "user set-key", "give a user an access key for RocketMQ clients", flags: [userFlag] + Flag.cluster,
+        "user set-key", "set a user's access key for RocketMQ clients", flags: [userFlag] + Flag.cluster,
         details: """
-            The command asks for the secret, or reads it from the first line of standard input. Clients use the user's
-            name as their access key, and the secret as their secret key. 'holdfast user set' creates the user.
+            The command prompts for the secret or reads it from the first line of standard input. Clients use the user
+            name as their access key and the secret as their secret key. Create the user first with 'holdfast user set'.
 
-            The nodes' logs and all backups then contain the secret as plain text. Do not use the user's password.
-            """
+            The secret is stored in plain text in the replicated log and in all backups. Do not reuse the user's
+            password.
+            """,
+        examples: ["holdfast user set-key alice"]
     ) { arguments throws(CommandError) in
         let name = try arguments.text("name")
         var nodes = try AdminNodes(arguments)
@@ -74,7 +80,8 @@ extension Command {
 
     static let userDeleteKey = Command(
         "user delete-key", "delete a user's access key", flags: [userFlag] + Flag.cluster,
-        details: "Connections that have used the key are closed."
+        details: "Connections that authenticated with the key are closed.",
+        examples: ["holdfast user delete-key alice"]
     ) { arguments throws(CommandError) in
         let name = try arguments.text("name")
         var nodes = try AdminNodes(arguments)

@@ -5,7 +5,8 @@ extension Command {
     private static let hostFlag = Flag("name", "NAME", "name of the virtual host", need: .required, isOperand: true)
 
     static let vhostList = Command(
-        "vhost list", "list the virtual hosts", flags: [.json] + Flag.cluster
+        "vhost list", "list virtual hosts", flags: [.json] + Flag.cluster,
+        examples: ["holdfast vhost list"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
         let hosts = try admin.list("/vhosts", \.vhosts)
@@ -19,12 +20,15 @@ extension Command {
     }
 
     static let vhostSet = Command(
-        "vhost set", "create a virtual host, or change it",
+        "vhost set", "create or update a virtual host",
         flags: [
-            hostFlag, Flag("default-queue-type", "classic|quorum|stream", "type of new durable queues that name none"),
-            Flag("description", "TEXT", "text for other operators"), .json,
+            hostFlag,
+            Flag(
+                "default-queue-type", "classic|quorum|stream", "type of durable queues declared without one"),
+            Flag("description", "TEXT", "description of the virtual host"), .json,
         ] + Flag.cluster,
-        details: "Clients can open it on every node at once. Example: holdfast vhost set shop"
+        details: "The virtual host is available on every node immediately.",
+        examples: ["holdfast vhost set shop"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "name")
         let options = [("defaultQueueType", "default-queue-type"), ("description", "description")]
@@ -35,10 +39,11 @@ extension Command {
     }
 
     static let vhostDelete = Command(
-        "vhost delete", "delete a virtual host, and close its connections",
+        "vhost delete", "delete a virtual host and close its connections",
         flags: [hostFlag, Flag(switch: "with-queues", "also delete its queues and their messages"), .yes, .json]
             + Flag.cluster,
-        details: "Its exchanges, bindings and policies are deleted, too."
+        details: "This also deletes its exchanges, bindings and policies.",
+        examples: ["holdfast vhost delete shop"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments, about: "name")
         if arguments.asksFirst {

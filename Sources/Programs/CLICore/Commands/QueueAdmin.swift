@@ -58,7 +58,7 @@ struct QueueAdmin {
         return queues
     }
 
-    /// The queue with all its bindings, without the fields that only the browser page shows.
+    /// The queue with all its bindings, without the fields that only the web UI shows.
     mutating func describeQueue() throws(CommandError) -> Report<QueueFields> {
         try getAll("/queue", Self.consistent, as: QueueFields.self, rows: \.bindings, total: \.bindingCount)
             .omitting([\.node, \.term, \.fromLeader, \.time, \.bytes, \.subscribers])
@@ -118,6 +118,6 @@ struct QueueAdmin {
 extension Flag {
     static let vhost = Flag("vhost", "NAME", "virtual host", default: "/")
     static let argument = Flag(
-        "argument", "NAME=VALUE", "argument, as AMQP clients give it; write a text of digits in double quotes",
+        "argument", "NAME=VALUE", "AMQP argument; put digits in double quotes to pass a string",
         need: .repeated)
 }

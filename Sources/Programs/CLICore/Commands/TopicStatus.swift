@@ -65,7 +65,7 @@ struct TopicStatus {
             text += "\nsize: \(NumberText.bytes(sizes.local)) on each node, "
             text += "\(NumberText.bytes(sizes.remote)) only in the bucket\n"
             if !hasLocalLimit {
-                text += "no record moves to the bucket: set local.retention.ms or local.retention.bytes below the "
+                text += "no records will move to the bucket: set local.retention.ms or local.retention.bytes below the "
                 text += "topic's retention\n"
             }
         }
@@ -75,7 +75,7 @@ struct TopicStatus {
             text += "\(heldBy.beyondRetention) beyond the retention\n"
         }
         if !transactions.isEmpty {
-            text += "\nconsumers of committed records wait for these transactions:\n"
+            text += "\nconsumers of committed records are waiting for these transactions:\n"
             text += TransactionText.table(transactions, withTopics: false)
         }
         return text

@@ -1,7 +1,7 @@
 import HoldfastBytes
 import HoldfastReports
 
-/// Formats the admin API's groups and waiting messages for people.
+/// Formats the admin API's groups and pending messages for people.
 enum GroupText {
 
     static func page(ofGroup group: Report<GroupFields>) -> String {
@@ -11,7 +11,7 @@ enum GroupText {
         var text =
             "group '\(cell(\.name))': \(cell(\.state)), protocol \(cell(\.protocol)), "
             + NumberText.count(members.count, "member") + "\n"
-        text += AccountText.lines(of: group.account)
+        text += MessageCountText.lines(of: group.counts)
         if group.fromLeader == false { text += "No leader has responded, so this may be out of date.\n" }
         if group.retries != nil {
             if group.shared == nil || group.retries != 0 { text += "retries due: \(cell(\.retries)); " }
@@ -50,27 +50,27 @@ enum GroupText {
         -> String
     {
         let cell = counts.cell
-        var text = "waiting: \(cell(\.waiting)); in flight: \(cell(\.inFlight)); retrying: \(cell(\.retrying))\n"
+        var text = "backlog: \(cell(\.backlog)); in flight: \(cell(\.inFlight)); retrying: \(cell(\.retrying))\n"
         if counts.atLimit {
-            text += "ALARM: a partition has too many unacknowledged messages, and delivers only retries\n"
+            text += "ALARM: a partition has too many unacknowledged messages, and is delivering only retries\n"
         }
         if counts.deadLetterProblem != nil {
             text += "ALARM: \(cell(\.deadPending)) dead letters cannot be stored: \(cell(\.deadLetterProblem))\n"
         }
         if counts.filtered > 0 {
-            text += "skipped by a filter, since the last change of leader: \(cell(\.filtered))\n"
+            text += "skipped by a filter, since the last leader change: \(cell(\.filtered))\n"
         }
         let rows = progress.map { row in
             row.cells(\.topic, \.partition, \.committed, \.end, \.lag)
-                + (row.shared ?? .absent).cells(\.waiting, \.inFlight, \.retrying)
+                + (row.shared ?? .absent).cells(\.backlog, \.inFlight, \.retrying)
         }
-        let titles = ["TOPIC", "PARTITION", "DONE BEFORE", "END", "LAG", "WAITING", "IN FLIGHT", "RETRYING"]
+        let titles = ["TOPIC", "PARTITION", "DONE BEFORE", "END", "LAG", "BACKLOG", "IN FLIGHT", "RETRYING"]
         return text + "\n" + TextTable(rows: [titles] + rows).text
     }
 
     /// Numbers of the delayed and half messages; empty if no message waits.
-    static func lines(ofWaiting waiting: Report<WaitingFields>?) -> String {
-        guard let waiting, max(waiting.delayed, waiting.open, waiting.parked) > 0 else { return "" }
-        return "\ndelayed messages: \(waiting.delayed); half messages: \(waiting.open) open, \(waiting.parked) parked\n"
+    static func lines(ofPending pending: Report<PendingFields>?) -> String {
+        guard let pending, max(pending.delayed, pending.open, pending.parked) > 0 else { return "" }
+        return "\ndelayed messages: \(pending.delayed); half messages: \(pending.open) open, \(pending.parked) parked\n"
     }
 }

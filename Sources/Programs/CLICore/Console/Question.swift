@@ -2,7 +2,7 @@ import Glibc
 import HoldfastBytes
 
 extension Flag {
-    package static let yes = Flag(switch: "yes", "do not ask first; only a command on a terminal asks")
+    package static let yes = Flag(switch: "yes", "skip the confirmation prompt, which appears only on a terminal")
 }
 
 extension Arguments {

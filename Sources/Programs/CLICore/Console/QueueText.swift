@@ -9,11 +9,13 @@ enum QueueText {
             ("CONSUMERS", \.consumers), ("IN/S", \.publishedPerSecond), ("OUT/S", \.deliveredPerSecond),
             ("REDELIVERED", \.redelivered), ("DEAD", \.deadLettered), ("DROPPED", \.dropped),
         ]
-        if queues.contains(where: { $0.waitingForRoom > 0 }) {
-            columns.insert(("WAITING", \.waitingForRoom), at: 4)
+        if queues.contains(where: { $0.pending > 0 }) {
+            columns.insert(("PENDING", \.pending), at: 4)
         }
-        return TextTable(queues, columns, more: ["OLDEST", "STATE"]) { [age($0), AccountText.state(of: $0.account)] }
-            .text
+        return TextTable(queues, columns, more: ["OLDEST", "STATE"]) {
+            [age($0), MessageCountText.state(of: $0.counts)]
+        }
+        .text
     }
 
     /// One line for each of the queues that has an alarm.
@@ -32,22 +34,23 @@ enum QueueText {
     }
 
     static func page(ofQueue queue: Report<QueueFields>) -> String {
-        let dedup = queue.dedup.map { "\($0.windowMilliseconds) ms, \($0.repeats) repeats" } ?? "off"
+        let dedup = queue.dedup.map { "\($0.windowMilliseconds) ms, \($0.duplicates) duplicates" } ?? "off"
         let statistics: [[String]] = [
             ["ready", queue.cell(\.ready)], ["unacked", queue.cell(\.unacked)],
-            ["waiting for room", queue.cell(\.waitingForRoom)],
+            ["pending", queue.cell(\.pending)],
             ["consumers", queue.cell(\.consumers)], ["oldest message", age(queue)],
             ["published", "\(queue.cell(\.published)) (\(queue.cell(\.publishedPerSecond))/s)"],
             ["delivered", "\(queue.cell(\.delivered)) (\(queue.cell(\.deliveredPerSecond))/s)"],
             ["acked", queue.cell(\.acked)], ["redelivered", queue.cell(\.redelivered)],
-            ["dead letters", queue.cell(\.deadLettered)], ["dead letters waiting", queue.cell(\.deadLettersWaiting)],
+            ["dead letters", queue.cell(\.deadLettered)], ["dead letters pending", queue.cell(\.deadLettersPending)],
             ["dropped", queue.cell(\.dropped) + reasons(queue.drops)], ["Kafka topic", queue.cell(\.topic)],
             ["deduplication", dedup],
         ]
         let alarm = queue.alarm.map { "ALARM: \($0.printable)\n" } ?? ""
         let isCopy = queue.restoredCopy
         let copy = isCopy ? "This queue is a restored copy. It uses no dead-letter exchange.\n" : ""
-        let head = title("queue", queue, queue.exclusive ? ", exclusive" : "") + AccountText.lines(of: queue.account)
+        let head =
+            title("queue", queue, queue.exclusive ? ", exclusive" : "") + MessageCountText.lines(of: queue.counts)
         return head + copy + alarm + "\n" + TextTable(rows: statistics).text
             + argumentsAndBindings(of: queue, effective: queue.effectiveArguments)
     }

@@ -23,5 +23,5 @@ extension TextTable {
 }
 
 extension Report<ListFields> {
-    func warnOfMissingNodes() { for node in self.missing { Console.error("node \(node) has not answered") } }
+    func warnOfMissingNodes() { for node in self.missing { Console.error("node \(node) did not respond") } }
 }

@@ -5,8 +5,8 @@ import HoldfastSystemIO
 /// Converts between text and times in milliseconds since 1970.
 package enum TimeText {
     package static let help = """
-        A TIME is an age such as 10m or 7d, 'now', a local time such as 2026-03-01 or 2026-03-01T14:30, such a time
-        with Z or +01:00, or @MILLISECONDS since 1970.
+        TIME is an age (10m, 7d), 'now', a local time (2026-03-01, 2026-03-01T14:30), a time with a zone suffix
+        (Z, +01:00), or a Unix timestamp (@MILLISECONDS).
         """
 
     /// Start of the command. All ages count from it.

@@ -3,37 +3,37 @@ import HoldfastReports
 
 extension Command {
     static let find = Command(
-        "find", "find messages by key, by text or by RocketMQ's message id",
+        "find", "find messages by key, content or RocketMQ message id",
         flags: [
-            Flag("topic", "NAME", "topic to search; an offset message id needs none", isOperand: true),
+            Flag("topic", "NAME", "topic to search; optional with an offset message id", isOperand: true),
             Flag("key", "KEY", "the record's key, or one of the keys of a RocketMQ message"),
             Flag("id", "ID", "message id (UNIQ_KEY) or offset message id"),
-            Flag("contains", "TEXT", "text in the message"), Flag("since", "TIME", "leave out older messages"),
+            Flag("contains", "TEXT", "text to search for"), Flag("since", "TIME", "skip messages older than this"),
             Flag("partition", "N", "search only this partition [the first 64]"),
             Flag("limit", "N", "stop after this many messages", default: "20"), .json,
         ] + Flag.cluster,
         details: """
-            There is no index: one node reads the topic from its end, until it has found enough. Consumers notice
-            nothing. The exit code is 1 if no message is found. A delayed or half message is found only after it has
-            reached its topic.
-
-            Example: holdfast find orders --key 4711
-            """
+            There is no index: one node scans the topic backwards until it has enough matches. Consumers are not
+            affected. Delayed and half messages can be found only after they reach their topic. The exit code is 1 if
+            nothing matches.
+            """,
+        examples: ["holdfast find orders --key 4711"]
     ) { arguments throws(CommandError) in
         guard ["key", "id", "contains"].contains(where: arguments.has) else {
-            throw .usage("give --key or --id, or --contains")
+            throw .usage("specify --key, --id or --contains")
         }
-        guard arguments.has("topic") || arguments.has("id") else { throw .usage("name the topic to search") }
+        guard arguments.has("topic") || arguments.has("id") else { throw .usage("specify the topic to search") }
         return try search(arguments) ? 0 : 1
     }
 
     static let queuePeek = Command(
-        "queue peek", "show the newest messages of a queue, and leave them there",
+        "queue peek", "show the newest messages in a queue without removing them",
         flags: [
-            queueFlag, Flag("contains", "TEXT", "only messages with this text"),
+            queueFlag, Flag("contains", "TEXT", "show only messages that contain this text"),
             Flag("limit", "N", "stop after this many messages", default: "20"), .vhost, .json,
         ] + Flag.cluster,
-        details: "Consumers notice nothing. --json also shows properties, headers, and why a dead letter has died."
+        details: "Consumers are not affected. --json also shows properties, headers and dead-letter reasons.",
+        examples: ["holdfast queue peek jobs --limit 5"]
     ) { arguments throws(CommandError) in
         _ = try search(arguments)
         return 0
@@ -64,14 +64,14 @@ extension Command {
             // A failed read does not move the cursor. A slow download goes on, so the next request may find it.
             let isStuck = hasUnreadable && page.from == page.before
             failures = isStuck ? failures + 1 : 0
-            if page.skipped > 0 { Console.error("some batches cannot be read, and were left out") }
+            if page.skipped > 0 { Console.error("some batches cannot be read, and were skipped") }
         } while page.more && messages.count < limit && failures < readAttempts
-        // The limit has ended the search before a failed read was repeated.
+        // The limit has ended the search before a failed read was retried.
         if failures == 0, page.unreadable > page.skipped {
-            Console.error("some records cannot be read now, and were left out")
+            Console.error("some records cannot be read now, and were skipped")
         }
         if case let count = page.partitionsLeftOut, count > 0 {
-            Console.error("the search has left out \(NumberText.count(count, "partition")); use --partition")
+            Console.error("the search skipped \(NumberText.count(count, "partition")); use --partition")
         }
         let rows = messages.map { message -> [String] in
             let key = message.key?.cell(\.data) ?? "-"
@@ -81,7 +81,7 @@ extension Command {
             return place + [key] + details + [value]
         }
         let titles = ["TOPIC", "PARTITION", "OFFSET", "KEY", "ID", "TAGS", "RETRIES", "VALUE"]
-        let text = messages.isEmpty ? "no message is found\n" : TextTable(rows: [titles] + rows).text
+        let text = messages.isEmpty ? "no message found\n" : TextTable(rows: [titles] + rows).text
         if failures == 0 || !messages.isEmpty { _ = try admin.print(messages, or: text) }
         guard failures == 0 else {
             throw .failed("the search is incomplete: older records cannot be read now; see 'holdfast status'")

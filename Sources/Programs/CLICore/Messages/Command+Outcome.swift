@@ -3,33 +3,35 @@ import HoldfastReports
 
 extension Command {
     static let outcome = Command(
-        "outcome", "check whether a message is stored, by its id or its sequence number",
+        "outcome", "check whether a message was stored, by id or sequence number",
         flags: [
-            Flag("topic", "T", "topic of the record; 'queue describe' names the topic of a queue", need: .required),
+            Flag("topic", "T", "topic of the record; 'queue describe' shows the topic of a queue", need: .required),
             Flag("message-id", "ID", "id of the message, if the topic has deduplication; \\xNN is one byte"),
             Flag("producer-id", "P", "id of the idempotent producer"),
             Flag("epoch", "E", "epoch of the producer"),
             Flag("sequence", "S", "sequence number of the record in its partition"),
             Flag("partition", "N", "partition of the record"),
-            Flag("search-bytes", "BYTES", "how much of the partition to search at most", default: "67108864"),
+            Flag("search-bytes", "BYTES", "maximum amount of the partition to search", default: "67108864"),
             .json,
         ] + Flag.cluster,
         details: """
-            Use this if a producer has not received the acknowledgement of a record. Name the record by
-            --message-id, or by --producer-id, --epoch, --sequence and --partition. The answer is one of:
+            Use this when a producer did not receive an acknowledgement. Identify the record with --message-id, or with
+            --producer-id, --epoch, --sequence and --partition.
 
-            committed  A majority has the record, and so do min.insync.replicas nodes. The answer names its offset.
-            pending    The record is not committed yet, but still can be: it waits for a majority in the leader's log,
-                       or would be accepted if the producer sent it again. Or it may still lack some of its copies.
-            never      The record is not committed and will not be, even if the producer sends it again: the producer
-                       has a newer epoch, or later records in the partition. This is true until the cluster forgets
-                       the producer, one day after its last record in the partition.
-            unknown    The records that would give the answer are deleted, cannot be read now, or are further back than
-                       --search-bytes. With --message-id: deduplication is off, or its memory limit is reached.
-            absent     Only with --message-id: the topic does not remember this id, so it would store the message.
+            Results:
+              committed  The record is on a majority, and on min.insync.replicas nodes. Its offset is printed.
+              pending    The record is not committed yet, but still can be: it is in the leader's log awaiting a
+                         majority, a retry would be accepted, or some of its copies may still be missing.
+              never      The record is not committed, and a retry would fail: the producer has a newer epoch, or later
+                         records in the partition. This holds until the producer's state expires, one day after its
+                         last record in the partition.
+              unknown    The relevant records are deleted, currently unreadable, or further back than --search-bytes.
+                         With --message-id: deduplication is off, or has reached its memory limit.
+              absent     Only with --message-id: the topic does not know this id, so it would store the message.
 
-            A committed record may have been deleted since. The exit code is 0 for each of these answers.
-            """
+            A committed record may have been deleted since. The exit code is 0 for all of these results.
+            """,
+        examples: ["holdfast outcome --topic orders --message-id order-4711"]
     ) { arguments throws(CommandError) in
         var query = try OutcomeQuery(arguments)
         let document = try query.request()
@@ -84,13 +86,15 @@ private struct OutcomeQuery {
         }
         let from = document.from
         switch document.reason {
-        case "deleted": parts.append("records below offset \(from) are deleted")
-        case "search-bytes": parts.append("records below offset \(from) were not looked at")
+        case "deleted": parts.append("records below offset \(from) were deleted")
+        case "search-bytes": parts.append("records below offset \(from) were not searched")
         case "unreadable": parts.append("offset \(from) cannot be read now")
         case "open-transaction": parts.append("its transaction is open")
         case "too-few-copies": parts.append("a majority has it, but perhaps fewer nodes than min.insync.replicas")
         case "dedup-off": parts.append("deduplication is off; set holdfast.dedup.window.ms for later messages")
-        case "generated-id": parts.append("a UNIQ_KEY counts only with its body; search for the message by this id")
+        case "generated-id":
+            parts.append(
+                "a UNIQ_KEY identifies a message only together with its body; search for the message by this id")
         case "window-shortened": parts.append("the memory limit has shortened the window")
         default: break
         }

@@ -6,22 +6,24 @@ extension Command {
         "produce", "send each line of standard input as a record",
         flags: [
             Flag("topic", "NAME", "name of the topic", need: .required, isOperand: true),
-            Flag("key-separator", "TEXT", "text between key and value in each line"),
-            Flag("key", "KEY", "key of the records whose line has none"),
+            Flag("key-separator", "TEXT", "separator between the key and the value in each line"),
+            Flag("key", "KEY", "key for lines that have none"),
             Flag(switch: "tombstone", "send an empty value as null, which deletes the key in a compacted topic"),
-            Flag("acks", "none|leader|quorum", "nodes that must confirm a record", default: "quorum"),
+            Flag.acks,
             Flag("partition", "N", "partition for all records [chosen by key, or spread over all]"),
-            Flag("compression", "none|gzip|snappy|lz4|zstd", "compression of the records", default: "none"),
+            Flag("compression", "none|gzip|snappy|lz4|zstd", "compression codec", default: "none"),
         ] + MessageInput.flags + Flag.cluster,
         details: """
-            Prints the number of delivered records on standard error. The exit code is 1 if a record was not delivered.
-            With --acks none, the command does not learn of a refused record. --acks leader needs a topic with
-            holdfast.acks.leader=allow; other topics wait for a quorum anyway.
+            The number of delivered records is printed to standard error. The exit code is 1 if any record was not
+            delivered. With --acks none, rejected records go unnoticed. --acks leader takes effect only on topics with
+            holdfast.acks.leader=allow; other topics still wait for a quorum.
 
             \(TimeText.help)
-
-            Example: holdfast consume orders --json | holdfast produce copy --json
-            """
+            """,
+        examples: [
+            "echo hello | holdfast produce orders --acks all",
+            "holdfast consume orders --json | holdfast produce copy --json",
+        ]
     ) { arguments in
         let input = try MessageInput(arguments, topic: try arguments.topic())
         let acks = try arguments.choice("acks", AcksOption.self).acknowledgement
@@ -66,12 +68,12 @@ extension Command {
         } catch {
             // A topic that is created by its first record has the default setting.
             guard error.code == .notFound else {
-                return Console.error("note: '\(topic)' gives quorum acks unless it has \(setting); \(error)")
+                return Console.error("note: '\(topic)' uses quorum acks unless it has \(setting); \(error)")
             }
         }
         Console.error(
-            "note: '\(topic)' gives quorum acks, although you asked for leader acks. Leader acks are faster, but a\n"
-                + "change of leader can lose acknowledged records. Queues never give them. To allow them for a topic:\n"
+            "note: '\(topic)' uses quorum acks, although you asked for leader acks. Leader acks are faster, but a\n"
+                + "failover can lose acknowledged records. Queues never allow them. To allow them for a topic:\n"
                 + "  holdfast topic configure \(topic) \(setting)")
     }
 

@@ -6,20 +6,20 @@ extension Command {
         "publish", "send each line of standard input to an exchange or a queue",
         flags: [
             Flag("exchange", "EXCHANGE", "name of the exchange", isOperand: true),
-            Flag("key", "KEY", "routing key of the messages whose line has none [empty]"),
-            Flag("queue", "NAME", "send to this queue, instead of an exchange"), .vhost,
-            Flag("property", "NAME=VALUE", "AMQP property of every message, see below", need: .repeated),
+            Flag("key", "KEY", "routing key for lines that have none [empty]"),
+            Flag("queue", "NAME", "publish to this queue instead of an exchange"), .vhost,
+            Flag("property", "NAME=VALUE", "AMQP property to set on every message (see below)", need: .repeated),
         ] + MessageInput.flags + Flag.cluster,
         details: """
-            The exit code is 1 if a message is refused or reaches no queue. A lost connection can add a copy.
-            Properties: \(Message.propertyNames).
+            The exit code is 1 if a message is rejected or unroutable. A lost connection can cause duplicates.
 
-            Example: echo hello | holdfast publish events --key order.paid --property expiration=10m
-            """
+            Properties: \(Message.propertyNames).
+            """,
+        examples: ["echo hello | holdfast publish events --key order.paid --property expiration=10m"]
     ) { arguments in
         for flag in ["exchange", "key"] { try arguments.allowOne(of: "queue", flag) }
         guard let exchange = arguments.has("queue") ? "" : arguments.given("exchange") else {
-            throw CommandError.usage("name an exchange or a --queue")
+            throw CommandError.usage("specify an exchange or a --queue")
         }
         let input = try MessageInput(arguments)
         let properties = try arguments.pairs("property")
@@ -47,18 +47,21 @@ extension Command {
     }
 
     static let queueTake = Command.awaiting(
-        "queue take", "print messages of a queue, and remove them",
+        "queue take", "print messages from a queue and remove them",
         flags: [
             queueFlag, Flag("count", "N|all", "stop after N messages [1, or all with --follow]"),
-            Flag(switch: "follow", "if the queue is empty, wait for messages"), .vhost,
+            Flag(switch: "follow", "wait for new messages when the queue is empty"), .vhost,
         ] + MessageFormat.flags + Flag.cluster,
         details: """
-            A message is acknowledged after it is printed: when the reader of a pipe has read it, or a file has it on
-            disk. A reader may drop what it has read, so limit the command with --count. The exit code is 1 if the queue
-            has no ready message. The key of a message is its routing key. 'holdfast queue peek' removes nothing.
+            A message is acknowledged once it has been read from the output pipe or synced to the output file. A reader
+            such as 'head' may discard what it has read, so use --count to limit the command. To inspect messages
+            without removing them, use 'holdfast queue peek'.
+
+            The key of a message is its routing key. The exit code is 1 if the queue has no ready messages.
 
             \(MessageFormat.help)
-            """
+            """,
+        examples: ["holdfast queue take jobs --count 10"]
     ) { arguments in
         let name = try arguments.text("queue")
         let format = try MessageFormat(arguments)

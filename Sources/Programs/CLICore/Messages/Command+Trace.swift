@@ -3,7 +3,7 @@ import HoldfastReports
 
 extension Command {
     static let trace = Command(
-        "trace", "show whether a message is committed, and which nodes have it on disk",
+        "trace", "show whether a message is committed and which nodes have it on disk",
         flags: [
             Flag("topic", "NAME", "topic of the message", isOperand: true),
             Flag("queue", "NAME", "queue of the message, instead of a topic"), .vhost,
@@ -11,12 +11,12 @@ extension Command {
             Flag("offset", "OFFSET", "offset of the message", need: .required), .json,
         ] + Flag.cluster,
         details: """
-            'holdfast find' and 'holdfast queue peek' show offsets. The exit code is 1 if the message is not stored.
-
-            Example: holdfast trace orders --partition 2 --offset 4711
-            """
+            Use 'holdfast find' or 'holdfast queue peek' to get the offset. The exit code is 1 if the message is not
+            stored.
+            """,
+        examples: ["holdfast trace orders --partition 2 --offset 4711"]
     ) { arguments throws(CommandError) in
-        if arguments.has("topic") == arguments.has("queue") { throw .usage("name either a topic or a --queue") }
+        if arguments.has("topic") == arguments.has("queue") { throw .usage("specify either a topic or a --queue") }
         let place = try ["partition", "offset"].map { name throws(CommandError) in
             (name, "\(try arguments.integer(name, in: 0...Int.max))")
         }
@@ -25,7 +25,7 @@ extension Command {
         let trace = try admin.get("/trace", [("topic", topic)] + place, as: TraceFields.self)
         let facts: [Report<TraceFields>.Column] = [
             ("state", \.state), ("transaction", \.transaction), ("has left its queue", \.settled),
-            ("log entry", \.index), ("term", \.entryTerm), ("nodes in a majority", \.majority),
+            ("log entry", \.index), ("term", \.entryTerm), ("quorum size", \.majority),
         ]
         var text = TextTable(rows: facts.filter { trace.json($0.1) != .null }.map { [$0.0, trace.cell($0.1)] }).text
         if trace.fromLeader == false { text += "No leader has responded, so this may be out of date.\n" }

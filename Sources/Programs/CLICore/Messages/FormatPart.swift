@@ -68,7 +68,7 @@ enum FormatPart: Sendable {
         case ("%k", let encoding?): return .key(encoding)
         case ("%h", let encoding?): return .headers(encoding)
         case ("%h", nil) where modifier.contains("%"): return .eachHeader(try parse(modifier))
-        default: throw .usage("--format: '\(word)' has no meaning\n\(MessageFormat.help)")
+        default: throw .usage("--format: '\(word)' is not a known field\n\(MessageFormat.help)")
         }
     }
 }

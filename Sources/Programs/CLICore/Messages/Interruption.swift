@@ -25,7 +25,7 @@ enum Interruption {
             client.runtime.beginShutdown(within: .seconds(5))
             // The command may be blocked by the reader of its output.
             SystemClock.sleep(for: .seconds(10))
-            endProcess(code: 1)
+            exitProcess(code: 1)
         }
         for number in [SIGINT, SIGTERM] { signal(number) { _ in Interruption.received.signal() } }
     }

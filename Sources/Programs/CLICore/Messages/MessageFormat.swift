@@ -36,14 +36,17 @@ struct PrintedMessage {
 /// Prints messages as JSON, or by a format string.
 struct MessageFormat {
     static let flags = [
-        Flag("format", "FORMAT", "what to print for each message, see below", default: #"%v\n"#),
-        Flag(switch: "json", "print one JSON object for each message"),
+        Flag("format", "FORMAT", "output format for each message (see below)", default: #"%v\n"#),
+        Flag(switch: "json", "print one JSON object per message"),
     ]
     static let help = #"""
-        FORMAT has %v or %s value, %k key, %V or %S and %K their sizes, %h headers, %H their number, %t topic,
-        %p partition, %o offset, %d or %T timestamp, %i number of the message, %R size of the value in four bytes,
-        %%, %{, %} and \n, \t, \r, \0, \\, \xNN. Also %v{hex}, %v{base64}, the same for %k and %h, %d{iso}, and
-        a format for each header, as in %h{%k=%v;}.
+        Placeholders in FORMAT:
+          %v or %s   value          %V or %S   value size          %R   value size as four bytes
+          %k         key            %K         key size            %t   topic
+          %h         headers        %H         number of headers   %p   partition
+          %d or %T   timestamp      %i         message number      %o   offset
+          Modifiers  {hex} or {base64} after %v, %k or %h; %d{iso}; a format for each header, as in %h{%k=%v;}
+          Escapes    %%, %{, %}, \n, \t, \r, \0, \\, \xNN
         """#
 
     private let parts: [FormatPart]
@@ -61,7 +64,7 @@ struct MessageFormat {
         parts = try FormatPart.parse(prefix + format)
         // Otherwise '--format json' would remove messages from a queue, and print only that word.
         if !isJSON, parts.allSatisfy({ if case .bytes = $0 { true } else { false } }) {
-            throw .usage("--format prints nothing of a message; add a field such as %v, or use --json")
+            throw .usage("--format prints no part of a message; add a field such as %v, or use --json")
         }
     }
 

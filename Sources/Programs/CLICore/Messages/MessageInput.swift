@@ -5,11 +5,11 @@ import HoldfastDigests
 /// Reads the messages of `produce` and `publish`.
 struct MessageInput {
     static let flags = [
-        Flag("header", "NAME=VALUE", "header of every message", need: .repeated),
-        Flag("timestamp", "TIME", "timestamp of every message"),
-        Flag("encoding", "text|hex|base64", "encoding of the values in the input", default: "text"),
-        Flag("file", "FILE", "send this whole file as one message, instead of standard input"),
-        Flag(switch: "json", "each line is an object with value, and perhaps key, headers and timestamp"),
+        Flag("header", "NAME=VALUE", "header to add to every message", need: .repeated),
+        Flag("timestamp", "TIME", "timestamp to set on every message"),
+        Flag("encoding", "text|hex|base64", "encoding of the input values", default: "text"),
+        Flag("file", "FILE", "send this file as one message instead of reading standard input"),
+        Flag(switch: "json", "read JSON lines with a value and an optional key, headers and timestamp"),
     ]
 
     private let template: ProducerRecord
@@ -80,7 +80,7 @@ struct MessageInput {
         guard let text = line.validText else { throw CommandError.failed("not UTF-8 text") }
         let document = try JSONValue(parsing: text)
         guard case .object(let members) = document, document["value"] != nil else {
-            throw CommandError.failed("the member 'value' is missing; --json reads what 'consume --json' prints")
+            throw CommandError.failed("the field 'value' is missing; --json reads what 'consume --json' prints")
         }
         var record = template
         for (name, value) in members {
@@ -95,7 +95,7 @@ struct MessageInput {
             case ("timestamp", .null): break
             default:
                 if ["topic", "partition", "offset", "amqp"].contains(name) { continue }
-                throw CommandError.failed("the member '\(name)' is unknown, or has a wrong value")
+                throw CommandError.failed("the field '\(name)' is unknown, or has an invalid value")
             }
         }
         guard case .object(let properties)? = document["amqp"]?["properties"] else { return (record, []) }

@@ -8,17 +8,28 @@ import HoldfastSystemIO
 /// Settings for RabbitMQ clients.
 struct AMQPConfiguration: ProtocolConfiguration {
     static let name = "amqp"
+    static let title = "RabbitMQ clients"
     static let listenerSettings =
         [
             Setting("amqp-listen", "HOST:PORT|off", "address for RabbitMQ clients", "127.0.0.1:5672"),
-            Setting("amqp-tls-listen", "HOST:PORT|off", "address for RabbitMQ clients with TLS", "off"),
+            Setting("amqp-tls-listen", "HOST:PORT|off", "TLS address for RabbitMQ clients", "off"),
             Setting(
-                "amqp-login", "true|false",
-                "check the passwords of RabbitMQ clients (default: true if other clients are checked)"),
-            Setting("amqp-remote-guests", "true|false", "without amqp-login, serve other machines, too", "false"),
-            Setting("amqp-vhosts", "NAME;...|*", "virtual hosts to create once; * allows any name", "/"),
-            Setting("amqp-hung-consumer-ms", "MS", "time without an ack after which the web page warns", "120000"),
-            Setting("amqp-max-message-bytes", "BYTES", "largest body of a RabbitMQ client's message", "16777216"),
+                "amqp-authentication", "true|false",
+                "require RabbitMQ clients to authenticate (default: true if access control is on)"),
+            Setting(
+                "amqp-remote-guests", "true|false", "accept remote RabbitMQ clients even without authentication",
+                "false"),
+            Setting(
+                "amqp-vhosts", "NAME;...|*", "virtual hosts to create once, or * to allow any name; set on all nodes",
+                "/"),
+            Setting(
+                "amqp-hung-consumer-ms", "MS",
+                "how long a consumer can hold a message before the web UI shows a warning", "120000",
+                in: 1...2_147_483_647),
+            Setting(
+                "amqp-max-message-bytes", "BYTES",
+                "maximum size of an AMQP message body; at most half of max-request-bytes", "16777216",
+                in: 1024...33_554_432),
         ] + ManagementConfiguration.settings
 
     private(set) var listeners: [ListenerConfiguration] = []
@@ -27,46 +38,50 @@ struct AMQPConfiguration: ProtocolConfiguration {
     private let hungConsumerTime: Duration
     private let virtualHosts: Set<ByteString>?
 
-    static func asksForLogins(_ values: SettingValues) throws(ConfigurationError) -> Bool {
-        try values.givenBoolean("amqp-login") == true
+    static func asksForAuthentication(_ values: SettingValues) throws(ConfigurationError) -> Bool {
+        try values.givenBoolean("amqp-authentication") == true
     }
 
     init(_ values: SettingValues, named: [NamedListener], policy: PortPolicy) throws(ConfigurationError) {
-        let login = try values.givenBoolean("amqp-login")
-        maximumMessageBytes = try values.integer("amqp-max-message-bytes", in: 1024...(32 << 20))
-        hungConsumerTime = .milliseconds(try values.integer("amqp-hung-consumer-ms", in: 1...Int(Int32.max)))
+        let authentication = try values.givenBoolean("amqp-authentication")
+        maximumMessageBytes = try values.integer("amqp-max-message-bytes")
+        hungConsumerTime = .milliseconds(try values.integer("amqp-hung-consumer-ms"))
         settings.allowsRemoteGuests = try values.boolean("amqp-remote-guests")
         let hosts = try values.text("amqp-vhosts")
         virtualHosts = hosts == "*" ? nil : Set(ByteString(hosts).split(separator: ";"))
         if hosts.utf8.count > 1 << 16 || virtualHosts?.contains(where: { $0.count > 255 }) == true {
-            throw ConfigurationError("amqp-vhosts may have 255 bytes in a name, and 65536 in all")
+            throw ConfigurationError("amqp-vhosts may have 255 bytes per name, and 65536 in total")
         }
-        if policy.needsLogin(given: login), settings.allowsRemoteGuests,
-            !named.contains(where: { $0.needsLogin == false })
+        if policy.needsAuthentication(given: authentication), settings.allowsRemoteGuests,
+            !named.contains(where: { $0.needsAuthentication == false })
         {
             throw ConfigurationError(
-                "amqp-remote-guests is true, but AMQP clients must log in; remove it, or set amqp-login to false")
+                "amqp-remote-guests is true, but AMQP clients must log in; remove it, or set "
+                    + "amqp-authentication to false")
         }
         for (setting, kind) in [("amqp-listen", AMQPListener.plain), ("amqp-tls-listen", .tls)]
         where try values.text(setting) != "off" {
             let checksCertificates = kind == .tls && values.isGiven("tls-client-ca")
-            let needsLogin = policy.needsLogin(given: login, checksCertificates: checksCertificates)
+            let needsAuthentication = policy.needsAuthentication(
+                given: authentication, checksCertificates: checksCertificates)
             // Failing to open the default port is not fatal: another node or RabbitMQ on this machine may be using it.
             listeners.append(
                 ListenerConfiguration(
-                    setting: setting, listener: kind.listener(needsLogin: needsLogin),
+                    setting: setting, listener: kind.listener(needsAuthentication: needsAuthentication),
                     address: try values.address(setting),
                     sharesConnectionLimit: kind == .plain, isOptional: !values.isGiven(setting)))
         }
         for one in named {
             let kind: AMQPListener = one.usesTLS ? .tls : .plain
-            listeners.append(one.port(like: kind.listener(needsLogin: policy.needsLogin(one, given: login))))
+            listeners.append(
+                one.port(
+                    like: kind.listener(needsAuthentication: policy.needsAuthentication(one, given: authentication))))
         }
     }
 
     func configure(_ node: inout NodeSettings, _ common: Configuration) {
         node.maximumQueueMessageBytes = maximumMessageBytes
-        // A user's share must hold the largest message, also with a small `memory-bytes`.
+        // A user's memory quota must hold the largest message, also with a small `memory-bytes`.
         node.limits[.amqpMemory] = max(node.limits[.amqpMemory], 4 * maximumMessageBytes)
         node.virtualHosts = virtualHosts
         node.hungConsumerTime = hungConsumerTime
@@ -78,7 +93,7 @@ struct AMQPConfiguration: ProtocolConfiguration {
         var settings = settings
         settings.isSpool = common.spoolBytes != nil
         let gateway = AMQPGateway(hub, settings: settings)
-        gateway.onWarning = { logger.warning("error of an AMQP client", ["host": $0, "reason": $1]) }
+        gateway.onWarning = { logger.warning("AMQP client error", ["host": $0, "reason": $1]) }
         gateway.onSessionLost = { logger.warning("AMQP session lost", ["host": $0, "reason": $1, "abandoned": $2]) }
         return gateway
     }

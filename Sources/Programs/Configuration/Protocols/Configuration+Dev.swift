@@ -43,12 +43,12 @@ extension Configuration {
     /// Whether clients are authenticated or authorised on any listener.
     package var checksClients: Bool { access.checksClients }
 
-    /// Name of each listener and of the web page, with the address at which clients reach it.
+    /// Name of each listener and of the web UI, with the address at which clients reach it.
     package var publicAddresses: [(name: String, address: String)] {
         let host = access.protocols.compactMap { $0.advertisedHost }.first
         let reachable = { (own: Address) in own.isReachable ? own : Address(host: host ?? own.host, port: own.port) }
         let name = { (port: ListenerConfiguration) in port.listener.name + (port.role.map { " " + $0 } ?? "") }
         return access.listeners.map { (name($0), "\(reachable($0.advertised ?? $0.address))") }
-            + [("web page", "\(trust.adminFiles == nil ? "http" : "https")://\(reachable(adminListen))/")]
+            + [("web UI", "\(trust.adminFiles == nil ? "http" : "https")://\(reachable(adminListen))/")]
     }
 }

@@ -9,38 +9,76 @@ import HoldfastSystemIO
 /// Settings for Kafka clients.
 struct KafkaConfiguration: ProtocolConfiguration {
     static let name = "kafka"
-    static let listenerSettings = [
+    static let title = "Kafka clients"
+    static let listenerSettings: [Setting] = [
         Setting("kafka-listen", "HOST:PORT", "address for Kafka clients", "127.0.0.1:9092"),
-        Setting("kafka-advertise", "HOST:PORT", "address that Kafka clients are told (default: kafka-listen)"),
-        Setting("rack", "NAME", "rack or zone of this machine; Kafka consumers with this client.rack read here"),
-        Setting("first-broker-id", "N", "Kafka's broker id of node 1; node 2 has the next one", "1"),
+        Setting(
+            "kafka-advertise", "HOST:PORT",
+            "address advertised to Kafka clients; required when listening on 0.0.0.0 (default: kafka-listen)"),
+        Setting(
+            "rack", "NAME", "rack or availability zone; Kafka consumers with this client.rack fetch from this node"),
+        Setting(
+            "first-broker-id", "N", "Kafka broker id of node 1; the other nodes follow in order", "1",
+            in: 0...1_000_000),
         Setting(
             "plain-listener", "true|false",
-            "serve kafka-listen without a login (default: true unless clients are checked and authorization is off)"),
-        Setting("ssl-port-offset", "N", "also listen with TLS, on port kafka-listen + N"),
-        Setting("sasl-port-offset", "N", "also listen for logins without TLS, on port kafka-listen + N"),
-        Setting("sasl-ssl-port-offset", "N", "also listen for logins with TLS, on port kafka-listen + N"),
-        Setting("secure-host", "HOST", "host of the TLS and login ports (default: that of kafka-listen)"),
+            """
+            serve unauthenticated clients on kafka-listen (default: true, unless access control is on and \
+            authorization is off)
+            """),
+        Setting("ssl-port-offset", "N", "open a TLS listener on the kafka-listen port + N"),
+        Setting("sasl-port-offset", "N", "open a SASL listener without TLS on the kafka-listen port + N"),
+        Setting("sasl-ssl-port-offset", "N", "open a SASL listener with TLS on the kafka-listen port + N"),
+        Setting("secure-host", "HOST", "host of the TLS and SASL listeners (default: the kafka-listen host)"),
     ]
 
-    static let featureSettings = [
-        Setting("auto-create-topics", "true|false", "create a topic when a client first asks for it", "true"),
-        Setting("default-partitions", "N", "partitions of a topic created without a count", "1"),
-        Setting("fetch-session-partitions", "N", "maximum partitions in all fetch sessions; 0: no sessions", "200000"),
-        Setting("group-rebalance-delay-ms", "MS", "time that a new group waits for more members", "3000"),
-        Setting("group-min-session-ms", "MS", "shortest session timeout that a group member may request", "6000"),
-        Setting("group-max-session-ms", "MS", "longest session timeout that a group member may request", "1800000"),
-        Setting("group-max-size", "N", "maximum number of members of one group", "10000"),
-        Setting("group-consumer-session-ms", "MS", "session timeout in the consumer protocol (KIP-848)", "45000"),
-        Setting("group-consumer-heartbeat-ms", "MS", "heartbeat interval in the consumer protocol (KIP-848)", "5000"),
-        Setting("offset-retention-minutes", "N", "minutes that a group without members keeps its offsets", "10080"),
-        Setting("offset-metadata-max-bytes", "BYTES", "longest text that a client may store with an offset", "4096"),
-        Setting("transaction-max-timeout-ms", "MS", "longest timeout that a producer may request", "900000"),
-        Setting("transactional-id-expiration-ms", "MS", "time that an idle transactional id is kept", "604800000"),
-        Setting("producer-id-expiration-ms", "MS", "time that an idle idempotent producer is kept", "86400000"),
+    static let featureSettings: [Setting] = [
+        Setting("auto-create-topics", "true|false", "create topics on first use", "true"),
         Setting(
-            "offsets-topic", "true|false", "also write committed offsets to __consumer_offsets, for tools that read it",
-            "false"),
+            "default-partitions", "N",
+            "partition count for topics created without one; RocketMQ producers specify their own", "1",
+            in: 1...10_000),
+        Setting(
+            "fetch-session-partitions", "N", "maximum number of partitions in all fetch sessions; 0 disables sessions",
+            "200000", in: 0...10_000_000),
+        Setting(
+            "group-rebalance-delay-ms", "MS", "how long a new group waits for more members before its first rebalance",
+            "3000", in: 0...300_000),
+        Setting(
+            "group-min-session-ms", "MS", "minimum session timeout that a group member can request", "6000",
+            in: 100...1_800_000),
+        Setting(
+            "group-max-session-ms", "MS", "maximum session timeout that a group member can request", "1800000",
+            in: 100...2_147_483_647),
+        Setting("group-max-size", "N", "maximum number of members per group", "10000", in: 1...100_000),
+        Setting(
+            "group-consumer-session-ms", "MS", "session timeout in the consumer protocol (KIP-848)", "45000",
+            in: 100...2_147_483_647),
+        Setting(
+            "group-consumer-heartbeat-ms", "MS", "heartbeat interval in the consumer protocol (KIP-848)", "5000",
+            in: 10...600_000),
+        Setting(
+            "offset-retention-minutes", "N",
+            "how long the offsets of an empty group are kept; RocketMQ offsets never expire", "10080",
+            in: 1...52_560_000),
+        // The upper bound is the maximum length of a string in old versions of Kafka's protocol.
+        Setting(
+            "offset-metadata-max-bytes", "BYTES", "maximum size of the metadata committed with an offset", "4096",
+            in: 0...32_767),
+        Setting(
+            "transaction-max-timeout-ms", "MS", "maximum transaction timeout that a producer can request", "900000",
+            in: 1...2_147_483_647),
+        Setting(
+            "transactional-id-expiration-ms", "MS",
+            "how long an idle transactional id is kept, unless its owner reaches a resource limit", "604800000",
+            in: 1000...2_147_483_647),
+        Setting(
+            "producer-id-expiration-ms", "MS",
+            "how long an idle idempotent producer is kept; a later retry, even by a spool, creates a duplicate",
+            "86400000", in: 1000...2_147_483_647),
+        Setting(
+            "offsets-topic", "true|false",
+            "also write committed offsets to __consumer_offsets, for tools that read it", "false"),
     ]
 
     static let advertisedListener: String? = KafkaListener.plain.rawValue
@@ -50,7 +88,7 @@ struct KafkaConfiguration: ProtocolConfiguration {
     private(set) var settings = KafkaSettings()
     let advertisedHost: String?
 
-    static func asksForLogins(_ values: SettingValues) -> Bool {
+    static func asksForAuthentication(_ values: SettingValues) -> Bool {
         values.isGiven("sasl-port-offset") || values.isGiven("sasl-ssl-port-offset")
     }
 
@@ -61,10 +99,10 @@ struct KafkaConfiguration: ProtocolConfiguration {
         let secure = try Self.secureListeners(values, listen: listen, advertised: advertised)
         if !policy.admitsKafkaGuests, values.isGiven("ssl-port-offset"), !values.isGiven("tls-client-ca") {
             throw ConfigurationError(
-                "the port of ssl-port-offset would serve anybody, while other ports check their clients; set "
+                "the port of ssl-port-offset would serve anybody, while other ports authenticate their clients; set "
                     + "tls-client-ca or authorization, or use sasl-ssl-port-offset")
         }
-        // A port that may not serve guests asks for a login. Beside a secure port, it is not opened at all.
+        // A port that may not serve guests requires authentication. Beside a secure port, it is not opened at all.
         if try values.givenBoolean("plain-listener") ?? (policy.admitsKafkaGuests || secure.isEmpty) {
             let kind: KafkaListener = policy.admitsKafkaGuests ? .plain : .sasl
             listeners.append(
@@ -74,7 +112,7 @@ struct KafkaConfiguration: ProtocolConfiguration {
         }
         listeners += secure
         for one in named {
-            let kinds: [KafkaListener] = policy.needsLogin(one) ? [.sasl, .saslSSL] : [.plain, .ssl]
+            let kinds: [KafkaListener] = policy.needsAuthentication(one) ? [.sasl, .saslSSL] : [.plain, .ssl]
             listeners.append(one.port(like: kinds[one.usesTLS ? 1 : 0].listener))
         }
         guard !listeners.isEmpty else {
@@ -83,12 +121,11 @@ struct KafkaConfiguration: ProtocolConfiguration {
                     + "sasl-ssl-port-offset, or name one in listeners")
         }
         settings.autoCreateTopics = try values.boolean("auto-create-topics")
-        settings.maximumSessionPartitions = try values.integer("fetch-session-partitions", in: 0...10_000_000)
+        settings.maximumSessionPartitions = try values.integer("fetch-session-partitions")
         settings.groups = try GroupSettings(values)
-        settings.transactions.maximumTimeoutMilliseconds =
-            Int32(try values.integer("transaction-max-timeout-ms", in: 1...Int(Int32.max)))
+        settings.transactions.maximumTimeoutMilliseconds = Int32(try values.integer("transaction-max-timeout-ms"))
         settings.publishesOffsets = try values.boolean("offsets-topic")
-        settings.firstBrokerID = Int32(try values.integer("first-broker-id", in: 0...1_000_000))
+        settings.firstBrokerID = Int32(try values.integer("first-broker-id"))
         settings.listeners = listeners.map { ListenerAddress($0.listener.name, $0.address.endpoint) }
     }
 
@@ -103,7 +140,8 @@ struct KafkaConfiguration: ProtocolConfiguration {
         return KafkaGateway(hub, settings: settings)
     }
 
-    /// Makes the listeners with TLS or login. `advertised` is nil if clients are told the address of the listener.
+    /// Makes the listeners with TLS or authentication. `advertised` is nil if clients are told the address of the
+    /// listener.
     private static func secureListeners(
         _ values: SettingValues, listen: Address, advertised: Address?
     ) throws(ConfigurationError) -> [ListenerConfiguration] {
@@ -135,21 +173,20 @@ struct KafkaConfiguration: ProtocolConfiguration {
     private static func reachable(_ address: Address) throws(ConfigurationError) -> Address {
         if address.isReachable { return address }
         throw ConfigurationError(
-            "clients cannot connect to \(address): set kafka-advertise to the address by which they reach this node")
+            "clients cannot connect to \(address): set kafka-advertise to the address at which they reach this node")
     }
 }
 
 extension GroupSettings {
     fileprivate init(_ values: SettingValues) throws(ConfigurationError) {
         self.init()
-        initialRebalanceDelayMilliseconds = try values.integer("group-rebalance-delay-ms", in: 0...300_000)
-        minimumSessionMilliseconds = Int32(try values.integer("group-min-session-ms", in: 100...1_800_000))
-        maximumSessionMilliseconds = Int32(try values.integer("group-max-session-ms", in: 100...Int(Int32.max)))
-        maximumMembers = try values.integer("group-max-size", in: 1...100_000)
-        consumerSessionMilliseconds = try values.integer("group-consumer-session-ms", in: 100...Int(Int32.max))
-        consumerHeartbeatMilliseconds = try values.integer("group-consumer-heartbeat-ms", in: 10...600_000)
-        // The upper bound is the maximum length of a string in old versions of Kafka's protocol.
-        maximumMetadataBytes = try values.integer("offset-metadata-max-bytes", in: 0...Int(Int16.max))
+        initialRebalanceDelayMilliseconds = try values.integer("group-rebalance-delay-ms")
+        minimumSessionMilliseconds = Int32(try values.integer("group-min-session-ms"))
+        maximumSessionMilliseconds = Int32(try values.integer("group-max-session-ms"))
+        maximumMembers = try values.integer("group-max-size")
+        consumerSessionMilliseconds = try values.integer("group-consumer-session-ms")
+        consumerHeartbeatMilliseconds = try values.integer("group-consumer-heartbeat-ms")
+        maximumMetadataBytes = try values.integer("offset-metadata-max-bytes")
         guard minimumSessionMilliseconds <= maximumSessionMilliseconds else {
             throw ConfigurationError(
                 "group-min-session-ms \(minimumSessionMilliseconds) must be at most "

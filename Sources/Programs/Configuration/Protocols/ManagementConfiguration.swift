@@ -4,19 +4,21 @@ import HoldfastSystemIO
 /// Settings of the ports for RabbitMQ's management HTTP API.
 package struct ManagementConfiguration: Sendable {
     package static let settings = [
-        Setting("management-listen", "HOST:PORT|off", "address for RabbitMQ's management API", "127.0.0.1:15672"),
-        Setting("management-tls-listen", "HOST:PORT|off", "address for that API with TLS", "off"),
-        Setting("management-guest-tags", "TAG;...", "tags of its callers without logins", "monitoring;policymaker"),
+        Setting("management-listen", "HOST:PORT|off", "address of the RabbitMQ management API", "127.0.0.1:15672"),
+        Setting("management-tls-listen", "HOST:PORT|off", "TLS address of the RabbitMQ management API", "off"),
+        Setting(
+            "management-guest-tags", "TAG;...", "tags of management API callers when authentication is off",
+            "monitoring;policymaker"),
     ]
 
     package private(set) var ports: [(address: Address, tls: TLSFiles?, isOptional: Bool)] = []
-    package let needsLogin: Bool
+    package let needsAuthentication: Bool
     /// Setting `amqp-remote-guests`, which applies to these ports, too.
     package let allowsRemoteGuests: Bool
     package let guestTags: [ByteString]
 
-    init(_ values: SettingValues, needsLogin: Bool) throws(ConfigurationError) {
-        self.needsLogin = needsLogin
+    init(_ values: SettingValues, needsAuthentication: Bool) throws(ConfigurationError) {
+        self.needsAuthentication = needsAuthentication
         allowsRemoteGuests = try values.boolean("amqp-remote-guests")
         guestTags = try values.text("management-guest-tags").split(separator: ";").map { ByteString($0.utf8) }
         if let unknown = guestTags.first(where: { ManagementTag(named: $0) == nil }) {
@@ -29,9 +31,9 @@ package struct ManagementConfiguration: Sendable {
             if try values.text(setting) == "off" { continue }
             if !isGiven, try values.text("amqp-listen") == "off" { continue }
             let address = try values.address(setting)
-            guard needsLogin || allowsRemoteGuests || isLoopbackAddress(address.host) else {
+            guard needsAuthentication || allowsRemoteGuests || isLoopbackAddress(address.host) else {
                 throw ConfigurationError(
-                    "\(setting) \(address) is not on loopback; set amqp-login or amqp-remote-guests to true")
+                    "\(setting) \(address) is not on loopback; set amqp-authentication or amqp-remote-guests to true")
             }
             ports.append((address, usesTLS ? try AccessConfiguration.tlsFiles(values) : nil, !isGiven))
         }

@@ -4,34 +4,37 @@ import HoldfastSystemIO
 
 /// Decides which ports check their clients. If one port does, all do, unless a setting opens a port expressly.
 package struct PortPolicy: Sendable {
-    /// Whether a setting asks for logins, for access rules or for client certificates.
+    /// Whether a setting requires authentication, access rules or client certificates.
     package let checksClients: Bool
-    /// Whether a setting asks for logins or for access rules. A client certificate alone is then not enough.
-    private let asksForLogins: Bool
+    /// Whether a setting requires authentication or access rules. A client certificate alone is then not enough.
+    private let asksForAuthentication: Bool
     /// Whether Kafka's ports may serve clients that show neither a login nor a certificate. With `authorization`, the
     /// access rules check such clients.
     let admitsKafkaGuests: Bool
 
     init(_ values: SettingValues, named: [NamedListener], _ access: AccessSettings) throws(ConfigurationError) {
-        var logins = access.isEnforced || values.isGiven("first-user-file") || named.contains { $0.needsLogin == true }
-        for type in Protocols.all where try type.asksForLogins(values) { logins = true }
-        asksForLogins = logins
+        var isAsked =
+            access.isEnforced || values.isGiven("first-user-file") || named.contains { $0.needsAuthentication == true }
+        for type in Protocols.all where try type.asksForAuthentication(values) { isAsked = true }
+        asksForAuthentication = isAsked
         checksClients =
-            logins || values.isGiven("tls-client-ca") || named.contains { $0.tlsFiles?.clientAuthorities != nil }
+            isAsked || values.isGiven("tls-client-ca") || named.contains { $0.tlsFiles?.clientAuthorities != nil }
         let isOpened = try values.givenBoolean("plain-listener") == true
         admitsKafkaGuests =
             !checksClients || access.isEnforced || isOpened
             || access.superUsers.contains(.anonymous)
     }
 
-    /// Whether a port asks for a login. `given` is the operator's setting for this port; nil if there is none.
-    package func needsLogin(given: Bool?, checksCertificates: Bool = false) -> Bool {
-        given ?? (checksCertificates ? asksForLogins : checksClients)
+    /// Whether a port requires authentication. `given` is the operator's setting for this port; nil if there is none.
+    package func needsAuthentication(given: Bool?, checksCertificates: Bool = false) -> Bool {
+        given ?? (checksCertificates ? asksForAuthentication : checksClients)
     }
 
-    /// Whether a named listener asks for a login. `given` is the operator's setting for its protocol.
-    package func needsLogin(_ listener: NamedListener, given: Bool? = nil) -> Bool {
-        needsLogin(given: listener.needsLogin ?? given, checksCertificates: listener.tlsFiles?.clientAuthorities != nil)
+    /// Whether a named listener requires authentication. `given` is the operator's setting for its protocol.
+    package func needsAuthentication(_ listener: NamedListener, given: Bool? = nil) -> Bool {
+        needsAuthentication(
+            given: listener.needsAuthentication ?? given,
+            checksCertificates: listener.tlsFiles?.clientAuthorities != nil)
     }
 
     /// Reads at the admin port that are open to a caller without a login or a token.

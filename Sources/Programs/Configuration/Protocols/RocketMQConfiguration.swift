@@ -11,31 +11,57 @@ import HoldfastSystemIO
 /// Settings for RocketMQ clients.
 struct RocketMQConfiguration: ProtocolConfiguration {
     static let name = "rocketmq"
-    static let listenerSettings = [
-        Setting("rocketmq-listen", "HOST:PORT|off", "name server for RocketMQ clients", "127.0.0.1:9876"),
+    static let title = "RocketMQ clients"
+    static let listenerSettings: [Setting] = [
+        Setting(
+            "rocketmq-listen", "HOST:PORT|off",
+            """
+            address of the RocketMQ name server; other nodes include this node in routes only if it is set explicitly
+            """,
+            "127.0.0.1:9876"),
         Setting(
             "rocketmq-advertise", "HOST:PORT",
-            "address at which RocketMQ clients reach it; nodes may share a load balancer's (default: rocketmq-listen)"),
-        Setting("rocketmq-tls-listen", "HOST:PORT|off", "name server for RocketMQ clients with TLS", "off"),
-        Setting("rocketmq-tls-advertise", "HOST:PORT", "address at which RocketMQ clients with TLS reach it"),
+            """
+            name server address advertised to clients; nodes can share a load balancer's address (default: \
+            rocketmq-listen, with the kafka-advertise host instead of 0.0.0.0)
+            """),
+        Setting("rocketmq-tls-listen", "HOST:PORT|off", "TLS address of the RocketMQ name server", "off"),
+        Setting("rocketmq-tls-advertise", "HOST:PORT", "name server address advertised to TLS clients"),
         Setting(
             "rocketmq-broker-port-offset", "N",
-            "the broker's port is the name server's + N; 0: one port (default: 1035 + 10 * shard)"),
+            """
+            offset of the broker port from the name server port; with 0 they share a port, and Java clients do not \
+            leave a hung node (default: 1035 + 10 * shard)
+            """,
+            in: 0...65_535),
         Setting(
-            "rocketmq-login", "true|false",
-            "check the signatures of RocketMQ clients (default: true if other clients are checked)"),
-        Setting("rocketmq-remote-guests", "true|false", "without rocketmq-login, serve other machines, too", "false"),
-        Setting("rocketmq-signature-minutes", "N", "how far a gRPC signature's date may be from the time now", "855"),
+            "rocketmq-authentication", "true|false",
+            "require RocketMQ clients to sign requests (default: true if access control is on)"),
+        Setting(
+            "rocketmq-remote-guests", "true|false", "accept remote RocketMQ clients even without authentication",
+            "false"),
+        Setting(
+            "rocketmq-signature-minutes", "N",
+            "maximum difference between a gRPC signature's date and the current time", "855", in: 1...1440),
     ]
 
-    static let featureSettings = [
+    static let featureSettings: [Setting] = [
         Setting(
             "rocketmq-delay-levels", "DELAYS",
-            "delay of each level, such as '1s 1m 1h 1d' (default: RocketMQ's 18 levels)"),
-        Setting("rocketmq-first-check-ms", "MS", "age at which an open half message is first checked", "6000"),
-        Setting("rocketmq-check-interval-ms", "MS", "interval between the checks of a half message", "30000"),
-        Setting("rocketmq-max-checks", "N", "number of checks after which a half message is parked", "15"),
-        Setting("rocketmq-drain-ms", "MS", "how long a stopping node serves until its clients have moved", "35000"),
+            "delay of each level, such as '1s 1m 1h 1d'; set on all nodes (default: RocketMQ's 18 levels)"),
+        Setting(
+            "rocketmq-first-check-ms", "MS", "age at which an open half message is first checked; set on all nodes",
+            "6000", in: 100...86_400_000),
+        Setting(
+            "rocketmq-check-interval-ms", "MS", "interval between checks of a half message; set on all nodes", "30000",
+            in: 100...86_400_000),
+        Setting(
+            "rocketmq-max-checks", "N", "number of checks after which a half message is parked; set on all nodes",
+            "15", in: 1...10_000),
+        Setting(
+            "rocketmq-drain-ms", "MS",
+            "maximum time that a stopping node waits for its clients to move; 0 stops it immediately", "35000",
+            in: 0...3_600_000),
     ]
 
     /// Distance between RocketMQ's default ports, 9876 and 10911.
@@ -50,57 +76,58 @@ struct RocketMQConfiguration: ProtocolConfiguration {
     private let shardPorts: ShardPorts?
     var spansShards: Bool { true }
 
-    static func asksForLogins(_ values: SettingValues) throws(ConfigurationError) -> Bool {
-        try values.givenBoolean("rocketmq-login") == true
+    static func asksForAuthentication(_ values: SettingValues) throws(ConfigurationError) -> Bool {
+        try values.givenBoolean("rocketmq-authentication") == true
     }
 
     init(_ values: SettingValues, named: [NamedListener], policy: PortPolicy) throws(ConfigurationError) {
-        let shard = try values.integer("shard", in: ShardSettings.numbers)
+        let shard = try values.integer("shard")
         shardPorts = values.isGiven("shards") ? ShardPorts(shard: shard) : nil
-        let login = try values.givenBoolean("rocketmq-login")
-        settings.signatureWindow = .minutes(try values.integer("rocketmq-signature-minutes", in: 1...1440))
+        let authentication = try values.givenBoolean("rocketmq-authentication")
+        settings.signatureWindow = .minutes(try values.integer("rocketmq-signature-minutes"))
         settings.autoCreateTopics = try values.boolean("auto-create-topics")
         settings.allowsRemoteGuests = try values.boolean("rocketmq-remote-guests")
-        if policy.needsLogin(given: login), settings.allowsRemoteGuests,
-            !named.contains(where: { $0.needsLogin == false })
+        if policy.needsAuthentication(given: authentication), settings.allowsRemoteGuests,
+            !named.contains(where: { $0.needsAuthentication == false })
         {
             throw ConfigurationError(
-                "rocketmq-remote-guests is true, but RocketMQ clients must log in; remove it, or set rocketmq-login "
-                    + "to false")
+                "rocketmq-remote-guests is true, but RocketMQ clients must log in; remove it, or set "
+                    + "rocketmq-authentication to false")
         }
         if let levels = try values.optionalText("rocketmq-delay-levels") {
             settings.delayLevels = try Self.delayLevels(levels)
         }
-        let times = 100...86_400_000
-        settings.halfMessages.firstCheck = .milliseconds(try values.integer("rocketmq-first-check-ms", in: times))
-        settings.halfMessages.checkInterval = .milliseconds(try values.integer("rocketmq-check-interval-ms", in: times))
-        settings.halfMessages.maximumChecks = try values.integer("rocketmq-max-checks", in: 1...10_000)
-        settings.drainTime = .milliseconds(try values.integer("rocketmq-drain-ms", in: 0...3_600_000))
+        settings.halfMessages.firstCheck = .milliseconds(try values.integer("rocketmq-first-check-ms"))
+        settings.halfMessages.checkInterval = .milliseconds(try values.integer("rocketmq-check-interval-ms"))
+        settings.halfMessages.maximumChecks = try values.integer("rocketmq-max-checks")
+        settings.drainTime = .milliseconds(try values.integer("rocketmq-drain-ms"))
         var files: TLSFiles?
         if let certificate = try values.optionalText("tls-certificate"), let key = try values.optionalText("tls-key") {
             // A port that accepts clients without TLS gains nothing by asking the others for a certificate.
             files = TLSFiles(certificate: certificate, key: key, clientAuthorities: nil)
         }
         let usual = Self.brokerOffset + ShardPorts.count * shard
-        let offset = UInt16(try values.integer("rocketmq-broker-port-offset", in: 0...Int(UInt16.max), default: usual))
+        let offset = UInt16(try values.integer("rocketmq-broker-port-offset", default: usual))
         for kind in RocketMQListener.allCases where try values.text("\(kind.rawValue)-listen") != "off" {
             let setting = "\(kind.rawValue)-listen"
             let address = try values.address(setting)
             let checksCertificates = kind == .tls && values.isGiven("tls-client-ca")
-            let needsLogin = policy.needsLogin(given: login, checksCertificates: checksCertificates)
+            let needsAuthentication = policy.needsAuthentication(
+                given: authentication, checksCertificates: checksCertificates)
             // Other shards can name only a port that this node advertises.
             let isOptional = !values.isGiven(setting) && shardPorts == nil
             let port = ListenerConfiguration(
-                setting: setting, listener: kind.listener(needsLogin: needsLogin), address: address,
+                setting: setting, listener: kind.listener(needsAuthentication: needsAuthentication), address: address,
                 sharesConnectionLimit: kind == .plain, isOptional: isOptional, optionalTLSFiles: files)
             try add(port, reachedAt: try Self.advertised(kind, listen: address, values), brokerOffset: offset)
         }
         for one in named {
             let kind: RocketMQListener = one.usesTLS ? .tls : .plain
-            var port = one.port(like: kind.listener(needsLogin: policy.needsLogin(one, given: login)))
+            var port = one.port(
+                like: kind.listener(needsAuthentication: policy.needsAuthentication(one, given: authentication)))
             guard let advertised = port.advertised.take() else {
                 throw ConfigurationError(
-                    "listeners: clients cannot connect to \(port.address): set advertise= to the address by which they "
+                    "listeners: clients cannot connect to \(port.address): set advertise= to the address at which they "
                         + "reach this node")
             }
             port.optionalTLSFiles = files
@@ -176,7 +203,7 @@ struct RocketMQConfiguration: ProtocolConfiguration {
                 let setting =
                     port.setting == NamedListener.setting.name ? "advertise=" : "\(port.listener.name)-advertise"
                 throw ConfigurationError(
-                    "RocketMQ clients are told the IPv4 address of \(address.host). On this machine that is \(ipv4), "
+                    "RocketMQ clients are given the IPv4 address of \(address.host). On this machine that is \(ipv4), "
                         + "which others cannot reach: correct /etc/hosts, or give \(setting) an IPv4 address")
             }
             let host = port.listener.usesTLS ? address.host : ipv4 ?? address.host
@@ -220,7 +247,7 @@ struct RocketMQConfiguration: ProtocolConfiguration {
         }
         if address.isReachable { return address }
         throw ConfigurationError(
-            "clients cannot connect to \(address): set \(setting) to the address by which they reach this node")
+            "clients cannot connect to \(address): set \(setting) to the address at which they reach this node")
     }
 
     func makeGateway(_ hub: GatewayHub, _ common: Configuration, _ logger: LineLogger) -> any Gateway {

@@ -5,7 +5,7 @@
 /// 2. That machine is replaced, and a node of shard 1 gets its IP address.
 /// 3. The consumer still has its old route, and commits offset 100 in shard 1.
 ///
-/// The rule depends only on the shard's number, so it also holds while the other shards are silent.
+/// The rule depends only on the shard's number, so it also holds while the other shards are unreachable.
 struct ShardPorts: CustomStringConvertible {
     /// Number of consecutive ports of one shard. The next shard's ports follow them.
     static let count = 10

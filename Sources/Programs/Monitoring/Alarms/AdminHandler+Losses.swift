@@ -46,12 +46,13 @@ extension AdminHandler {
             guard let name = broker.queue(ofTopic: number)?.declaration.name else { return nil }
             subject = Alarm.Subject(kind: .queue, name: name.name, host: name.host)
             title = "Queue '\(name.name.escaped)'" + (name.host == "/" ? "" : " in vhost '\(name.host.escaped)'")
-            command = "'holdfast queue describe' shows its account. If this is intended, mute the queue."
+            command = "'holdfast queue describe' shows its message counts. If this is intended, mute the queue."
         case .group(let name):
             subject = Alarm.Subject(kind: .group, name: name.abbreviated)
             title = "Group '\(name.abbreviated.escaped)'"
             command =
-                (loss.kind == .skipped ? rereadAdvice(for: name) : "") + "'holdfast group status' shows its account."
+                (loss.kind == .skipped ? rereadAdvice(for: name) : "")
+                + "'holdfast group status' shows its message counts."
         }
         let (code, problem, advice) = loss.kind.description
         return Alarm(code: code, subject: subject, text: "\(title) \(problem).\(note)", advice: "\(advice) \(command)")
@@ -77,10 +78,10 @@ extension AdminHandler {
         let losses = broker.losses
         page.add(losses: [(labels: "", losses: losses.queues)], prefix: "holdfast_queues")
         page.counter(
-            "holdfast_groups_missed_total", "offsets deleted before their group had finished them",
+            "holdfast_groups_missed_total", "offsets deleted before their group consumed them",
             UInt64(clamping: losses.missed))
         page.counter(
-            "holdfast_groups_skipped_total", "offsets that groups have jumped over", UInt64(clamping: losses.skipped))
+            "holdfast_groups_skipped_total", "offsets skipped by groups", UInt64(clamping: losses.skipped))
     }
 }
 
@@ -98,7 +99,7 @@ extension RecentLosses.Kind {
     var description: (code: AlarmCode, problem: String, advice: String) {
         switch self {
         case .refused:
-            (.queueRefuses, "has refused publishes, because it has no room", "Consume from it, or raise its limit.")
+            (.queueRefuses, "has refused publishes because it is full", "Consume from it, or raise its limit.")
         case .missed:
             (
                 .groupMessagesDeleted, "has missed messages that retention, a limit or an operator deleted",
@@ -106,23 +107,23 @@ extension RecentLosses.Kind {
             )
         case .skipped:
             (
-                .groupSkipped, "has skipped records, because a consumer began at the end of a partition",
+                .groupSkipped, "has skipped records because a consumer started at the end of a partition",
                 "Set auto.offset.reset=earliest."
             )
         case .undeliverable:
             (
-                .queueDrops, "has dropped dead letters that had no place to go",
+                .queueDrops, "has dropped dead letters that had nowhere to go",
                 "Bind a queue with room to its dead-letter exchange."
             )
         case .dropped:
             (
-                .queueDrops, "drops messages: they expire, exceed its length limit or are rejected",
-                "Start or repair its consumers, or give it a dead-letter exchange."
+                .queueDrops, "is dropping messages: they expire, exceed its length limit or are rejected",
+                "Start or fix its consumers, or give it a dead-letter exchange."
             )
         case .failed:
             (
-                .mostMessagesFail, "turns most of its messages into dead letters",
-                "Repair its consumers, and then redrive the dead letters."
+                .mostMessagesFail, "is dead-lettering most of its messages",
+                "Fix its consumers, and then redrive the dead letters."
             )
         }
     }

@@ -25,7 +25,7 @@ extension AdminHandler {
             alarms.append(
                 Alarm(
                     code: .damaged, node: localID, text: "Node \(localID) has damaged log entries.",
-                    advice: "It fetches copies from the other nodes. Check its disk."))
+                    advice: "It is fetching copies from the other nodes. Check its disk."))
         }
         return alarms
     }
@@ -39,24 +39,24 @@ extension AdminHandler {
         context.peers.links.secondProcesses.map { id, host in
             Alarm(
                 code: .duplicateNode, node: localID,
-                text: "Node \(localID) refuses a second process that runs as node \(id), at \(host).",
+                text: "Node \(localID) is refusing a second process that is running as node \(id), at \(host).",
                 advice: "Stop the copy, or correct its node-id and peers.")
         }
     }
 
     var readinessAlarms: [Alarm] {
         if let loss = replica.witnesses.possibleLoss {
-            let text = "Node \(localID) waits: \(loss)."
+            let text = "Node \(localID) is waiting: \(loss)."
             return [Alarm(code: .possibleLoss, node: localID, text: text, advice: loss.advice)]
         }
         if node.status.isRejoining || replica.isOldCopy {
-            let text = "Node \(localID) may have lost entries, and fetches them again."
+            let text = "Node \(localID) may have lost entries and is fetching them again."
             let advice = "Keep all other nodes running until it has caught up."
             return [Alarm(code: .rejoining, node: localID, text: text, advice: advice)]
         }
         guard context.alarms.isUnreadyForLong else { return [] }
         let text = "Node \(localID) is not ready: \(context.startup?.obstacle ?? "it has not caught up")."
-        let advice = "Stop no other node. If 'holdfast status' shows no progress, read the node's log."
+        let advice = "Do not stop any other node. If 'holdfast status' shows no progress, read the node's log."
         return [Alarm(code: .notReady, node: localID, text: text, advice: advice)]
     }
 
@@ -66,13 +66,13 @@ extension AdminHandler {
         if spool.full {
             alarms.append(
                 Alarm(
-                    code: .spoolFull, level: .red, text: "This spool is full, so producers are refused.",
+                    code: .spoolFull, level: .red, text: "This spool is full, so producers are being refused.",
                     advice: "Bring the cluster back, or raise --max-bytes."))
         }
-        let waiting = "\(spool.waiting?.records ?? 0) records wait on this machine's disk."
+        let backlog = "\(spool.backlog?.records ?? 0) records are waiting on this machine's disk."
         for problem in spool.problems {
             alarms.append(
-                Alarm(code: .spoolWaits, text: "This spool cannot deliver. \(waiting)", advice: problem))
+                Alarm(code: .spoolWaits, text: "This spool cannot deliver. \(backlog)", advice: problem))
         }
         if case let count = spool.refused.records, count > 0 {
             let topic = spool.refused.topic
@@ -96,7 +96,7 @@ extension AdminHandler {
             return Alarm(
                 code: .behind, node: follower.node,
                 text: "Node \(follower.node) is \(lag.wholeSeconds) s behind the leader.",
-                advice: "After a restart, wait, and stop no other node. "
+                advice: "After a restart, wait, and do not stop any other node. "
                     + "If the lag grows, check its disk and its network.")
         }
     }
@@ -109,8 +109,8 @@ extension AdminHandler {
         let lagging = status.followers.count {
             $0.answers && status.voters.contains($0.node) && .milliseconds($0.lagMilliseconds) >= Alarm.maximumWriteWait
         }
-        let inTouch = replica.membership.activeVoterCount
-        let storing = inTouch - lagging - (replica.areDiskWritesStalled ? 1 : 0)
+        let reachableVoters = replica.membership.activeVoterCount
+        let storing = reachableVoters - lagging - (replica.areDiskWritesStalled ? 1 : 0)
         // A wrong setting of one user's topic or policy must not turn a healthy cluster red.
         let level: Alarm.Level = broker.configs.minimumInsyncReplicas > voters ? .red : .yellow
         let impossible = copyAlarms(
@@ -118,8 +118,8 @@ extension AdminHandler {
             level: level
         ) { $0 > voters }
         guard storing < voters else { return impossible }
-        let cause = inTouch < voters ? "too few nodes answer" : "too few nodes keep up"
-        let remedy = inTouch < voters ? "Start the missing nodes" : "Check the disks and the network"
+        let cause = reachableVoters < voters ? "too few nodes are reachable" : "too few nodes are keeping up"
+        let remedy = reachableVoters < voters ? "Start the missing nodes" : "Check the disks and the network"
         return impossible
             + copyAlarms(because: cause, remedy: remedy, level: .red) {
                 replica.membership.copiesBeyondMajority($0) > storing
@@ -132,7 +132,7 @@ extension AdminHandler {
         var alarms: [Alarm] = []
         let count = broker.topicCount(whereMinimumCopies: isUnmet)
         if count > 0 {
-            let topics = count == 1 ? "1 topic refuses" : "\(count) topics refuse"
+            let topics = count == 1 ? "1 topic is refusing" : "\(count) topics are refusing"
             alarms.append(
                 Alarm(
                     code: .tooFewCopies, level: level, text: "\(topics) acks=all, because \(cause).",
@@ -142,7 +142,7 @@ extension AdminHandler {
             alarms.append(
                 Alarm(
                     code: .tooFewCopies, level: level,
-                    text: "\(queues) refuse confirmed publishes, because \(cause).",
+                    text: "\(queues) are refusing confirmed publishes, because \(cause).",
                     advice: "\(remedy), or lower that setting."))
         }
         if alarms.isEmpty, isUnmet(broker.configs.minimumInsyncReplicas) {
@@ -174,7 +174,7 @@ extension PossibleLoss {
             ? "stop all nodes, and run 'holdfast recover --give-up-damaged' on the one with the longest log."
             : "run 'holdfast cluster accept-loss'."
         let condition = "Start the missing nodes with their data. Only if that is gone for good, "
-        return (absent.isEmpty ? "To go on without the lost records, " : condition) + remedy
+        return (absent.isEmpty ? "To continue without the lost records, " : condition) + remedy
     }
 }
 
@@ -189,15 +189,15 @@ extension Alarm {
         let stall = " The cluster needs at least \(missingBytes) more free bytes to free space by itself."
         return Alarm(
             code: .intakeStopped, level: .red,
-            text: "Messages are refused, because disks are low on space." + (missingBytes > 0 ? stall : ""),
+            text: "Messages are being refused because disks are low on space." + (missingBytes > 0 ? stall : ""),
             advice: "Free disk space, shorten the retention of large topics, or delete topics. "
-                + "If a topic keeps old records for a group, the alarm group-holds-records names both.")
+                + "If a topic is keeping old records for a group, the alarm group-holds-records names both.")
     }
 
     /// Alarm about a clock that differs from the majority by `error`; empty if that is tolerable.
     static func ofClock(of node: NodeID, error: Duration) -> [Alarm] {
         guard let seconds = intolerableSeconds(error) else { return [] }
-        let text = "The clock of node \(node) differs by \(seconds) seconds from the majority."
+        let text = "The clock of node \(node) differs from the majority by \(seconds) seconds."
         let advice = "Synchronise the clock of its machine. The cluster uses the time of the majority."
         return [Alarm(code: .clock, node: node, text: text, advice: advice)]
     }
@@ -220,12 +220,12 @@ extension Alarm {
         let problem =
             switch storage {
             case .memory: "is in memory, so a restart of the machine deletes it"
-            case .overlay: "is on an overlay file system, so it is deleted with its container"
+            case .overlay: "is on an overlay file system, so it will be deleted with its container"
             case .noBarriers: "is mounted without write barriers, so a power failure can lose synced data"
             }
         let remedy = storage == .noBarriers ? "Mount it with barriers." : "Move it to a volume on a disk."
         return Alarm(
             code: .volatileData, node: node, text: "The data directory of node \(node) \(problem).",
-            advice: remedy + " If the data may be lost, set allow-volatile-data.")
+            advice: remedy + " If losing the data is acceptable, set allow-volatile-data.")
     }
 }

@@ -23,15 +23,15 @@ extension AdminHandler {
         guard count > some.count else { return alarms }
         let rest = Alarm(
             code: .moreQueues, text: "\(count - some.count) more queues have an alarm.",
-            advice: "Look for the member 'alarm' in 'holdfast queue list --json'.")
+            advice: "Look for the field 'alarm' in 'holdfast queue list --json'.")
         return alarms + [rest]
     }
 
-    /// At most five incidents of each kind, and five alarms about unroutable messages.
-    var queueIncidents: [Alarm] {
-        let incidents = replica.leader?.queues?.incidents(limit: 5, dropAge: context.configuration.lossAlarmTime)
-        return (incidents ?? []).map { incident in
-            switch incident {
+    /// At most five notices of each kind, and five alarms about unroutable messages.
+    var queueNotices: [Alarm] {
+        let notices = replica.leader?.queues?.notices(limit: 5, dropAge: context.configuration.lossAlarmTime)
+        return (notices ?? []).map { notice in
+            switch notice {
             case .hungConsumer(let queue, let time):
                 return Alarm(
                     code: .hungConsumer, subject: .init(queue: queue),
@@ -48,13 +48,14 @@ extension AdminHandler {
             case .slowConsumers(let queue, let count):
                 return Alarm(
                     code: .queueGrows, subject: .init(queue: queue),
-                    text: "Queue \(queue.quotedWithHost) grows faster than its consumers work. "
+                    text: "Queue \(queue.quotedWithHost) is growing faster than its consumers can drain it. "
                         + "\(count) messages are waiting.",
                     advice: "Start more consumers, or speed them up. 'holdfast queue consumers' shows them.")
             case .growingQueue(let queue, let count):
                 return Alarm(
                     code: .queueGrows, subject: .init(queue: queue),
-                    text: "Queue \(queue.quotedWithHost) grows, and has no consumer. \(count) messages wait.",
+                    text:
+                        "Queue \(queue.quotedWithHost) is growing and has no consumer. \(count) messages are waiting.",
                     advice: "Start a consumer. If the queue is meant to collect messages, mute it.")
             }
         }

@@ -16,13 +16,13 @@ extension Alarm {
     }
 
     init(_ problem: DiskProblem, on node: NodeID) {
-        let checkDisk = "Check its disk and the kernel's log. Stop no other node."
+        let checkDisk = "Check its disk and the kernel log. Do not stop any other node."
         switch problem {
         case .writesStalled(let time):
-            let text = "The disk of node \(node) has finished no write for \(time.wholeSeconds) s."
+            let text = "The disk of node \(node) has not completed a write for \(time.wholeSeconds) s."
             self.init(code: .diskStalled, node: node, text: text, advice: checkDisk)
         case .readsStalled(let time):
-            let text = "The disk of node \(node) has finished no read for \(time.wholeSeconds) s."
+            let text = "The disk of node \(node) has not completed a read for \(time.wholeSeconds) s."
             self.init(code: .diskStalled, node: node, text: text, advice: checkDisk)
         case .filesMissing(let failure):
             self.init(

@@ -5,7 +5,7 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastReports
 
-/// A condition that needs an operator. The page, the command line, the metrics and the alert rules show the same list.
+/// A condition that needs an operator. The web UI, the CLI, the metrics and the alert rules show the same list.
 package struct Alarm {
     package enum Level: String, CaseIterable {
         /// Clients are served, but an operator should act.

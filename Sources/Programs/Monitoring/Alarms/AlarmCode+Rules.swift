@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 extension AlarmCode {
-    private static let incidents: Set<AlarmCode> = [
+    private static let notices: Set<AlarmCode> = [
         .hungConsumer,
         .retentionNearsGroup,
         .queueGrows,
@@ -9,16 +9,16 @@ extension AlarmCode {
         .retriesUnread,
     ]
 
-    /// Whether the alarm is an incident: behaviour of an application that has lost no message yet. An incident does
+    /// Whether the alarm is a notice: behaviour of an application that has lost no message yet. A notice does
     /// not change the cluster's colour, and an operator can mute it for a queue.
-    var isIncident: Bool { Self.incidents.contains(self) }
+    var isNotice: Bool { Self.notices.contains(self) }
 
     /// Whether the alarm's text may name a topic, queue, exchange or group that is not its subject.
     var namesOtherResources: Bool {
         switch self {
         case .retentionNearsGroup, .groupHoldsRecords, .transactionBlocksReaders: true
         case .groupAtLimit, .groupDeadLettersBlocked, .deadLettersWait: true
-        case .waitingMessageRefused, .delayedMessageWaits, .tooFewCopies: true
+        case .pendingMessageRefused, .delayedMessageWaits, .tooFewCopies: true
         default: false
         }
     }
@@ -31,7 +31,7 @@ extension AlarmCode {
         case .queueGrows, .retriesUnread: .seconds(45)
         case .messageKeepsFailing, .deadLettersWait, .messagesWaitForRoom, .moreQueues: .seconds(25)
         case .groupAtLimit, .groupDeadLettersBlocked, .groupFallsBehind: .seconds(25)
-        case .waitingMessageRefused, .delayedMessageWaits, .unroutable: .seconds(25)
+        case .pendingMessageRefused, .delayedMessageWaits, .unroutable: .seconds(25)
         case .tooFewCopies: .seconds(5)
         default: .zero
         }

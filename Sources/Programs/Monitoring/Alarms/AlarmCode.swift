@@ -1,4 +1,4 @@
-/// Kind of an alarm. Each has a section with this name in the handbook's page "Trouble, by symptom".
+/// Kind of an alarm. Each has a section with this name in the handbook's page "Troubleshooting".
 package enum AlarmCode: String, CaseIterable {
     // Nodes and links
     case noLeader = "no-leader"
@@ -25,7 +25,7 @@ package enum AlarmCode: String, CaseIterable {
     case filesDeleted = "files-deleted"
     case jobFails = "job-fails"
     case volatileData = "volatile-data"
-    case shareUsedUp = "share-used-up"
+    case quotaUsedUp = "quota-used-up"
     case dedupWindowShortened = "dedup-window-shortened"
 
     // Certificates and keys
@@ -41,13 +41,13 @@ package enum AlarmCode: String, CaseIterable {
     case restoreUnfinished = "restore-unfinished"
     case expiryHeld = "expiry-held"
 
-    // Old records in the bucket
-    case packWritesFail = "pack-writes-fail"
-    case packReadsFail = "pack-reads-fail"
-    case packMissing = "pack-missing"
+    // Tiered storage
+    case remoteSegmentWritesFail = "remote-segment-writes-fail"
+    case remoteSegmentReadsFail = "remote-segment-reads-fail"
+    case remoteSegmentMissing = "remote-segment-missing"
 
     // Shards
-    case shardSilent = "shard-silent"
+    case shardUnreachable = "shard-unreachable"
     case shardMisconfigured = "shard-misconfigured"
     case spreadTopicConflict = "spread-topic-conflict"
 
@@ -59,7 +59,7 @@ package enum AlarmCode: String, CaseIterable {
     // Delayed and half messages
     case halfMessagesParked = "half-messages-parked"
     case halfMessagesFull = "half-messages-full"
-    case waitingMessageRefused = "waiting-message-refused"
+    case pendingMessageRefused = "pending-message-refused"
     case delayedMessageWaits = "delayed-message-waits"
 
     // Consumers and publishers

@@ -20,7 +20,7 @@ package final class AlarmWatch: AdminHandler {
     package unowned let context: AdminContext
     let volatileDataAlarms: [Alarm]
     /// Groups that fall behind, as of the last sample.
-    package var groupIncidents: [Alarm] = []
+    package var groupNotices: [Alarm] = []
     private(set) var retryWatch: RetryWatch?
     private(set) var loopLoad = LoopLoad()
     private(set) var discards = DiscardWatch()
@@ -78,7 +78,7 @@ package final class AlarmWatch: AdminHandler {
         for code in AlarmCode.allCases {
             for level in Alarm.Level.allCases {
                 page.gauge(
-                    "holdfast_alarm", "alarms that this node raises; the leader raises those about the cluster",
+                    "holdfast_alarm", "active alarms on this node; the leader reports cluster-wide alarms",
                     alarms.count { $0.code == code && $0.level == level },
                     labels: "code=\"\(code.rawValue)\",level=\"\(level.rawValue)\"")
             }
@@ -94,7 +94,7 @@ package final class AlarmWatch: AdminHandler {
             unconfirmed: counts.discardedUnconfirmed, acksZero: counts.discardedAcksZero,
             oneway: counts.discardedOneway, now: hub.now)
         let ofCluster = replica.isLeader ? alarmsOfCluster() : []
-        if replica.isLeader { handOver(ofCluster) } else { groupIncidents = [] }
+        if replica.isLeader { handOver(ofCluster) } else { groupNotices = [] }
         checkContacts()
         noteLeader()
         // The leader records the missing nodes. Each node begins without a leader, which is no event.
@@ -118,7 +118,7 @@ package final class AlarmWatch: AdminHandler {
 
     /// Asks the other nodes for their reports, but only while this node misses one of them, or a leader.
     private func checkContacts() {
-        let missesNode = context.peers.contacts.contains { !$0.isHeard } || nodes.contains(where: replica.isForeign)
+        let missesNode = context.peers.contacts.contains { !$0.isReachable } || nodes.contains(where: replica.isForeign)
         guard missesNode || replica.leaderID == nil else {
             contactAlarms = []
             return
@@ -135,7 +135,7 @@ package final class AlarmWatch: AdminHandler {
     private func isObsolete(_ alarm: Alarm) -> Bool {
         guard let subject = alarm.subject else { return false }
         let name = subject.queueName
-        let canMute = alarm.code.isIncident || alarm.code == .unroutable
+        let canMute = alarm.code.isNotice || alarm.code == .unroutable
         let isMuted = canMute && broker.isMuted(name, isExchange: subject.kind == .exchange)
         return switch subject.kind {
         case .queue: isMuted || broker.topicNumber(named: name.topicName) == nil

@@ -1,14 +1,14 @@
 import HoldfastReports
 
-/// A link between two nodes that fails in one direction or in both. The page and `holdfast status` report it.
+/// A link between two nodes that fails in one direction or in both. The web UI and `holdfast status` report it.
 package struct BrokenLink: Equatable, Sendable {
     /// Time that a node gets to connect to the others after its start, in milliseconds.
     private static let connectingMilliseconds: Int64 = 3_000
 
     package let sender: Int64
-    /// Node that does not hear `sender`.
+    /// Node that receives nothing from `sender`.
     package let receiver: Int64
-    /// Whether `sender` does not hear `receiver` either.
+    /// Whether `sender` receives nothing from `receiver` either.
     package let isBothWays: Bool
     /// Whether `cluster/cut` has cut the link.
     package let isCut: Bool
@@ -19,7 +19,7 @@ package struct BrokenLink: Equatable, Sendable {
         let settled = statuses.filter { $0.status.uptimeMilliseconds >= connectingMilliseconds }.map(\.node)
         var failing: [(sender: Int64, receiver: Int64, isCut: Bool)] = []
         for (receiver, status) in statuses {
-            for link in status.links where !link.heard {
+            for link in status.links where !link.reachable {
                 let sender = link.node
                 let isCut = link.cut
                 if isCut || settled.contains(sender) && settled.contains(receiver) {
@@ -54,6 +54,8 @@ package struct BrokenLink: Equatable, Sendable {
     }
 
     package var advice: String {
-        isCut ? "It was cut with cluster/cut. Run cluster/heal." : "Both nodes run. Check the network between them."
+        isCut
+            ? "It was cut with cluster/cut. Run cluster/heal."
+            : "Both nodes are running. Check the network between them."
     }
 }

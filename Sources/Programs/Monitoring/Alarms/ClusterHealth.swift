@@ -2,39 +2,42 @@ import HoldfastAdminCore
 import HoldfastBytes
 import HoldfastReports
 
-/// The one verdict about a cluster. Its colour is the highest `Alarm.Level` of the alarms that are no incidents.
+/// The one verdict about a cluster. Its colour is the highest `Alarm.Level` of the alarms that are not notices.
 package struct ClusterHealth {
     /// Alarms that set the colour, the red ones first.
     private let alarms: [Alarm]
-    private let incidents: [Alarm]
+    private let notices: [Alarm]
     private let nodeCount: Int
     /// Status of the spool; nil unless this node runs as a spool.
     private let spool: Report<SpoolFields>?
 
     package init(_ all: [Alarm], nodeCount: Int, spool: Report<SpoolFields>? = nil) {
-        let serious = all.filter { !$0.code.isIncident }
+        let serious = all.filter { !$0.code.isNotice }
         alarms = serious.filter { $0.level == .red } + serious.filter { $0.level != .red }
-        incidents = all.filter(\.code.isIncident)
+        notices = all.filter(\.code.isNotice)
         self.nodeCount = nodeCount
         self.spool = spool
     }
 
     package var document: Report<OverviewFields> {
-        // The API has the members of an incident's subject at its top level, too.
-        let rows = incidents.map { $0.report.document + Document($0.report.json(\.subject)) }
+        // The API has the members of a notice's subject at its top level, too.
+        let rows = notices.map { $0.report.document + Document($0.report.json(\.subject)) }
         let colour = alarms.first?.level.rawValue ?? "green"
-        return [\.health: colour, \.summary: summary, \.alarms: alarms, \.incidents: rows]
+        return [\.health: colour, \.summary: summary, \.alarms: alarms, \.notices: rows]
     }
 
     private var summary: String {
-        if let first = alarms.first { return first.text + (first.level == .red ? "" : " Clients are still served.") }
+        if let first = alarms.first {
+            return first.text + (first.level == .red ? "" : " Clients are still being served.")
+        }
         if let spool {
-            let count = spool.waiting?.records ?? 0
-            return "This is a spool, and it delivers to its cluster. \(count) records wait on this machine's disk."
+            let count = spool.backlog?.records ?? 0
+            return "This is a spool, and it is delivering to its cluster. \(count) records are waiting on this "
+                + "machine's disk."
         }
         let nodes = nodeCount == 1 ? "the only node is up" : "all \(nodeCount) nodes are up"
-        if incidents.isEmpty { return "Everything is all right: \(nodes)." }
-        return (incidents.count == 1 ? "1 problem needs" : "\(incidents.count) problems need")
+        if notices.isEmpty { return "The cluster is healthy: \(nodes)." }
+        return (notices.count == 1 ? "1 problem needs" : "\(notices.count) problems need")
             + " attention, although \(nodes)."
     }
 }

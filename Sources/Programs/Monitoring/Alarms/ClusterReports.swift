@@ -63,13 +63,13 @@ package struct ClusterReports {
     /// The alarm of a node without a leader. Without a majority, it cannot know whether the others have one.
     private var noLeader: Alarm {
         let count = members.count { $0.isReachable }
-        var text = "No node leads, so clients can neither write nor read."
+        var text = "There is no leader, so clients can neither write nor read."
         var advice = "An election takes a few seconds. If it takes longer, check the network between the nodes."
         if 2 * count <= members.count {
-            text = "Node \(collector) knows no leader, so its clients can neither write nor read."
+            text = "Node \(collector) has no leader, so its clients can neither write nor read."
             advice =
-                "It reaches \(count) of \(members.count) nodes. The others may have a leader, so ask them, too. "
-                + "Start the missing nodes. If they run, check the network."
+                "It can reach \(count) of \(members.count) nodes. The others may have a leader, so ask them, too. "
+                + "Start the missing nodes. If they are running, check the network."
         }
         if best.status.links.contains(where: { $0.cut }) {
             advice = "Its links were cut with cluster/cut. Run cluster/heal."
@@ -82,15 +82,16 @@ package struct ClusterReports {
         if member.isForeign {
             return Alarm(
                 code: .otherCluster, node: id, text: "Node \(id) has the data of another cluster with the same id.",
-                advice: "It may be left from an earlier restore. Stop it, empty its directory, and restore it again.")
+                advice:
+                    "It may be left over from an earlier restore. Stop it, empty its directory, and restore it again.")
         }
         // Only a leader can remove a node, and a node without a leader may be the one that is cut off.
         let removal = " Only if its data is lost permanently, run 'holdfast cluster remove --node \(id)'."
         let advice =
             member.isConnected
-            ? "It is connected, so it hangs, is overloaded, or its network has just failed. Read its log."
+            ? "It is connected, so it is hung, is overloaded, or its network has just failed. Read its log."
             : "It is down or cut off. Start it, or check the network." + (leader == nil ? "" : removal)
-        let text = "Node \(id) does not answer" + (leader == nil ? " node \(collector)." : ".")
+        let text = "Node \(id) is not responding" + (leader == nil ? " to node \(collector)." : ".")
         return Alarm(code: .nodeDown, node: id, text: text, advice: advice)
     }
 }
@@ -118,15 +119,15 @@ extension AdminHandler {
         }
     }
 
-    /// Collects the reports of `nodes`. A node that does not respond is asked again through one that hears it, so that
-    /// a broken link does not look like a stopped node.
+    /// Collects the reports of `nodes`. A node that does not respond is asked again through one that reaches it, so
+    /// that a broken link does not look like a stopped node.
     private func gatherReports(of nodes: [NodeID], _ completion: @escaping ([Report<NodeOverviewFields>?]) -> Void) {
         context.forwarder.gather("/node", [:], from: nodes, as: NodeOverviewFields.self) { [self] direct in
             let detours = nodes.indices.compactMap { position -> (position: Int, via: NodeID)? in
                 guard direct[position] == nil else { return nil }
                 let hearer = zip(nodes, direct).first { other, report in
                     let links = other == localID ? [] : report?.status.links ?? []
-                    return links.contains { $0.node == Int64(nodes[position].rawValue) && $0.heard }
+                    return links.contains { $0.node == Int64(nodes[position].rawValue) && $0.reachable }
                 }
                 return hearer.map { (position, $0.0) }
             }

@@ -23,8 +23,8 @@ struct DiscardWatch {
         zip(Self.kinds, totals).filter { $1.count > 0 && now - $1.at < time }.map { kind, total in
             let alarm = Alarm(
                 code: .messagesDiscarded, node: node,
-                text: "Node \(node) has discarded \(kind.name): at least \(total.count) since its start.",
-                advice: "\(kind.fix) 'holdfast connection list' shows the clients that send in this way.")
+                text: "Node \(node) has discarded \(kind.name): at least \(total.count) since it started.",
+                advice: "\(kind.fix) 'holdfast connection list' shows the clients that send this way.")
             return (alarm, Int64(clamping: total.count))
         }
     }

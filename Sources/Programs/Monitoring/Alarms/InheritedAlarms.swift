@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Carries alarms over a change of leader. A new leader needs time to find some conditions, such as a hung consumer,
+/// Carries alarms over a failover. A new leader needs time to find some conditions, such as a hung consumer,
 /// and must not report that all is well meanwhile.
 struct InheritedAlarms {
     /// The newest list of any leader, and the time at which this node learnt it.

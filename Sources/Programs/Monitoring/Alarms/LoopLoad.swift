@@ -27,10 +27,10 @@ struct LoopLoad {
 
     func alarms(of node: NodeID) -> [Alarm] {
         guard isLimit else { return [] }
-        let text = "The event loop of node \(node) is nearly always busy, so it limits the rate of requests."
+        let text = "The event loop of node \(node) is nearly always busy, so it is limiting throughput."
         let advice =
             "Batching helps: let clients send and acknowledge more messages in each request. "
-            + "More cores help only if the machine has no idle one."
+            + "More cores help only if the machine has none that are idle."
         return [Alarm(code: .eventLoopBusy, node: node, text: text, advice: advice)]
     }
 }

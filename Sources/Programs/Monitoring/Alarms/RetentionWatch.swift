@@ -86,7 +86,7 @@ package final class RetentionWatch: AdminHandler {
         var recent = earlier.removeValue(forKey: key) ?? []
         let offset = broker.partition(key)?.lastStableOffset ?? 0
         if recent.last?.offset != offset { recent.append(Sample(offset: offset, time: hub.now)) }
-        let old = recent.lastIndex { hub.now - $0.time >= AccountState.usualDelay }
+        let old = recent.lastIndex { hub.now - $0.time >= ConsumptionState.usualDelay }
         samples[key] = Array(recent[(old ?? 0)...])
         return old.map { recent[$0].offset } ?? 0
     }
@@ -97,7 +97,7 @@ extension AdminHandler {
         guard let report = context.retentionWatch?.report else { return [] }
         let others = report.endangeredCount - report.endangered.count
         let nearing = report.endangered.enumerated().map { number, finding in
-            let rest = number == 0 && others > 0 ? " Further groups and topics with this alarm: \(others)." : ""
+            let rest = number == 0 && others > 0 ? " Other groups and topics with this alarm: \(others)." : ""
             return Alarm(
                 code: .retentionNearsGroup, subject: .init(kind: .group, name: finding.group),
                 text: finding.forecast + rest,
@@ -105,14 +105,15 @@ extension AdminHandler {
                     + "with 'holdfast topic configure'. Delete the group if nobody needs it.")
         }
         let disks =
-            replica.diskSpace.areWritesBlocked ? " The disks are low on space, and these records take some." : ""
+            replica.diskSpace.areWritesBlocked
+            ? " The disks are low on space, and these records are using some of it." : ""
         return nearing
             + report.holders.map { finding in
                 Alarm(
                     code: .groupHoldsRecords, subject: .init(kind: .topic, name: finding.topic),
-                    text: "Topic '\(finding.topic)' keeps \(finding.overdue) records beyond its retention, because "
-                        + "group '\(finding.group)' has not read them." + disks,
-                    advice: "Start the group's consumers. To give the records up, run 'holdfast group reset-offsets' "
+                    text: "Topic '\(finding.topic)' is keeping \(finding.overdue) records beyond its retention, "
+                        + "because group '\(finding.group)' has not read them." + disks,
+                    advice: "Start the group's consumers. To discard the records, run 'holdfast group reset-offsets' "
                         + "or 'holdfast group delete'.")
             }
     }
@@ -121,7 +122,7 @@ extension AdminHandler {
     func addRetentionMetrics(to page: inout MetricsPage) {
         guard replica.isLeader, let report = context.retentionWatch?.report else { return }
         page.gauge(
-            "holdfast_groups_near_retention", "pairs of a group and a topic that soon deletes its unread records",
+            "holdfast_groups_near_retention", "group-topic pairs whose unread records are about to be deleted",
             report.endangeredCount)
         page.gauge(
             "holdfast_topics_held_by_groups", "topics that keep records beyond their retention for a group",
@@ -132,12 +133,12 @@ extension AdminHandler {
 extension RetentionFinding {
     var forecast: String {
         if bytesLeft == 0 || timeLeft.map({ $0 < .seconds(1) }) == true {
-            return "Group '\(group)' loses records of topic '\(topic)' now: retention has reached its unread records."
+            return "Group '\(group)' is losing records of topic '\(topic)': retention has reached its unread records."
         }
         let moments = [
             timeLeft.map { "in about \($0.roughly)" }, bytesLeft.map { "when a partition gets \($0) more bytes" },
         ]
         let moment = moments.compactMap { $0 }.joined(separator: ", or ")
-        return "Group '\(group)' begins to lose records of topic '\(topic)' \(moment)."
+        return "Group '\(group)' will start losing records of topic '\(topic)' \(moment)."
     }
 }

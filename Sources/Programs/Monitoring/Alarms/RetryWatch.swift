@@ -11,8 +11,8 @@ final class RetryWatch: AdminHandler {
     private static let maximumNamed = 5
 
     unowned let context: AdminContext
-    private(set) var incidents: [Alarm] = []
-    /// Time since which each retry topic has had waiting retries and no consumer.
+    private(set) var notices: [Alarm] = []
+    /// Time since which each retry topic has had pending retries and no consumer.
     private var unreadSince: [UInt32: Instant] = [:]
 
     init(_ context: AdminContext) {
@@ -31,21 +31,21 @@ final class RetryWatch: AdminHandler {
             let since = unreadSince[topic] ?? hub.now
             times[topic] = since
             guard hub.now - since >= Self.patience, found.count < Self.maximumNamed else { return }
-            found.append(Self.incident(about: group, retries: report.retries))
+            found.append(Self.notice(about: group, retries: report.retries))
         } then: { [self] in
             unreadSince = times
-            incidents = found
+            notices = found
             done()
         }
     }
 
-    private static func incident(about group: GroupView, retries: Int64) -> Alarm {
+    private static func notice(about group: GroupView, retries: Int64) -> Alarm {
         let reason = group.memberCount > 0 ? "its members are Kafka consumers" : "it has no consumer"
         return Alarm(
             code: .retriesUnread, subject: .init(kind: .group, name: group.name),
             text: "Group '\(group.name.abbreviated)' has \(retries == 1 ? "1 retry" : "\(retries) retries") "
-                + "that nobody reads, because \(reason).",
-            advice: "Start a RocketMQ consumer of the group. To give the retries up, move the group to the end of its "
+                + "that nobody is reading, because \(reason).",
+            advice: "Start a RocketMQ consumer of the group. To discard the retries, move the group to the end of its "
                 + "retry topic with 'holdfast group reset-offsets'.")
     }
 }

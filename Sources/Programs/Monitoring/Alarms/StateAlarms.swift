@@ -16,18 +16,18 @@ extension StateDifference {
                 code: .statesDiffer, level: .red,
                 text: "The nodes \(names) do not all have the same state after the same log entry. "
                     + "No majority agrees, so it is not known which of them is wrong.",
-                advice: "Delete no data, and keep the present leader. Start the voters that are down: they can decide. "
-                    + "If all are running, take a backup, and keep a copy of each data directory."))
+                advice: "Do not delete any data, and keep the current leader. Start the voters that are down: they can "
+                    + "break the tie. If all are running, take a backup, and keep a copy of each data directory."))
         return alarms
     }
 
     private static func alarm(about node: NodeID, isLeader: Bool) -> Alarm {
-        let effect = isLeader ? "It leads, so clients may get wrong answers." : "It must not become the leader."
+        let effect = isLeader ? "It is the leader, so clients may get wrong results." : "It must not become the leader."
         // A node that joins may get the leader's snapshot, and would then differ in the same way.
-        let first = isLeader ? "First let another node lead, with 'holdfast cluster transfer --to NODE'. " : ""
+        let first = isLeader ? "First move leadership to another node with 'holdfast cluster transfer --to NODE'. " : ""
         return Alarm(
             code: .statesDiffer, level: .red, node: node,
-            text: "Node \(node) has another state than the majority after the same log entry. \(effect)",
+            text: "Node \(node) has a different state from the majority after the same log entry. \(effect)",
             advice: first + "Run 'holdfast cluster remove --node \(node)', and move its data directory aside. "
                 + "Then format an empty one with --join, start the node, and run 'holdfast cluster add'.")
     }

@@ -59,8 +59,8 @@ extension AdminHandler {
             return Alarm(
                 code: .transactionBlocksReaders, subject: .init(kind: .transaction, name: open.name),
                 text: "Transaction '\(open.name)' of \(open.owner) has been open for \(age(of: open).roughly). "
-                    + "It blocks \(readers).",
-                advice: "Repair or restart its producer. Or run 'holdfast transaction list', and end it with "
+                    + "It is blocking \(readers).",
+                advice: "Fix or restart its producer. Or run 'holdfast transaction list', and end it with "
                     + "'holdfast transaction abort'.")
         }
     }

@@ -47,7 +47,7 @@ package final class AdminContext {
     package func dropIfAbandoned(_ reply: HTTPReply) -> Bool {
         guard hub.hasJustWoken, !reply.isAwaited else { return false }
         hub.countLateRequest()
-        reply.closeConnection(reason: "the client has hung up while its request waited")
+        reply.closeConnection(reason: "the client disconnected while its request was pending")
         return true
     }
 
@@ -99,11 +99,11 @@ extension AdminHandler {
 
     package func send(list: Report<ListFields>, _ respond: @escaping Responder) { send(list.document, respond) }
 
-    /// Throws if the user's quota is used up. An empty name stands for a caller that is no user, and has no quota.
-    package func requireQuota(_ kind: QuotaKind, of user: ByteString) throws(AdminError) {
-        guard !user.isEmpty, hub.quotas.isUsedUp(kind, of: user) else { return }
+    /// Throws if the user's rate quota is used up. An empty name stands for a caller that is no user, and has none.
+    package func requireRateQuota(_ kind: RateQuotaKind, of user: ByteString) throws(AdminError) {
+        guard !user.isEmpty, hub.rateQuotas.isUsedUp(kind, of: user) else { return }
         let use = kind == .producerByteRate ? "producing" : "consuming"
-        throw AdminError(503, "busy", "the user's quota for \(use) is used up; ask again")
+        throw AdminError(503, "busy", "the user's rate quota for \(use) is used up; try again")
     }
 
     /// Throws if a parameter is unknown, or if this node is not a ready leader.

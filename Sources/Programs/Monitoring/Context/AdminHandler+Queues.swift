@@ -102,12 +102,12 @@ extension Parameters {
         var table = FieldTable()
         for (name, value) in members {
             let field = name.unescaped
-            guard field.count <= 255 else { throw .badRequest("the name of an argument has more than 255 bytes") }
+            guard field.count <= 255 else { throw .badRequest("the name of an argument is longer than 255 bytes") }
             switch value {
             case .bool(let flag): table[field] = .bool(flag)
             case .integer(let number): table[field] = .int64(number)
             case .string(let text): table[field] = .text(ByteString(escaped: text))
-            default: throw .badRequest("argument '\(name)' is not a text, a whole number, true or false")
+            default: throw .badRequest("argument '\(name)' is not a string, a whole number, true or false")
             }
         }
         return table

@@ -1,9 +1,9 @@
 import HoldfastAccess
 import HoldfastAdminCore
+import HoldfastBootstrap
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastConfiguration
-import HoldfastFounding
 import HoldfastGatewayCore
 import HoldfastListeners
 import HoldfastNode
@@ -11,7 +11,8 @@ import HoldfastOperations
 import HoldfastPorts
 import HoldfastSystemIO
 
-/// Takes a running node to the point where it is ready: it is a voter, and knows the current users and their rights.
+/// Takes a running node to the point where it is ready: it is a voter, and knows the current users and their
+/// permissions.
 package final class Startup {
     /// Request without a body. The reply is the leader's applied index (u64), or 0 if it is not ready.
     private static let indexRequest = ProtocolID(rawValue: 5)
@@ -31,7 +32,7 @@ package final class Startup {
         self.context = context
         firstUser = configuration.access.firstUser
         joining = Joining(
-            node, plan: try FirstStartFile.finish(disk, cluster: node.identity.cluster),
+            node, plan: try BootstrapFile.finish(disk, cluster: node.identity.cluster),
             address: configuration.formatsItself ? configuration.peers[configuration.node]?.endpoint : nil)
         joining.onChange = { [logger = context.logger] in
             logger.audit("changed the membership for a node with auto-format", ["change": "\($0)"])
@@ -50,7 +51,7 @@ package final class Startup {
 
     /// Reason why the node is not ready; nil if this type knows none.
     var obstacle: String? {
-        if joining.isUnderWay { return "this node joins the cluster, and is not a voter yet" }
+        if joining.isUnderWay { return "this node is joining the cluster and is not a voter yet" }
         if hub.users.areStale { return UserOperations.staleReason }
         return hub.awaitsImport ? GatewayHub.importReason : nil
     }
@@ -91,11 +92,12 @@ package final class Startup {
                 isCreatingUser = false
                 return
             }
-            let commands = credentials.map { $0 + user.rights(in: hub) } ?? [.access(.add([]))]
-            hub.submit(commands, for: hub.authorizer.nodeRights) { [self] outcomes in
+            let commands = credentials.map { $0 + user.permissions(in: hub) } ?? [.access(.add([]))]
+            hub.submit(commands, for: hub.authorizer.nodePermissions) { [self] outcomes in
                 context.loop.schedule(after: .seconds(1)) { self.isCreatingUser = false }
                 if let error = outcomes.compactMap({ OperationError($0) }).first {
-                    context.logger.warning("the first user is not created yet", ["reason": AdminError(error).message])
+                    context.logger.warning(
+                        "the first user has not been created yet", ["reason": AdminError(error).message])
                 } else if credentials != nil {
                     context.logger.audit("created the first user", ["user": user.name])
                 } else {

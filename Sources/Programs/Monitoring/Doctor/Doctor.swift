@@ -70,7 +70,7 @@ package final class Doctor: AdminHandler {
         guard finding.code == .autoAck, let name = finding.subject?.queueName, let number = broker.number(ofQueue: name)
         else { return finding }
         var finding = finding
-        finding.autoAcked = broker.account(ofQueue: number).autoAcked
+        finding.autoAcked = broker.messageCounts(ofQueue: number).autoAcked
         return finding
     }
 
@@ -84,20 +84,20 @@ package final class Doctor: AdminHandler {
             let text =
                 voters == 1
                 ? "The cluster has one voter, so each message is on one disk."
-                : "The cluster has two voters, so it stops when one fails."
+                : "The cluster has two voters, so it becomes unavailable if one fails."
             found.append(Finding(code: .tooFewNodes, text: text, fix: "Grow it to three with 'holdfast cluster add'."))
         }
         return found
     }
 
     private func exchangeFindings(_ manager: QueueManager) -> [Finding] {
-        manager.incidents(limit: FindingList.maximumPerCode).compactMap { incident in
-            guard case .unroutable(let name, let count) = incident else { return nil }
+        manager.notices(limit: FindingList.maximumPerCode).compactMap { notice in
+            guard case .unroutable(let name, let count) = notice else { return nil }
             let subject = Alarm.Subject(exchange: name)
             let remedy = name.name.isEmpty ? "Declare the queue first" : "Bind a queue, set an alternate-exchange"
             return Finding(
                 code: .unroutable, subject: subject, text: "The \(subject.label) drops messages that reach no queue.",
-                fix: "\(remedy), or publish with the flag mandatory.", lost: Int64(count))
+                fix: "\(remedy), or publish with the mandatory flag.", lost: Int64(count))
         }
     }
 
@@ -148,7 +148,8 @@ package final class Doctor: AdminHandler {
         }
         guard hasDropped || !limits.isEmpty else { return [] }
         let subject = Alarm.Subject(queue: name)
-        let cause = limits.isEmpty ? "has dropped messages" : "drops messages by \(limits.joined(separator: " and "))"
+        let cause =
+            limits.isEmpty ? "has dropped messages" : "drops messages because of \(limits.joined(separator: " and "))"
         let remedy =
             limits == ["expires"]
             ? "Remove expires."

@@ -9,16 +9,16 @@ package struct Finding: JSONConvertible {
     enum Place: String, CaseIterable {
         case producer = "At the producer"
         case sync = "Before the sync"
-        case disk = "With a disk"
-        case retention = "By retention"
+        case disk = "When a disk fails"
+        case retention = "Through retention"
         case consumer = "At the consumer"
-        case cluster = "With the whole cluster"
+        case cluster = "When the cluster is down"
 
         /// Risks at this place that a broker cannot see.
         var blindSpot: String {
             switch self {
             case .producer:
-                "Whether producers check each result, and send again after an error. "
+                "Whether producers check each result, and retry after an error. "
                     + "The oneway sends of RocketMQ's C++ and Python clients look like ordinary sends."
             case .sync: "Whether the disks keep synced data through a power failure."
             case .disk: "Whether the nodes share a disk, a host or a power supply."
@@ -102,7 +102,7 @@ extension Finding {
             case nil: nil
             }
         let (code, behaviour, fix) = client.risk.kind.description
-        let title = client.name.isEmpty ? "A client without a name" : "Client '\(client.name.escaped)'"
+        let title = client.name.isEmpty ? "An unnamed client" : "Client '\(client.name.escaped)'"
         let target = subject.map { " \(code == .autoAck ? "from" : "to") \($0.label)" } ?? ""
         let text = "\(title) (\(client.user.abbreviated.escaped) at \(client.host.escaped)) \(behaviour)\(target)."
         self.init(code: code, subject: subject, client: client.name, text: text, fix: fix)
@@ -122,10 +122,10 @@ extension ClientRisk.Kind {
         case .oneway: (.oneway, "sends oneway", "Use a synchronous send, and wait for SEND_OK.")
         case .refusedVersion:
             (
-                .refusedVersion, "sends requests that are refused for their version",
+                .refusedVersion, "sends requests that are refused because of their version",
                 "Upgrade its library, or set its protocol version to Kafka 0.11 or later."
             )
-        case .autoAck: (.autoAck, "consumes with auto-ack", "Turn off auto-ack (no-ack), and ack after the work.")
+        case .autoAck: (.autoAck, "consumes with auto-ack", "Turn off auto-ack (no-ack), and ack after processing.")
         }
     }
 }

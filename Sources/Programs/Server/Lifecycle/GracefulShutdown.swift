@@ -97,7 +97,7 @@ final class GracefulShutdown {
     private func warnOfLostMajority() {
         let missing = node.replica.membership.voterStatus?.behind.map(\.description).joined(separator: ",")
         logger.warning(
-            "the cluster has no working majority without this node", ["silent-or-behind": missing ?? "unknown"])
+            "the cluster has no working majority without this node", ["unreachable-or-behind": missing ?? "unknown"])
     }
 
     /// Takes the next step of the shutdown if it is due, and stops the event loop after the last one.
@@ -110,7 +110,7 @@ final class GracefulShutdown {
         guard redirectClients() || isTimedOut || replica.raft.membership.voters.count == 1 else { return }
         guard queue.pendingBatches == 0 || isTimedOut else { return }
         if !isDisconnected {
-            // Requests on their way to the leader get their responses first. Otherwise clients would repeat them.
+            // Requests on their way to the leader get their responses first. Otherwise clients would retry them.
             if closeDeadline == nil, proxy.pendingBytes > 0, replica.leaderID != nil, !isTimedOut { return }
             guard closeSessions() else { return }
             closeDrainingClients()
@@ -118,7 +118,7 @@ final class GracefulShutdown {
             if proxy.queues.count > 0, loop.now < commitDeadline, replica.leaderID != nil || !isTimedOut { return }
             if replica.continuousBackup?.awaitsFirstUpload == true {
                 if replica.leaderID != nil, loop.now - startedAt < Self.uploadTimeout { return }
-                logger.warning("the backup may lack the newest entries until a leader uploads them")
+                logger.warning("the backup may be missing the newest entries until a leader uploads them")
             }
             if case let count = proxy.queues.unconfirmedCount, count > 0 {
                 logger.warning("messages without confirms may be lost: no leader has stored them", ["messages": count])
@@ -137,7 +137,8 @@ final class GracefulShutdown {
     private func finishBackup() -> Bool {
         if node.replica.continuousBackup?.finalUpload.advance() != false { return true }
         if loop.now < uploadDeadline { return false }
-        logger.warning("the last upload has timed out; the backup lacks the newest entries until a leader uploads them")
+        logger.warning(
+            "the last upload timed out; the backup is missing the newest entries until a leader uploads them")
         return true
     }
 

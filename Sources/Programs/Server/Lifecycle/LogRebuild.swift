@@ -43,7 +43,7 @@ struct LogRebuild {
         try translatingErrors {
             let settings = configuration.nodeSettings.log
             let entropy = SystemEntropy()
-            logger.warning("the log is damaged, and no other node has a copy; all needed entries are checked")
+            logger.warning("the log is damaged, and no other node has a copy; checking all needed entries")
             let survivor = try SurvivingNode(
                 disk, settings: settings, entropy: entropy, mayLoseEnd: false,
                 observer: try CrashReporter.watchEntries())
@@ -62,13 +62,13 @@ struct LogRebuild {
                 let advice =
                     configuration.spoolBytes != nil
                     ? "start the spool once with \(flags)" : "run 'holdfast recover' with \(flags)"
-                throw BackupError("needed data is damaged, and nothing was changed. To go on without it, \(advice)")
+                throw BackupError("needed data is damaged, and nothing was changed. To continue without it, \(advice)")
             }
             let identity = NodeIdentity(
                 cluster: survivor.identity.cluster, node: survivor.identity.node,
                 membership: Membership(voters: survivor.voters))
             try survivor.image.install(on: disk, as: identity, settings: settings, entropy: entropy)
-            logger.warning("the log was rebuilt without the damaged data; the node restarts")
+            logger.warning("the log was rebuilt without the damaged data; the node is restarting")
             // Restart to free the disk space of the old files, which this process still holds open.
             restartProcess()
         }

@@ -1,8 +1,9 @@
 import Glibc
 import HoldfastSystemIO
 
-/// Makes `signals` end the process with exit code 0 during startup. `EventLoop.handleSignals` takes them over later.
-func endProcess(on signals: [Int32]) {
+/// Makes `signals` terminate the process with exit code 0 during startup. `EventLoop.handleSignals` takes them over
+/// later.
+func exitProcess(on signals: [Int32]) {
     var set = sigset_t()
     sigemptyset(&set)
     for number in signals {
@@ -15,7 +16,7 @@ func endProcess(on signals: [Int32]) {
 
 /// Keeps a signal pending until `EventLoop.handleSignals` takes it over.
 func postpone(signal number: Int32) {
-    // The handler covers threads that do not block the signal, which would otherwise end the process.
+    // The handler covers threads that do not block the signal, which would otherwise terminate the process.
     signal(number) { _ in }
     var set = sigset_t()
     sigemptyset(&set)
@@ -23,7 +24,7 @@ func postpone(signal number: Int32) {
     pthread_sigmask(SIG_BLOCK, &set, nil)
 }
 
-/// Starts this program again in the same process, with the same arguments. If this fails, ends the process.
+/// Starts this program again in the same process, with the same arguments. If this fails, terminates the process.
 /// With `keepsName`, `ps` still shows the program's name, unless its file has been replaced.
 func restartProcess(keepsName: Bool = false) -> Never {
     fflush(nil)
@@ -31,5 +32,5 @@ func restartProcess(keepsName: Bool = false) -> Never {
     arguments.append(nil)
     if keepsName, let path = realpath("/proc/self/exe", nil) { execv(path, arguments) }
     execv("/proc/self/exe", arguments)
-    endProcess(code: 1)
+    exitProcess(code: 1)
 }

@@ -21,7 +21,7 @@ struct DeadLetters: Sendable {
             let offset = chunk.offsets.lowerBound
             let whole = Record(offset: offset, timestamp: -1, key: nil, value: chunk.bytes, headers: [])
             return try add(
-                [whole], of: source, reason: "\(reason); the value is a batch that does not decode: \(error)")
+                [whole], of: source, reason: "\(reason); the value is a batch that cannot be decoded: \(error)")
         }
         let kept = codec.flatMap { $0 == .none ? nil : $0 } ?? .gzip
         try add(records.filter { $0.offset >= source.start }, of: source, reason: reason, kept)

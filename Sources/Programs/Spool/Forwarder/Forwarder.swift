@@ -23,7 +23,7 @@ package final class Forwarder {
     /// Maximum number of records of a partition that are sent as single-record batches in one cycle.
     private static let maximumSingleRecords = 4_096
     private static let postponeTime = Duration.milliseconds(500)
-    private static let unrouted = "the mandatory message reaches no queue"
+    private static let unrouted = "the mandatory message reached no queue"
     private static let tooFewCopies =
         "messages are delivered, but the spool keeps them until as many nodes have them as min.insync.replicas requires"
 
@@ -57,7 +57,8 @@ package final class Forwarder {
     private var kept: [PartitionKey: KeptRecords] = [:]
     private var reportedDelay: DeliveryDelay?
     private var last: PartitionKey?
-    /// Target size of a cycle, in bytes. It adapts to the link and to quotas, so that transactions do not time out.
+    /// Target size of a cycle, in bytes. It adapts to the link and to rate quotas, so that transactions do not time
+    /// out.
     private var budget = Forwarder.initialBudget
     /// Whether batches larger than `budget` are split. Set by a slow cycle, and cleared when `budget` has recovered.
     private var isSlow = false
@@ -99,7 +100,7 @@ package final class Forwarder {
         let name = try file.name(of: route) ?? file.rename(route, random: host.random)
         if try skipDelivered(try sender.open(as: name), by: sender) { return }
         logger.error(
-            "the data directory is a copy, and another one has delivered under its name; all waiting records are "
+            "the data directory is a copy, and another one has delivered under its name; undelivered records will be "
                 + "delivered under a new name, and some may arrive twice", ["to": route])
         _ = try sender.open(as: file.rename(route, random: host.random))
     }
@@ -128,7 +129,7 @@ package final class Forwarder {
 
     private func postpone(_ source: SpoolPartition, because reason: String) {
         postponed[source.key] = (
-            host.now + Self.postponeTime, "topic '\(source.topic)' takes no records now: \(reason)"
+            host.now + Self.postponeTime, "topic '\(source.topic)' is not accepting records: \(reason)"
         )
     }
 
@@ -167,7 +168,7 @@ package final class Forwarder {
     private var keepingReason: String {
         guard let topic = sender?.uncheckableTopic else { return Self.tooFewCopies }
         return "records of topic '\(topic)' are delivered, but the spool keeps them until it can check their copies; "
-            + "give its user the right to write to that topic"
+            + "give its user permission to write to that topic"
     }
 
     private func makeSender() throws -> any Sender {
@@ -225,7 +226,7 @@ package final class Forwarder {
         }
         let isKnown = messages.count == isUnrouted.count
         let returned = messages.indices.filter { messages[$0].kind == .mandatory && (!isKnown || isUnrouted[$0]) }
-        let reason = isKnown ? Self.unrouted : "the cluster has got the mandatory message, but may not have routed it"
+        let reason = isKnown ? Self.unrouted : "the cluster received the mandatory message, but may not have routed it"
         var letters = DeadLetters()
         if !returned.isEmpty { try letters.add(returned.map { messages[$0] }, of: source, reason: reason) }
         return letters

@@ -57,7 +57,7 @@ final class LocalStore {
                 partitions: [.init(index: Int32(source.key.partition), fetchOffset: offset, maxBytes: Int32(bytes))])
         }
         let response = try fetch(request)
-        guard response.partitions.count == ranges.count else { throw SpoolError("reading the spool has failed") }
+        guard response.partitions.count == ranges.count else { throw SpoolError("reading the spool failed") }
         return try zip(ranges, response.partitions).map { range, partition in
             // An operator may have deleted the topic or its records meanwhile.
             if [.unknownTopicId, .offsetOutOfRange].contains(partition.errorCode) { return StoredBatches() }

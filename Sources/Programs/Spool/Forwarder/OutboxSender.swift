@@ -22,7 +22,8 @@ final class OutboxSender: Sender {
     private let file: SpoolFile
     private let session: OutboxSession
     private var name: ByteString = ""
-    /// Declarations that this session has already sent. Repeats are common: many clients declare before each message.
+    /// Declarations that this session has already sent. Duplicates are common: many clients declare before each
+    /// message.
     private var knownMethods: Set<ByteString> = []
     /// Time of the next check of the connection. The check also serves as a heartbeat.
     private var nextCheck = Instant.zero
@@ -50,7 +51,7 @@ final class OutboxSender: Sender {
 
     func lacksCopies(of key: PartitionKey) -> Bool { neededCopies > 0 }
 
-    /// Always nil: the progress message names the needed copies, so a check needs no right on the other queues.
+    /// Always nil: the progress message names the needed copies, so a check needs no permission on the other queues.
     var uncheckableTopic: ByteString? { nil }
 
     func resume(keeping undeleted: [KeptCheckpoint]) { if undeleted.isEmpty { neededCopies = 0 } }
@@ -61,7 +62,7 @@ final class OutboxSender: Sender {
         self.name = ByteString(name)
         knownMethods = []
         guard !settings.client.amqp.isEmpty else {
-            throw SpoolError("messages of AMQP clients wait; start the spool with --to-amqp", isOutage: false)
+            throw SpoolError("messages from AMQP clients are waiting; start the spool with --to-amqp", isOutage: false)
         }
         guard let cluster = file.cluster else { throw SpoolError("the spool has not reached --to yet") }
         try session.open(cluster: cluster)

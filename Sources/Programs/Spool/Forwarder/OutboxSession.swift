@@ -74,7 +74,7 @@ final class OutboxSession {
         do {
             return try network.wait(engine, for: start)
         } catch let error as HoldfastError {
-            throw SpoolError(error.description, isOutage: ![.refused, .loginRefused].contains(error.code))
+            throw SpoolError(error.description, isOutage: ![.refused, .authenticationFailed].contains(error.code))
         }
     }
 }

@@ -99,7 +99,7 @@ protocol Sender: AnyObject {
     /// Whether the last commit for a partition may be on fewer nodes than `min.insync.replicas` requires. The spool
     /// keeps the delivered records meanwhile.
     func lacksCopies(of key: PartitionKey) -> Bool
-    /// Name of a topic with kept records whose copies the spool has no right to check; nil if there is none.
+    /// Name of a topic with kept records whose copies the spool has no permission to check; nil if there is none.
     var uncheckableTopic: ByteString? { get }
     /// Reason why the records of a topic must wait, as of the last `prepare`; nil if they may be sent.
     func reasonToWait(for topic: ByteString) -> String?

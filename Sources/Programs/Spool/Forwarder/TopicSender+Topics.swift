@@ -32,8 +32,8 @@ extension TopicSender {
 
     func reasonToWait(for topic: ByteString) -> String? { heldTopics[topic] }
 
-    /// Releases the held topics that exist now, or all if no shard is silent. A request for each topic would delay the
-    /// other deliveries. All wait for the same event, so one trial is enough.
+    /// Releases the held topics that exist now, or all if no shard is unreachable. A request for each topic would delay
+    /// the other deliveries. All wait for the same event, so one trial is enough.
     private func checkHeldTopicsIfDue() throws {
         guard !heldTopics.isEmpty, host.now >= due.held else { return }
         defer { due.held = host.now + Self.checkInterval }
@@ -86,7 +86,7 @@ extension TopicSender {
     func findOrCreate(
         _ name: ByteString, partitions: Int, _ settings: [ConfigEntry]
     ) throws -> DeliveryBatch.RefusalReason? {
-        guard let found = try describe([name]).first else { throw SpoolError("no answer for topic '\(name)'") }
+        guard let found = try describe([name]).first else { throw SpoolError("no response for topic '\(name)'") }
         if [.topicAuthorizationFailed, .invalidTopicException].contains(found.errorCode) {
             return .all(reason: "\(found.errorCode)")
         }
@@ -119,7 +119,7 @@ extension TopicSender {
         ]
         let reason = "the topic is missing and cannot be created: \(result.errorCode.explained(result.errorMessage))"
         if final.contains(result.errorCode) { return .all(reason: reason) }
-        // This code means that a silent shard may have the topic.
+        // This code means that an unreachable shard may have the topic.
         if result.errorCode == .brokerNotAvailable {
             heldTopics[name] = reason
             return .temporary(reason: reason)
@@ -149,7 +149,7 @@ extension TopicSender {
             let count = partitionCounts[source.topic] ?? 1
             if count < source.partitionCount, topicsWithFewerPartitions.insert(source.topic).inserted {
                 logger.warning(
-                    "a topic has fewer partitions in the cluster, so some of the spool's share one",
+                    "a topic has fewer partitions in the cluster, so some of the spool's partitions share one",
                     [
                         "topic": source.topic, "here": source.partitionCount, "cluster": count,
                     ])

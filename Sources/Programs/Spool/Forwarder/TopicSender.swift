@@ -47,7 +47,7 @@ final class TopicSender: Sender {
     var partitionCounts: [ByteString: Int] = [:]
     /// Topics with fewer partitions in the cluster than in the spool. A warning is logged once for each.
     var topicsWithFewerPartitions: Set<ByteString> = []
-    /// Missing topics that a silent shard may have, with the cluster's reason.
+    /// Missing topics that an unreachable shard may have, with the cluster's reason.
     var heldTopics: [ByteString: String] = [:]
     /// Times of the next check of the connection, copy of all topics, and check of `heldTopics`.
     var due: (check: Instant, copy: Instant, held: Instant) = (.zero, .zero, .zero)
@@ -113,7 +113,7 @@ final class TopicSender: Sender {
                 .init(name: name, partitions: [.init(partitionIndex: 0, timestamp: -1)])
             ])
         guard let latest = try cluster.exchange(lookup, ListOffsetsResponse.self).topics.first?.partitions.first else {
-            throw SpoolError("the cluster has not answered for topic '\(name)'")
+            throw SpoolError("the cluster did not respond for topic '\(name)'")
         }
         try latest.errorCode.require("reading topic '\(name)'")
         var end = latest.offset
@@ -163,7 +163,7 @@ final class TopicSender: Sender {
 
     /// Commits a transaction without records for the topics of `unconfirmed`. The cluster acknowledges it when they
     /// have their copies, and a node that has this commit has all earlier ones, too. A deleted topic needs no copies.
-    /// A forbidden topic cannot be checked, so its checkpoints stay until the spool has the right again.
+    /// A forbidden topic cannot be checked, so its checkpoints stay until the spool has the permission again.
     func checkCopiesIfDue() throws {
         guard !unconfirmed.isEmpty, host.now >= nextCopyCheck else { return }
         defer { nextCopyCheck = host.now + Self.copyCheckInterval }
@@ -266,7 +266,7 @@ final class TopicSender: Sender {
 
     private func receiveResponse() throws -> ProduceResponse.Partition {
         guard let result = try cluster.receive().partitions.first else {
-            throw SpoolError("the cluster's answer to a produce request is empty")
+            throw SpoolError("the cluster's response to a produce request is empty")
         }
         return result
     }
@@ -281,7 +281,7 @@ final class TopicSender: Sender {
             let result = try receiveResponse()
             if batches[batch].refusal != nil {
                 if result.errorCode.isError { continue }
-                throw SpoolError("topic '\(destination.topic)' has taken a batch after a refused one")
+                throw SpoolError("topic '\(destination.topic)' accepted a batch after a refused one")
             }
             let isFinal = Self.finalErrors.contains(result.errorCode)
             // Only the text tells a full queue from a timeout, after which the batch may be stored.

@@ -47,12 +47,12 @@ extension Backlog {
             let key = PartitionKey(topic: deadTopic ?? 0, partition: 0)
             let outcome = replica.leader?.admit(batch, to: key, keepsLeaderEpoch: true)
             if case .accepted = outcome { continue }
-            let reason = outcome.map { "\($0)" } ?? "the node does not lead"
+            let reason = outcome.map { "\($0)" } ?? "the node is not the leader"
             return completion(SpoolError("a dead letter cannot be stored: \(reason)", isOutage: false))
         }
         let deletions = results.map { Command.records(.delete($0.key, before: $0.end)) }
         submit(deletions) { [unowned self] outcomes in
-            for case .notLeading in outcomes { return completion(SpoolError("the spool's node does not lead")) }
+            for case .notLeading in outcomes { return completion(SpoolError("the spool's node is not the leader")) }
             for result in results { count(result) }
             completion(nil)
         }

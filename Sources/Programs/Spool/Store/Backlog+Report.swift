@@ -19,8 +19,8 @@ struct SpoolMetrics {
     fileprivate var refusedRecords: UInt64 = 0
     fileprivate var lastRefusal: String?
     fileprivate var refusals = RefusalLogFilter()
-    /// Recent samples. `delivered` and `waiting` are numbers of records.
-    fileprivate var samples: [(time: Instant, delivered: UInt64, waiting: Int64)] = []
+    /// Recent samples. `delivered` and `backlog` are numbers of records.
+    fileprivate var samples: [(time: Instant, delivered: UInt64, backlog: Int64)] = []
     /// Index and timestamp of the oldest log entry with undelivered records. The time is in milliseconds since 1970,
     /// and nil until it has been read from the disk.
     fileprivate var oldest: (index: UInt64, time: Int64?) = (0, nil)
@@ -32,7 +32,7 @@ extension Backlog: SpoolReporter {
         var bytes: Int64 = 0
         var oldestMilliseconds: Int64 = 0
         var recordsPerSecond: Int64 = 0
-        /// Estimated time until the spool is empty; nil if the number of waiting records does not fall.
+        /// Estimated time until the spool is empty; nil if the backlog does not shrink.
         var secondsUntilEmpty: Int64?
         var deadLetters: Int64 = 0
     }
@@ -43,7 +43,7 @@ extension Backlog: SpoolReporter {
         guard let reason = result.deadLetters.lastReason else { return }
         metrics.refusedRecords += UInt64(result.deadLetters.count)
         if metrics.refusals.shouldLog(reason, now: node.clock.now) {
-            logger.warning("the cluster refuses records", ["reason": reason, "kept-in": Self.deadLetterTopic])
+            logger.warning("the cluster is refusing records", ["reason": reason, "kept-in": Self.deadLetterTopic])
         }
         metrics.lastRefusal = reason
     }
@@ -52,7 +52,7 @@ extension Backlog: SpoolReporter {
     func measure() {
         if metrics.samples.count == SpoolMetrics.sampleCount { metrics.samples.removeFirst() }
         metrics.samples.append(
-            (node.clock.now, metrics.deliveredRecords, size(of: routes.values.flatMap(\.waiting)).records))
+            (node.clock.now, metrics.deliveredRecords, size(of: routes.values.flatMap(\.undelivered)).records))
         guard let index = oldestEntries.map(\.index).min() else {
             metrics.oldest = (0, nil)
             return
@@ -72,7 +72,7 @@ extension Backlog: SpoolReporter {
 
     private var statistics: Statistics {
         var statistics = Statistics()
-        (statistics.records, statistics.bytes) = size(of: routes.values.flatMap(\.waiting))
+        (statistics.records, statistics.bytes) = size(of: routes.values.flatMap(\.undelivered))
         statistics.deadLetters = size(of: broker.topicNumber(named: Self.deadLetterTopic).map(partitions) ?? []).records
         if statistics.records == 0 {
             statistics.secondsUntilEmpty = 0
@@ -82,8 +82,8 @@ extension Backlog: SpoolReporter {
         guard let first = metrics.samples.first, node.clock.now > first.time else { return statistics }
         let seconds = (node.clock.now - first.time).fractional(.seconds)
         statistics.recordsPerSecond = Int64((Double(metrics.deliveredRecords - first.delivered) / seconds).rounded())
-        if first.waiting > statistics.records {
-            let fall = Double(first.waiting - statistics.records) / seconds
+        if first.backlog > statistics.records {
+            let fall = Double(first.backlog - statistics.records) / seconds
             statistics.secondsUntilEmpty = Int64((Double(statistics.records) / fall).rounded(.up))
         }
         return statistics
@@ -102,7 +102,7 @@ extension Backlog: SpoolReporter {
     package var report: Report<SpoolFields> {
         let statistics = statistics
         let problems = problems
-        let waiting: Report<SpoolBacklogFields> = [
+        let totals: Report<SpoolBacklogFields> = [
             \.records: statistics.records, \.bytes: statistics.bytes, \.oldestMs: statistics.oldestMilliseconds,
         ]
         let reason = statistics.deadLetters > 0 ? metrics.lastRefusal : nil
@@ -111,10 +111,10 @@ extension Backlog: SpoolReporter {
         ]
         let source = !acknowledgements.areHeld ? "local-disk" : acknowledgedLocally.isEmpty ? "cluster" : "mixed"
         let texts = problems.map { "\($0.route): \($0.problem)" }
-        let backlog = routes.isEmpty ? nil : waiting
+        let backlog = routes.isEmpty ? nil : totals
         return [
             \.cluster: file.cluster, \.reachable: isReachable, \.delivering: problems.isEmpty, \.problems: texts,
-            \.acknowledgedBy: source, \.through: settings.isWriteThrough, \.waiting: backlog, \.refused: refused,
+            \.acknowledgedBy: source, \.through: settings.isWriteThrough, \.backlog: backlog, \.refused: refused,
             \.names: file.names, \.listen: "\(address)", \.deliveredRecords: metrics.deliveredRecords,
             \.recordsPerSecond: statistics.recordsPerSecond, \.secondsUntilEmpty: statistics.secondsUntilEmpty,
             \.logBytes: replica.diskSpace.logBytes, \.maxBytes: settings.maximumBytes,
@@ -127,24 +127,26 @@ extension Backlog: SpoolReporter {
         let statistics = statistics
         let problems = problems
         func gauge(_ name: String, _ help: String, _ value: Int64) { page.gauge("holdfast_spool_" + name, help, value) }
-        gauge("cluster_reachable", "1 while the cluster answers", isReachable ? 1 : 0)
-        gauge("delivering", "1 while the cluster takes records from this spool", problems.isEmpty ? 1 : 0)
+        gauge("cluster_reachable", "1 if the cluster is reachable", isReachable ? 1 : 0)
+        gauge("delivering", "1 if the cluster is accepting records from this spool", problems.isEmpty ? 1 : 0)
         gauge(
-            "acknowledges_locally", "1 while an acknowledgement means only: fsynced on this machine's disk",
+            "acknowledges_locally", "1 while records are acknowledged after only a local fsync",
             acknowledgements.areHeld && acknowledgedLocally.isEmpty ? 0 : 1)
-        gauge("waiting_records", "records that are only on this machine's disk", statistics.records)
-        gauge("waiting_bytes", "approximate size of the waiting records", statistics.bytes)
+        gauge("backlog_records", "records stored only on the local disk", statistics.records)
+        gauge("backlog_bytes", "approximate size of the backlog", statistics.bytes)
         let age = statistics.oldestMilliseconds.converted(from: .milliseconds, to: .seconds)
-        gauge("oldest_seconds", "time since the oldest waiting record was stored", age)
-        gauge("records_per_second", "records delivered, as an average over five seconds", statistics.recordsPerSecond)
-        gauge("seconds_until_empty", "estimate; -1 if the backlog does not shrink", statistics.secondsUntilEmpty ?? -1)
+        gauge("oldest_seconds", "age of the oldest record in the backlog", age)
+        gauge("records_per_second", "delivery rate, averaged over five seconds", statistics.recordsPerSecond)
+        gauge(
+            "seconds_until_empty", "estimated time to drain the backlog; -1 if it is not shrinking",
+            statistics.secondsUntilEmpty ?? -1)
         gauge("dead_letters", "refused records that are kept in \(Self.deadLetterTopic)", statistics.deadLetters)
-        gauge("log_bytes", "size of the log's files", Int64(clamping: replica.diskSpace.logBytes))
-        gauge("max_bytes", "bound for the size of the log's files", Int64(settings.maximumBytes))
-        gauge("full", "1 while producers are refused for lack of space", replica.diskSpace.areWritesBlocked ? 1 : 0)
+        gauge("log_bytes", "size of the log on disk", Int64(clamping: replica.diskSpace.logBytes))
+        gauge("max_bytes", "size limit of the log", Int64(settings.maximumBytes))
+        gauge("full", "1 while the spool is full and rejects writes", replica.diskSpace.areWritesBlocked ? 1 : 0)
         page.counter("holdfast_spool_delivered_records_total", "records delivered", metrics.deliveredRecords)
         page.counter(
             "holdfast_spool_delivered_bytes_total", "bytes of record batches delivered", metrics.deliveredBytes)
-        page.counter("holdfast_spool_refused_records_total", "records that the cluster refused", metrics.refusedRecords)
+        page.counter("holdfast_spool_refused_records_total", "records rejected by the cluster", metrics.refusedRecords)
     }
 }

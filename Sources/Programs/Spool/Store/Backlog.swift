@@ -53,7 +53,7 @@ package final class Backlog {
 
     struct RouteState {
         /// Partitions with undelivered records, including those of open transactions.
-        var waiting: Set<PartitionKey> = []
+        var undelivered: Set<PartitionKey> = []
         /// Partition that was delivered last. The next cycle starts with the following partition (round-robin).
         var last: PartitionKey?
         /// Callback that receives the next work; nil while the forwarder is busy.
@@ -162,7 +162,7 @@ package final class Backlog {
 
     func newTopicID() -> TopicID { TopicID(high: node.entropy.next() | 1, low: node.entropy.next()) }
 
-    // MARK: Waiting partitions
+    // MARK: Partitions with a backlog
 
     /// Route of a topic; nil for the dead-letter topic, which is not forwarded.
     private func route(ofTopic number: UInt32) -> Route? {
@@ -172,16 +172,16 @@ package final class Backlog {
         return number == broker.topicNumber(named: Self.deadLetterTopic) ? nil : .topics
     }
 
-    /// Updates the waiting state of the partitions `keys`; nil updates all.
+    /// Updates `undelivered` for the partitions `keys`; nil updates all.
     private func refresh(_ keys: [PartitionKey]?) {
         if routes.isEmpty { return }
-        if keys == nil { for route in routes.keys { routes[route]?.waiting = [] } }
+        if keys == nil { for route in routes.keys { routes[route]?.undelivered = [] } }
         for key in keys ?? broker.topicNumbers.flatMap(partitions) {
             guard let route = route(ofTopic: key.topic) else { continue }
             if let partition = broker.partition(key), partition.logStartOffset < partition.endOffset {
-                routes[route]?.waiting.insert(key)
+                routes[route]?.undelivered.insert(key)
             } else {
-                routes[route]?.waiting.remove(key)
+                routes[route]?.undelivered.remove(key)
             }
         }
         // Schedule another turn, which wakes the forwarders and releases held acknowledgements.
@@ -195,7 +195,9 @@ package final class Backlog {
 
     /// For each partition with undelivered records, the index of the oldest log entry that holds one.
     var oldestEntries: [(key: PartitionKey, index: UInt64)] {
-        routes.values.flatMap(\.waiting).compactMap { key in broker.partition(key)?.lowestLiveIndex.map { (key, $0) } }
+        routes.values.flatMap(\.undelivered).compactMap { key in
+            broker.partition(key)?.lowestLiveIndex.map { (key, $0) }
+        }
     }
 
     /// Highest log index that may be acknowledged as delivered. A client's open transaction limits this index only if a
@@ -233,7 +235,7 @@ package final class Backlog {
     private func offerWork(_ route: Route, evenIfEmpty: Bool = false) {
         guard let state = routes[route], let completion = state.idle else { return }
         var work = Work(requestedTopics: route == .topics ? creations.map(\.names) : [])
-        let keys = state.waiting.sorted()
+        let keys = state.undelivered.sorted()
         let turn = keys.firstIndex { key in state.last.map { $0 < key } ?? true } ?? 0
         work.partitions = (keys[turn...] + keys[..<turn]).filter(isReady).prefix(Self.maximumPartitions).compactMap(
             source)
@@ -263,7 +265,8 @@ package final class Backlog {
         guard var state = routes[route] else { return }
         if let problem {
             if state.problemSince == nil || state.problem == nil || state.problem?.isOutage != problem.isOutage {
-                logger.log(problem.isOutage ? .warning : .error, "records wait", ["to": route, "reason": problem])
+                logger.log(
+                    problem.isOutage ? .warning : .error, "records are waiting", ["to": route, "reason": problem])
             }
             // A cluster that was never reached counts as unavailable at once.
             state.problemSince = state.problem == nil ? node.clock.now : state.problemSince ?? .zero
@@ -277,7 +280,7 @@ package final class Backlog {
 
     func report(delay: DeliveryDelay?, of route: Route) {
         if let reason = delay?.reason, reason != routes[route]?.delay?.reason {
-            logger.warning("some records wait", ["to": route, "reason": reason])
+            logger.warning("some records are waiting", ["to": route, "reason": reason])
         }
         routes[route]?.delay = delay
     }
@@ -303,7 +306,7 @@ package final class Backlog {
     /// Logs when the cluster begins to count as unavailable, and when the spool has caught up after that.
     private func logOutage() {
         if deliveredAtOutage == nil, isUnavailable(.topics), let problem = routes[.topics]?.problem, problem.isOutage {
-            logger.warning("the cluster is away; records stay on this disk", ["reason": problem])
+            logger.warning("the cluster is unreachable; records stay on this disk", ["reason": problem])
             deliveredAtOutage = metrics.deliveredRecords
         } else if let before = deliveredAtOutage, hasCaughtUp {
             logger.info("the spool has caught up\(exceptionText)", ["records": metrics.deliveredRecords - before])
@@ -311,7 +314,9 @@ package final class Backlog {
         }
     }
 
-    private var exceptionText: String { acknowledgedLocally.isEmpty ? "" : ", except for the partitions that wait" }
+    private var exceptionText: String {
+        acknowledgedLocally.isEmpty ? "" : ", except for the blocked partitions"
+    }
 
     private var hasCaughtUp: Bool { routes.values.allSatisfy { $0.problem == nil } && deliveredIndex >= tickIndex }
 
@@ -338,7 +343,8 @@ package final class Backlog {
         guard !hold.isOn || isOverdue(hold.oldestSince), !delayed.isSubset(of: acknowledgedLocally) else { return }
         acknowledgedLocally.formUnion(delayed)
         logger.warning(
-            "the local disk now acknowledges for the partitions that wait", ["partitions": acknowledgedLocally.count])
+            "the local disk now acknowledges for the blocked partitions",
+            ["partitions": acknowledgedLocally.count])
         hold.release(through: deliveredIndex)
     }
 }

@@ -55,8 +55,8 @@ package final class SpoolFile: Sendable {
             for (name, value) in members { found[name.description] = value.text }
         } catch {
             throw SpoolError(
-                "\(Self.fileName) in the data directory is damaged: \(error). Replace its content by {}; the records "
-                    + "of the last transaction may then arrive twice")
+                "\(Self.fileName) in the data directory is damaged: \(error). Replace its contents with {}; the "
+                    + "records of the last transaction may then arrive twice")
         }
         members = Mutex(found)
     }

@@ -17,9 +17,9 @@ extension AMQPGateway {
         for (name, help, value) in [
             ("connections", "open AMQP connections to this node", listeners.connections),
             ("sessions", "AMQP connections to this node that have finished their handshake", metrics.connections),
-            ("detached_sessions", "AMQP sessions that wait for a leader", hub.proxy.queues.detachedCount),
-            ("pending_bytes", "memory of published messages that wait for their commit", hub.proxy.queues.pendingBytes),
-            ("channels", "open channels of the AMQP sessions", metrics.channels),
+            ("detached_sessions", "AMQP sessions without a leader", hub.proxy.queues.detachedCount),
+            ("pending_bytes", "memory used by uncommitted publishes", hub.proxy.queues.pendingBytes),
+            ("channels", "open AMQP channels", metrics.channels),
             ("held_bytes", "memory used by the AMQP sessions", metrics.heldBytes),
         ] {
             page.gauge("holdfast_amqp_\(name)", help, value)
@@ -28,17 +28,17 @@ extension AMQPGateway {
             ("published", "messages received", metrics.published),
             ("published_bytes", "bytes of messages received", metrics.publishedBytes),
             ("unroutable", "messages that reached no queue", metrics.unroutable),
-            ("refused", "messages refused by a full or blocked queue, or for too few copies", metrics.refused),
-            ("abandoned", "messages given up without a leader, or after their client had left", metrics.abandoned),
+            ("refused", "messages rejected by a full or blocked queue, or for too few replicas", metrics.refused),
+            ("abandoned", "messages abandoned without a leader, or after a client disconnected", metrics.abandoned),
             ("given_up_acks", "acks and rejects that followed a nacked publish", hub.proxy.queues.givenUpAcks),
             ("lost_sessions", "connections closed because this node had no leader", metrics.lostSessions),
-            ("expired_sessions", "sessions of silent nodes that this leader has ended", hub.metrics.expiredSessions),
+            ("expired_sessions", "sessions of unreachable nodes closed by this leader", hub.metrics.expiredSessions),
             ("delivered", "messages sent", metrics.delivered),
             ("delivered_bytes", "bytes of messages sent", metrics.deliveredBytes),
             ("channel_errors", "channels closed because of a client error", metrics.channelErrors),
             ("connection_errors", "connections closed because of a client error", metrics.connectionErrors),
             ("missed_heartbeats", "connections closed because of missed heartbeats", metrics.missedHeartbeats),
-            ("consumer_timeouts", "channels closed because an ack did not come in time", metrics.consumerTimeouts),
+            ("consumer_timeouts", "channels closed because of an ack timeout", metrics.consumerTimeouts),
         ] {
             page.counter("holdfast_amqp_\(name)_total", help, count)
         }

@@ -12,9 +12,9 @@ import HoldfastQueues
 package final class AMQPGateway: Gateway {
     /// Interval at which sessions check their heartbeats and deadlines.
     private static let sweepInterval = Duration.milliseconds(200)
-    /// Time for which users may exceed their shares of `Resource.amqpMemory`, in milliseconds.
+    /// Time for which users may exceed their quotas of `Resource.amqpMemory`, in milliseconds.
     private static let overLimitTimeout = 5000
-    /// Maximum number of sessions, channels and consumers whose access rights are rechecked in one event loop turn.
+    /// Maximum number of sessions, channels and consumers whose permissions are rechecked in one event loop turn.
     private static let checksPerTurn = 200
     /// Processing time for all sessions together in one event loop turn.
     private static let timeSlice = Duration.milliseconds(10)
@@ -62,13 +62,16 @@ package final class AMQPGateway: Gateway {
 
     package var descriptor: GatewayDescriptor {
         GatewayDescriptor(
-            name: "amqp", displayName: "AMQP", framing: .stream, hasCertificateLogin: true, shutdown: .closeSessions)
+            name: "amqp", displayName: "AMQP", framing: .stream, authenticatesByCertificate: true,
+            shutdown: .closeSessions)
     }
 
     package var protocolID: ProtocolID { .amqp }
 
     package var listeners: [ClientListener] {
-        AMQPListener.allCases.flatMap { [$0.listener(needsLogin: false), $0.listener(needsLogin: true)] }
+        AMQPListener.allCases.flatMap {
+            [$0.listener(needsAuthentication: false), $0.listener(needsAuthentication: true)]
+        }
     }
 
     package func makeSession(_ link: ClientLink) -> any ClientSession {
@@ -115,7 +118,7 @@ package final class AMQPGateway: Gateway {
         let milliseconds = Int(min(elapsed, Self.sweepInterval * 2).wholeMilliseconds)
         sessions.removeAll { $0.link.isClosed }
         for session in sessions { session.tick(milliseconds: milliseconds) }
-        overLimitMilliseconds = sessions.contains(where: \.isOverShare) ? overLimitMilliseconds + milliseconds : 0
+        overLimitMilliseconds = sessions.contains(where: \.isOverQuota) ? overLimitMilliseconds + milliseconds : 0
         if overLimitMilliseconds >= Self.overLimitTimeout { closeLargestConnections() }
     }
 
@@ -169,14 +172,15 @@ package final class AMQPGateway: Gateway {
         hub.turns.request?()
     }
 
-    /// Closes the connections that hold the most memory, until their users are within their shares. This unblocks other
+    /// Closes the connections that hold the most memory, until their users are within their quotas. This unblocks other
     /// clients, whose large messages are waiting for memory.
     private func closeLargestConnections() {
         let largest = sessions.filter { $0.heldBytes > 0 }.sorted { $0.heldBytes > $1.heldBytes }
         replica.ledger.reclaim(.amqpMemory, from: largest, owner: \.link.client.principal) { session in
-            let share = session.link.account.share(of: .amqpMemory)
+            let quota = session.link.quotaUsage.quota(of: .amqpMemory)
             session.fail(
-                AMQPError(.resourceError, "the user's clients hold more than \(share) bytes, this one the most"))
+                AMQPError(
+                    .resourceError, "the user's clients hold more than \(quota) bytes, and this one holds the most"))
         }
     }
 }

@@ -11,7 +11,7 @@ package struct AMQPSettings: Sendable {
     /// Maximum size of a frame that a client may ask for, in bytes.
     package var maximumFrame = 128 << 10
     package var maximumChannels: UInt16 = 2047
-    /// Whether clients of other hosts may use a listener without login.
+    /// Whether clients of other hosts may use a listener without authentication.
     package var allowsRemoteGuests = false
     /// Whether this node is a spool (a store-and-forward node). A spool stores everything that clients send in an
     /// `Outbox`, and serves no consumers.
@@ -35,8 +35,8 @@ package enum AMQPListener: String, CaseIterable, Sendable {
     case plain = "amqp"
     case tls = "amqp-tls"
 
-    package func listener(needsLogin: Bool) -> ClientListener {
-        ClientListener(name: rawValue, usesTLS: self == .tls, needsLogin: needsLogin)
+    package func listener(needsAuthentication: Bool) -> ClientListener {
+        ClientListener(name: rawValue, usesTLS: self == .tls, needsAuthentication: needsAuthentication)
     }
 }
 

@@ -8,17 +8,17 @@ import HoldfastQueues
 import HoldfastRecords
 
 /// RabbitMQ's rules for the requests of one client in one virtual host. AMQP channels and the management API both
-/// follow them. The leader checks the rights to queues and exchanges.
+/// follow them. The leader checks the permissions to queues and exchanges.
 package struct RequestRules {
     let gateway: AMQPGateway
-    let rights: Rights
+    let permissions: Permissions
     let host: ByteString
     /// User name that the `user-id` property of published messages must match. For a guest, it is the claimed name.
     let user: ByteString
 
-    package init(gateway: AMQPGateway, rights: Rights, host: ByteString, user: ByteString) {
+    package init(gateway: AMQPGateway, permissions: Permissions, host: ByteString, user: ByteString) {
         self.gateway = gateway
-        self.rights = rights
+        self.permissions = permissions
         self.host = host
         self.user = user
     }
@@ -31,9 +31,9 @@ package struct RequestRules {
             let advice = gateway.settings.isSpool ? "add it to amqp-vhosts" : "create it with 'holdfast vhost set'"
             throw AMQPError(.notAllowed, "vhost \(host) not found; \(advice)")
         }
-        if rights.allowOpening(host) { return }
-        rights.auditRefusal("open", "vhost '\(host.escaped)'")
-        throw AMQPError(.notAllowed, "access to vhost '\(host)' refused for user '\(rights.client.user)'")
+        if permissions.allowOpening(host) { return }
+        permissions.auditRefusal("open", "vhost '\(host.escaped)'")
+        throw AMQPError(.notAllowed, "access to vhost '\(host)' refused for user '\(permissions.client.user)'")
     }
 
     // MARK: Declarations
@@ -47,7 +47,7 @@ package struct RequestRules {
         return ExchangeDeclaration(
             name: named(name), type: type, isDurable: options.contains(.durable),
             isAutoDelete: options.contains(.autoDelete), isInternal: options.contains(.isInternal),
-            arguments: try checked(arguments, of: .exchange(named(name))), owner: rights.client.user)
+            arguments: try checked(arguments, of: .exchange(named(name))), owner: permissions.client.user)
     }
 
     /// A queue without a name gets a random one.
@@ -58,7 +58,7 @@ package struct RequestRules {
         let name = named(given.isEmpty ? gateway.newName("amq.gen-") : given)
         return QueueDeclaration(
             name: name, isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),
-            arguments: try checked(arguments, of: .queue(name)), owner: rights.client.user)
+            arguments: try checked(arguments, of: .queue(name)), owner: permissions.client.user)
     }
 
     package func binding(
@@ -81,7 +81,7 @@ package struct RequestRules {
     package func prepare(_ message: QueueMessage) throws(AMQPError) -> (RoutableMessage, PublishOptions) {
         let limit = gateway.settings.maximumPropertyBytes
         guard message.properties.count <= limit else {
-            throw AMQPError(.frameError, "the properties have \(message.properties.count) bytes; the limit is \(limit)")
+            throw AMQPError(.frameError, "the properties are \(message.properties.count) bytes; the limit is \(limit)")
         }
         try gateway.checkBodySize(UInt64(message.body.count))
         let properties = try Channel.decode(message.properties)
@@ -93,7 +93,7 @@ package struct RequestRules {
     }
 
     func checkUserID(_ claimed: ByteString) throws(AMQPError) {
-        if claimed == user || rights.allowImpersonating { return }
+        if claimed == user || permissions.allowImpersonating { return }
         throw AMQPError(
             .preconditionFailed, "user_id property set to '\(claimed)' but authenticated user was '\(user)'")
     }

@@ -38,14 +38,14 @@ struct ApiError: Error {
         do { return try operation() } catch { throw ApiError(error) }
     }
 
-    static let notController = ApiError(.notController, "no leader can take the request now; try again")
+    static let notController = ApiError(.notController, "no leader can accept the request now; try again")
     static let unanswered = ApiError(
-        .requestTimedOut, "forwarded to the leader, which has not answered; it may still take effect")
+        .requestTimedOut, "forwarded to the leader, which did not respond; it may still take effect")
     static let repeatedTopic = ApiError(.invalidRequest, "the request names this topic twice")
     static let repeatedResource = ApiError(.invalidRequest, "the request names this resource twice")
     static let tooManyItems = ApiError(.policyViolation, "too many items in one request; split it")
     static let unknownPartition = ApiError(.unknownPartition)
-    static let unknownTopic = ApiError(.unknownTopicOrPartition, "this node knows no topic of that name")
+    static let unknownTopic = ApiError(.unknownTopicOrPartition, "this node has no topic with that name")
 }
 
 extension KafkaResult {

@@ -41,7 +41,7 @@ final class DispatchedRequest: LeaderRequest {
     var link: ClientLink { session.link }
 
     func run() {
-        session.rights.beginRequest()
+        session.permissions.beginRequest()
         execute(self)
     }
 

@@ -54,7 +54,7 @@ extension KafkaErrorCode {
         case .levelTooLow: self = .unsupportedVersion
         // Kafka, too, uses this code to make producers of all versions wait for a transaction's end (KIP-890).
         case .originalInTransaction: self = .notEnoughReplicas
-        case .shardSilent: self = .brokerNotAvailable
+        case .shardUnreachable: self = .brokerNotAvailable
         case .entryFull, .queueFull: self = .requestTimedOut
         case .offsetsExhausted, .offsetMismatch, .staleReplacement: self = .kafkaStorageError
         }

@@ -8,8 +8,8 @@ import HoldfastOperations
 
 /// Kafka's part of `/metrics` and of the admin API. Names and ids are those that Kafka clients see.
 extension KafkaGateway {
-    /// The node's own view. The port that serves a report checks the rights of its caller.
-    private var view: BrokerView { hub.authorizer.nodeRights.view }
+    /// The node's own view. The port that serves a report checks the permissions of its caller.
+    private var view: BrokerView { hub.authorizer.nodePermissions.view }
 
     package var totalTraffic: Traffic { traffic.total }
     package func traffic(ofTopic number: UInt32) -> Traffic { traffic[number] }
@@ -49,7 +49,7 @@ extension KafkaGateway {
         for (name, help, value) in [
             ("connections", "open Kafka connections", listeners.connections),
             ("arriving_bytes", "memory used by large requests that are still arriving", listeners.arrivingBytes),
-            ("waiting_connections", "connections whose large request waits for memory", listeners.waitingConnections),
+            ("waiting_connections", "connections blocked on memory for a large request", listeners.waitingConnections),
             ("fetch_sessions", "open fetch sessions", fetchSessions.count),
             ("fetch_session_partitions", "partitions in all fetch sessions", fetchSessions.partitionCount),
             ("share_members", "members of share groups", coordinator.shareGroups.memberCount),
@@ -71,30 +71,30 @@ extension KafkaGateway {
             ("requests", "requests received", metrics.requests),
             ("malformed_requests", "requests that could not be decoded", metrics.malformedRequests),
             ("oversized_responses", "requests whose response would be too large", metrics.oversizedResponses),
-            ("deferred_turns", "turns that left work on long requests for later", hub.scans.exhaustedTurns),
+            ("deferred_turns", "event loop iterations that deferred work on long requests", hub.scans.exhaustedTurns),
             ("produced_bytes", "record bytes received from producers", metrics.producedBytes),
             ("produced_batches", "record batches accepted", metrics.producedBatches),
-            ("produce_errors", "record batches refused", metrics.produceErrors),
-            ("refused_for_space", "record batches refused because of low disk space", metrics.refusedForSpace),
+            ("produce_errors", "record batches rejected", metrics.produceErrors),
+            ("refused_for_space", "record batches rejected because of low disk space", metrics.refusedForSpace),
             ("upgraded_acks", "acks=1 requests upgraded to a quorum acknowledgement", metrics.upgradedAcks),
             ("leader_acks", "acks=1 requests acknowledged by the leader alone", metrics.leaderAcks),
-            ("pattern_failures", "matches of a topic with a subscription that took too long", metrics.patternFailures),
-            ("incomplete_assignments", "assignments that left out topics of a group", metrics.incompleteAssignments),
-            ("not_enough_replicas", "record batches refused because too few nodes answer", metrics.notEnoughReplicas),
+            ("pattern_failures", "subscription pattern matches that took too long", metrics.patternFailures),
+            ("incomplete_assignments", "assignments that omitted topics of a group", metrics.incompleteAssignments),
+            ("not_enough_replicas", "record batches rejected for too few reachable nodes", metrics.notEnoughReplicas),
             (
-                "not_enough_replicas_after_append", "record batches stored by a majority, but by too few nodes",
+                "not_enough_replicas_after_append", "record batches on a majority, but below min.insync.replicas",
                 metrics.notEnoughReplicasAfterAppend
             ),
-            ("refused_logins", "logins refused", hub.metrics.refusedLogins),
-            ("unauthorized", "operations refused by ACLs", hub.authorizer.refusalCount),
-            ("throttled_requests", "requests that exceeded a quota", hub.metrics.throttledRequests),
-            ("throttle_milliseconds", "time for which quotas throttled clients", hub.metrics.throttleMilliseconds),
+            ("failed_authentications", "failed authentication attempts", hub.metrics.failedAuthentications),
+            ("unauthorized", "operations denied by ACLs", hub.authorizer.refusalCount),
+            ("throttled_requests", "requests that exceeded a rate quota", hub.metrics.throttledRequests),
+            ("throttle_milliseconds", "total time that clients were throttled", hub.metrics.throttleMilliseconds),
             ("fetched_bytes", "record bytes sent to consumers", metrics.fetchedBytes),
-            ("fetch_searches", "lookups of the records for a fetch", metrics.fetchSearches),
-            ("fetch_searched_partitions", "partitions in the lookups for fetches", metrics.searchedPartitions),
+            ("fetch_searches", "record lookups for fetches", metrics.fetchSearches),
+            ("fetch_searched_partitions", "partitions searched for fetches", metrics.searchedPartitions),
             ("incremental_fetches", "fetches that continued a fetch session", metrics.incrementalFetches),
-            ("declined_fetch_sessions", "fetches that found no room for a session", metrics.declinedFetchSessions),
-            ("evicted_fetch_sessions", "fetch sessions closed to make room", metrics.evictedFetchSessions),
+            ("declined_fetch_sessions", "fetch sessions declined by a full cache", metrics.declinedFetchSessions),
+            ("evicted_fetch_sessions", "fetch sessions evicted from the cache", metrics.evictedFetchSessions),
             ("refused_share_acks", "partitions whose acknowledgements failed", metrics.refusedShareAcknowledgements),
             ("fetch_redirects", "partitions whose consumer was sent to another node", metrics.fetchRedirects),
             ("follower_fetched_bytes", "record bytes sent to consumers as a follower", metrics.followerFetchedBytes),
@@ -111,9 +111,9 @@ extension KafkaGateway {
         page.counter(
             "holdfast_aborted_transactions_total", "transactions aborted by this node as the leader",
             metrics.abortedTransactions + timedOut)
-        page.counter("holdfast_timed_out_transactions_total", "transactions aborted because of their timeout", timedOut)
+        page.counter("holdfast_timed_out_transactions_total", "transactions aborted after a timeout", timedOut)
         page.counter(
-            "holdfast_evicted_transactional_ids_total", "idle transactional ids that expired early at a limit",
+            "holdfast_evicted_transactional_ids_total", "idle transactional ids evicted by a resource limit",
             replica.brokerMetrics.evictedTransactionalIDs)
     }
 }

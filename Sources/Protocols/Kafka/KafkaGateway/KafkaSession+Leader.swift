@@ -35,7 +35,7 @@ extension KafkaSession {
             deadline: now + .milliseconds(timeout),
             leaderDeadline: now + .milliseconds(min(settings.leaderWaitMilliseconds, timeout)),
             execute: execute, refusal: refusal)
-        // The client of an old request may have repeated it at another node, and may have made further changes.
+        // The client of an old request may have retried it at another node, and may have made further changes.
         if isRead || link.delay < max(.milliseconds(timeout), Self.minimumPatience) {
             return gateway.hub.forwarder.dispatch(call)
         }
@@ -62,6 +62,6 @@ extension KafkaSession {
         _ commands: [Command], for call: DispatchedRequest, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
         gateway.hub.proposer.submitInParts(
-            commands, for: rights, deadline: call.deadline, willPropose: audit, completion: completion)
+            commands, for: permissions, deadline: call.deadline, willPropose: audit, completion: completion)
     }
 }

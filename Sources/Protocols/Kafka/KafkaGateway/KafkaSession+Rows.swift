@@ -54,7 +54,7 @@ extension KafkaSession {
         scans.charge(size / Self.bytesPerStep)
         guard total <= limit else {
             gateway.metrics.oversizedResponses += 1
-            throw ApiError(.policyViolation, "the response would have more than \(limit) bytes; ask for less")
+            throw ApiError(.policyViolation, "the response would exceed \(limit) bytes; ask for less")
         }
         responses.grow(ticket, by: size)
         link.markDirty()
@@ -74,7 +74,7 @@ extension KafkaSession {
 
     /// Throws unless this node coordinates groups. Leadership can end between two rows.
     func requireCoordinator() throws(ApiError) {
-        if let code = gateway.coordinator.refusal { throw ApiError(code, "this node does not coordinate groups now") }
+        if let code = gateway.coordinator.refusal { throw ApiError(code, "this node cannot coordinate groups now") }
     }
 }
 

@@ -65,8 +65,8 @@ package final class KafkaSession: ClientSession {
         writes.open(delegate: self)
     }
 
-    var rights: Rights { link.rights }
-    var view: BrokerView { link.rights.view }
+    var permissions: Permissions { link.permissions }
+    var view: BrokerView { link.permissions.view }
     var isClosed: Bool { link.isClosed }
     var scans: ClientScans { link.hub.scans }
 
@@ -112,12 +112,12 @@ package final class KafkaSession: ClientSession {
 
     private func receive(_ header: KafkaRequestHeader, _ body: inout ProduceRequest, frame: ByteSlice) {
         if holdForEarlierRequests(header, frame: frame) { return }
-        if link.holdForQuota(.producerByteRate, clientID: header.clientId, frame) { return }
+        if link.holdForRateQuota(.producerByteRate, clientID: header.clientId, frame) { return }
         complete(&body)
         if holdForRecordCheck(body, frame: frame) || link.holdForTurn(frame, of: flow) { return }
         if begin(header) { produce(header, body, frame: frame) }
         recordCheck = nil
-        link.endQuotas()
+        link.endRateQuotas()
     }
 
     private func receive(_ request: KafkaRequest, frame: ByteSlice) {
@@ -132,7 +132,7 @@ package final class KafkaSession: ClientSession {
         let ticket = responses.nextTicket
         if begin(request.header) { handle(request, frame: frame) }
         recordChanges(request.header.apiKey, ticket)
-        link.endQuotas()
+        link.endRateQuotas()
     }
 
     /// Whether a small request can cause much work, because its group or its fetch session is large.
@@ -154,7 +154,7 @@ package final class KafkaSession: ClientSession {
         } else {
             let fetches = header.apiKey == .fetch || header.apiKey == .shareFetch
             return holdForEarlierRequests(header, frame: frame)
-                || fetches && link.holdForQuota(.consumerByteRate, clientID: header.clientId, frame)
+                || fetches && link.holdForRateQuota(.consumerByteRate, clientID: header.clientId, frame)
         }
         return true
     }
@@ -173,14 +173,14 @@ package final class KafkaSession: ClientSession {
     private func begin(_ header: KafkaRequestHeader) -> Bool {
         gateway.metrics.count(header.apiKey)
         if link.summary.name == nil { link.summary.setName(header.clientIdText) }
-        rights.beginRequest()
-        link.beginQuotas(clientID: header.clientId)
+        permissions.beginRequest()
+        link.beginRateQuotas(clientID: header.clientId)
         if link.isForwarded, !Self.forwardable.contains(header.apiKey) {
-            link.close(reason: "\(header.apiKey) is not a request to be forwarded")
+            link.close(reason: "\(header.apiKey) cannot be forwarded")
             return false
         }
         if isAllowed(header.apiKey) { return true }
-        link.close(reason: "\(header.apiKey) before the login")
+        link.close(reason: "\(header.apiKey) before authentication")
         return false
     }
 
@@ -321,7 +321,7 @@ package final class KafkaSession: ClientSession {
 
     /// Reserves a place in the queue for a response that `fill` will provide. `bytes`: memory needed until then.
     func reserve(holding bytes: Int) -> ResponseQueue.Ticket {
-        responses.add(.waiting(holding: bytes + requestBytes))
+        responses.add(.pending(holding: bytes + requestBytes))
     }
 
     func fill(_ ticket: ResponseQueue.Ticket, _ pieces: [StoredBytes]) {

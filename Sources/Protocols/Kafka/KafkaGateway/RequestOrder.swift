@@ -11,7 +11,7 @@ struct StateParts: OptionSet {
     /// Groups with their committed offsets.
     static let groups = StateParts(rawValue: 4)
     static let transactions = StateParts(rawValue: 8)
-    static let quotas = StateParts(rawValue: 16)
+    static let rateQuotas = StateParts(rawValue: 16)
     static let acls = StateParts(rawValue: 32)
     static let users = StateParts(rawValue: 64)
     /// Deletions of groups and offsets. They wait before they are proposed, so a later commit could pass them.
@@ -32,7 +32,7 @@ extension ApiKey {
         case .shareGroupHeartbeat, .shareAcknowledge, .alterShareGroupOffsets, .deleteShareGroupOffsets: .groups
         case .txnOffsetCommit: [.groups, .transactions]
         case .endTxn, .writeTxnMarkers: [.records, .groups, .transactions]
-        case .alterClientQuotas: .quotas
+        case .alterClientQuotas: .rateQuotas
         case .createAcls, .deleteAcls: .acls
         case .alterUserScramCredentials: .users
         default: []
@@ -59,7 +59,7 @@ extension ApiKey {
         case .offsetCommit: .deletions
         case .txnOffsetCommit, .endTxn: [.transactions, .deletions]
         case .describeProducers, .writeTxnMarkers: [.records, .transactions]
-        case .describeClientQuotas: .quotas
+        case .describeClientQuotas: .rateQuotas
         case .describeAcls, .createAcls, .deleteAcls: .acls
         case .describeUserScramCredentials, .alterUserScramCredentials: .users
         default: []

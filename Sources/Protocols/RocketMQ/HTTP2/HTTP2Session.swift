@@ -18,7 +18,7 @@ package final class HTTP2Session {
     private static let streamWindow = 65_535
     /// Total size of the large messages that may arrive side by side. Clients interleave all that have a window.
     private static let concurrentBytes = 4 << 20
-    /// Number of waiting cancellations from which those of answered calls are dropped. A client can repeat them.
+    /// Number of pending cancellations from which those of answered calls are dropped. A client can repeat them.
     private static let maximumLateResets = 4 * CallInput.maximumCalls
 
     package var maximumMessageBytes = CallInput.maximumMessageBytes
@@ -94,7 +94,7 @@ package final class HTTP2Session {
         } else if !stream.unread.isEmpty, stream.unread[0] != 0 {
             refuse(stream, .unimplemented, "compressed gRPC messages are not supported")
         } else if stream.messageBytes > maximumMessageBytes {
-            let reason = "the request has \(stream.messageBytes) bytes; the limit is \(maximumMessageBytes)"
+            let reason = "the request is \(stream.messageBytes) bytes; the limit is \(maximumMessageBytes)"
             refuse(stream, .resourceExhausted, reason)
         } else if stream.missingBytes == 0 || (stream.hasEnded && stream.heldBytes == 0) {
             removeFromLarge(stream)

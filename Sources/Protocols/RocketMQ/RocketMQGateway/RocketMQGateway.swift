@@ -21,7 +21,7 @@ package final class RocketMQGateway: Gateway {
     /// Whether the node is about to stop.
     private(set) var isStopping = false
     /// Memory that `Responder.holding` has counted for all sessions, in bytes.
-    var heldBytes: Int { hub.replica.ledger.localTotal(of: .waitingRequests) }
+    var heldBytes: Int { hub.replica.ledger.localTotal(of: .pendingRequests) }
     private var openedSessions: UInt64 = 0
 
     /// Messages that were stored for this node's producers, and messages that its consumers have pulled.
@@ -47,7 +47,8 @@ package final class RocketMQGateway: Gateway {
         meter = FlowMeter(clock: hub.node.clock, proxy: hub.proxy)
         topics = Topics(
             replica: hub.replica, acknowledgements: hub.acknowledgements, authorizer: hub.authorizer, proxy: hub.proxy)
-        transactions = Transactions(clock: hub.node.clock, halfMessages: hub.halfMessages, quotas: hub.quotas, settings)
+        transactions = Transactions(
+            clock: hub.node.clock, halfMessages: hub.halfMessages, rateQuotas: hub.rateQuotas, settings)
         hub.add(self)
         // The leader serves the consumers of other nodes, even if it has no client itself.
         _ = consumers
@@ -65,7 +66,9 @@ package final class RocketMQGateway: Gateway {
     package var protocolID: ProtocolID { .rocketMQ }
 
     package var listeners: [ClientListener] {
-        RocketMQListener.allCases.flatMap { [$0.listener(needsLogin: false), $0.listener(needsLogin: true)] }
+        RocketMQListener.allCases.flatMap {
+            [$0.listener(needsAuthentication: false), $0.listener(needsAuthentication: true)]
+        }
     }
 
     package func makeSession(_ link: ClientLink) -> any ClientSession { openSession(link) }

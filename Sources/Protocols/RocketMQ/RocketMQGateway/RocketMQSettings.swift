@@ -18,7 +18,7 @@ package struct RocketMQSettings: Sendable {
 
     /// Addresses by the name of the listener. The node's `Advertisement` counts for a listener that is missing here.
     package var ownAddresses: [String: OwnAddress] = [:]
-    /// Whether clients of other hosts may use a listener without login.
+    /// Whether clients of other hosts may use a listener without authentication.
     package var allowsRemoteGuests = false
     /// Maximum distance between the date in a gRPC signature and the node's clock. Most clients sign their local time
     /// and call it UTC, so the default covers all time zones, and 15 minutes more.
@@ -27,7 +27,7 @@ package struct RocketMQSettings: Sendable {
     package var autoCreateTopics = true
     /// Time that a send waits for a majority. Clients give up after 3 seconds, and need time for a retry.
     package var sendTimeout = Duration.seconds(2)
-    /// Time that a oneway send waits for a majority, unless `sendTimeout` is longer. No client repeats such a send.
+    /// Time that a oneway send waits for a majority, unless `sendTimeout` is longer. No client retries such a send.
     package var onewayTimeout = Duration.seconds(30)
     /// Maximum time for which a node that leaves still serves its clients. They renew their routes every 30 seconds.
     package var drainTime = Duration.seconds(35)
@@ -59,7 +59,7 @@ package enum RocketMQListener: String, CaseIterable, Sendable {
     case plain = "rocketmq"
     case tls = "rocketmq-tls"
 
-    package func listener(needsLogin: Bool) -> ClientListener {
-        ClientListener(name: rawValue, usesTLS: self == .tls, needsLogin: needsLogin)
+    package func listener(needsAuthentication: Bool) -> ClientListener {
+        ClientListener(name: rawValue, usesTLS: self == .tls, needsAuthentication: needsAuthentication)
     }
 }

@@ -87,7 +87,7 @@ package enum ResponseCode: Int32, Sendable {
     case noMessage = 208
     case pollingTimeout = 210
     case flowControl = 215
-    /// Java clients from 5.3.2 on repeat the request on a new connection.
+    /// Java clients from 5.3.2 on retry the request on a new connection.
     case goAway = 1500
 }
 

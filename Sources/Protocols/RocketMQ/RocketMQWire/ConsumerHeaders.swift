@@ -163,7 +163,7 @@ package struct TimestampResponse: RemotingHeader {
     package mutating func map(_ mapper: inout FieldMapper) { mapper.required("timestamp", &timestamp) }
 }
 
-/// Header of the request for a group's members (38), and of the notice that they have changed (40).
+/// Header of the request for a group's members (38), and of the notification that they have changed (40).
 package struct GroupRequest: RemotingHeader {
     package var group: ByteString = ""
 

@@ -12,7 +12,7 @@ package struct PopRequest: RemotingHeader {
     package var expressionType: ByteString = "TAG"
     package var expression: ByteString = "*"
     package var isOrdered = false
-    /// Id by which an orderly consumer marks the repeats of a request; empty for none.
+    /// Id by which an orderly consumer marks a repeated request; empty for none.
     package var attemptID = ByteSlice.empty
     private var initMode: Int32 = 1
 

@@ -13,7 +13,7 @@ package struct PropertyList: Equatable, Sendable, Sequence {
     package init(_ bytes: ByteSlice) throws(RocketMQError) {
         guard bytes.count <= Self.maximumBytes else {
             throw RocketMQError(
-                .messageIllegal, "the properties have \(bytes.count) bytes; the limit is \(Self.maximumBytes)")
+                .messageIllegal, "the properties are \(bytes.count) bytes; the limit is \(Self.maximumBytes)")
         }
         self.bytes = bytes
     }

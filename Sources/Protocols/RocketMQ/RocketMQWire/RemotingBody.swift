@@ -20,7 +20,7 @@ extension JSONValue {
 
     package init(body: ByteSlice) throws(RocketMQError) {
         guard body.count <= Self.maximumBodyBytes else {
-            throw .malformed("the JSON body has \(body.count) bytes; the limit is \(Self.maximumBodyBytes)")
+            throw .malformed("the JSON body is \(body.count) bytes; the limit is \(Self.maximumBodyBytes)")
         }
         // Replacing invalid bytes would make one name of two.
         guard let text = String(field: body) else { throw .malformed("the body is not UTF-8") }
@@ -33,7 +33,7 @@ extension JSONValue {
 
     /// The text of a member that must exist.
     package func requiredText(_ name: String) throws(RocketMQError) -> ByteString {
-        guard let text = self[name]?.name else { throw .malformed("the body has no text \(name)") }
+        guard let text = self[name]?.name else { throw .malformed("the body has no string \(name)") }
         return text
     }
 

@@ -38,19 +38,19 @@ package struct UserDefinition: Sendable {
         let longest = NameKind.user.maximumBytes
         let longestTag = NameKind.tag.maximumBytes
         guard (1...longest).contains(name.count) else {
-            throw .invalid("a user's name must have 1 to \(longest) bytes")
+            throw .invalid("a user name must be 1 to \(longest) bytes")
         }
         if Principal.user(name) == Principal.anonymous {
-            throw .invalid("the name \(name) stands for clients without a login")
+            throw .invalid("the name \(name) stands for unauthenticated clients")
         }
         if let tags, tags.count > 32 || tags.contains(where: { !(1...longestTag).contains($0.count) }) {
             throw .invalid("a user may have 32 tags of 1 to \(longestTag) bytes")
         }
         switch password {
         case .text(let text) where !(1...1_024).contains(text.count):
-            throw .invalid("a password must have 1 to 1024 bytes")
+            throw .invalid("a password must be 1 to 1024 bytes")
         case .hash(let hash) where hash.bytes.count != PasswordHash.saltBytes + hash.mechanism.digest.size:
-            throw .invalid("the size of the password hash does not fit its algorithm")
+            throw .invalid("the size of the password hash does not match its algorithm")
         default: break
         }
     }
@@ -68,11 +68,11 @@ extension PasswordHash {
     }
 }
 
-extension Permission {
+extension VirtualHostPermission {
     package func validate() throws(UserError) {
         for (name, pattern) in [("configure", configure), ("write", write), ("read", read)] where !pattern.isEmpty {
             do { _ = try SearchPattern(pattern.description) } catch {
-                throw .invalid("wrong pattern for '\(name)': \(error)")
+                throw .invalid("invalid pattern for '\(name)': \(error)")
             }
         }
     }

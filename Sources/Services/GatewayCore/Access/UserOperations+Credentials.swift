@@ -5,7 +5,7 @@ import HoldfastDigests
 import HoldfastNode
 
 extension ScramUsers {
-    /// Mechanism whose credential checks the user's PLAIN logins; nil if there is no such user.
+    /// Mechanism whose credential checks the user's PLAIN password; nil if there is no such user.
     func firstMechanism(of name: ByteString) -> ScramMechanism? {
         ScramMechanism.allCases.first { credential(of: name, $0) != nil }
     }

@@ -8,19 +8,19 @@ import HoldfastPorts
 import HoldfastQueues
 
 /// The credential that a client's password has matched.
-package typealias LoginProof = (mechanism: ScramMechanism, credential: ScramCredential)
+package typealias PasswordProof = (mechanism: ScramMechanism, credential: ScramCredential)
 
-/// Checks passwords on any node, and changes users and permissions on the leader. The caller checks the rights.
+/// Checks passwords on any node, and changes users and permissions on the leader. The caller authorizes that.
 package final class UserOperations {
     /// Gets true if the user or the permission is new.
     package typealias Reply = (Result<Bool, UserError>) -> Void
 
-    package static let staleReason = "this node has not caught up with the cluster's users and rights yet"
+    package static let staleReason = "this node has not caught up with the cluster's users and permissions yet"
     /// Maximum time for which a client waits while `areStale`. It is then disconnected, and can try another node.
     static let staleWaitMilliseconds: Int64 = 3000
 
-    /// Whether the node has not caught up since its start. It must not refuse a login or a right then: the refusal may
-    /// be wrong, and clients do not retry after it.
+    /// Whether the node has not caught up since its start. It must not refuse a login or a permission then: the refusal
+    /// may be wrong, and clients do not retry after it.
     package var areStale = false
     let node: Node
     let authorizer: Authorizer
@@ -48,8 +48,8 @@ package final class UserOperations {
         }
     }
 
-    package func rights(of user: ByteString, at host: ByteString, listener: ClientListener) -> Rights {
-        authorizer.rights(of: ClientIdentity(principal: Principal.user(user), host: host, listener: listener))
+    package func permissions(of user: ByteString, at host: ByteString, listener: ClientListener) -> Permissions {
+        authorizer.permissions(of: ClientIdentity(principal: Principal.user(user), host: host, listener: listener))
     }
 
     // MARK: Passwords
@@ -58,14 +58,14 @@ package final class UserOperations {
     /// the client `isAbandoned`. The first match with an imported hash gives the user SCRAM credentials.
     package func check(
         _ password: ByteSlice, of user: ByteString, from host: ByteString, isAbandoned: @escaping () -> Bool,
-        _ completion: @escaping (LoginProof?) -> Void
+        _ completion: @escaping (PasswordProof?) -> Void
     ) {
         let (mechanism, stored) = credential(of: user, nil)
         let hash = stored.isPending ? node.replica.broker.accounts[user]?.hash : nil
         // Most exports contain RabbitMQ's default administrator, which is safe only because it is limited to loopback.
         let isDefault = hash != nil && user == "guest" && password == ByteSlice(utf8: "guest")
         let isBarred = isDefault && !ClientIdentity.isLoopback(host)
-        let compare = { @Sendable () -> [LoginProof] in
+        let compare = { @Sendable () -> [PasswordProof] in
             // A wrong password takes the same time for all users, with or without a hash.
             guard !isBarred, hash?.matches(password) == true else {
                 return stored.matches(password, mechanism) ? [(mechanism, stored)] : []
@@ -81,7 +81,7 @@ package final class UserOperations {
                 if proof == nil, !proofs.isEmpty {
                     return check(password, of: user, from: host, isAbandoned: isAbandoned, completion)
                 }
-                if proof == nil { metrics.refusedLogins += 1 }
+                if proof == nil { metrics.failedAuthentications += 1 }
                 if proof != nil, hash != nil, !isDefault { store(proofs.map(\.credential), of: user) }
                 completion(proof)
             }
@@ -89,7 +89,7 @@ package final class UserOperations {
     }
 
     /// Whether the user still exists, and has the password that has led to `proof`.
-    package func isCurrent(_ proof: LoginProof, of user: ByteString) -> Bool {
+    package func isCurrent(_ proof: PasswordProof, of user: ByteString) -> Bool {
         guard let stored = node.replica.broker.users.credential(of: user, proof.mechanism) else { return false }
         return stored == proof.credential || stored.isPending && stored.salt == proof.credential.salt
     }
@@ -103,8 +103,8 @@ package final class UserOperations {
 
     // MARK: Administrators
 
-    /// Whether a Kafka client may be able to create users and rules, though nobody has given it that right. Only the
-    /// tag `administrator` then proves that the operator trusts a user.
+    /// Whether a Kafka client may be able to create users and rules, though nobody has given it that permission. Only
+    /// the tag `administrator` then proves that the operator trusts a user.
     package var areOpenToClients: Bool { !authorizer.settings.isEnforced || authorizer.settings.allowsWithoutACL }
 
     /// Whether the user has the tag `administrator`, or gets it before a command that the leader proposes now.
@@ -138,7 +138,7 @@ package final class UserOperations {
         }
     }
 
-    package func set(_ permission: Permission, _ reply: @escaping Reply) {
+    package func set(_ permission: VirtualHostPermission, _ reply: @escaping Reply) {
         change(reply) { [self] () throws(UserError) in
             let user = permission.user
             let host = permission.host

@@ -15,13 +15,13 @@ struct ClientActivity {
     var behindSince: Instant?
 }
 
-/// Closes idle connections, and keeps the unread responses of each user near its share of `Resource.unreadResponses`.
+/// Closes idle connections, and keeps the unread responses of each user near its quota of `Resource.unreadResponses`.
 ///
-/// Above the share, the node stops reading from its clients that have more than `guaranteedBytes` unread. Clients that
+/// Above the quota, the node stops reading from its clients that have more than `guaranteedBytes` unread. Clients that
 /// do not catch up within `interval` are disconnected, largest backlog first. Disconnecting them at once would also hit
 /// healthy consumers when many fetch the same large batch.
 struct ClientLimits {
-    /// Size of unread responses that each client may have even when its user is above its share, in bytes.
+    /// Size of unread responses that each client may have even when its user is above its quota, in bytes.
     static let guaranteedBytes = 64 << 10
     /// Interval between checks, and time that a client has to catch up.
     private static let interval = Duration.milliseconds(500)
@@ -54,14 +54,14 @@ struct ClientLimits {
     private func closeSlowReaders(_ hub: GatewayHub, now: Instant) {
         let ledger = hub.replica.ledger
         let limit = hub.replica.ledger.limits[.unreadResponses]
-        // No user is above its share while half of the limit is free.
+        // No user is above its quota while half of the limit is free.
         guard ledger.localTotal(of: .unreadResponses) > limit / 2 else { return }
         let behind = hub.clients { now - ($0.activity.behindSince ?? now) >= Self.interval }
             .sorted { $0.unreadBytes > $1.unreadBytes }
         ledger.reclaim(.unreadResponses, from: behind, owner: \.client.principal) { link in
             hub.metrics.closedUnread += 1
             link.abort(
-                reason: "the client has not read \(link.unreadBytes) bytes, and its user exceeds the share of "
+                reason: "the client has not read \(link.unreadBytes) bytes, and its user has exceeded its quota of "
                     + "unread-answer-bytes \(limit)")
         }
     }

@@ -6,8 +6,9 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
 
-/// One client connection of any protocol: its flow control, identity and rights. A link reads only while the session
-/// and the node can take more requests, and no quota is exceeded. While leadership changes, received frames wait.
+/// One client connection of any protocol: its flow control, identity and permissions. A link reads only while the
+/// session and the node can take more requests, and no rate quota is exceeded. While leadership changes, received
+/// frames wait.
 package final class ClientLink {
     package let hub: GatewayHub
     package let protocolID: ProtocolID
@@ -16,16 +17,16 @@ package final class ClientLink {
     /// Whether the link serves a single request that another node has forwarded.
     package let isForwarded: Bool
     package private(set) var client: ClientIdentity
-    package private(set) lazy var rights = makeRights()
-    /// Account of the client's user.
-    package private(set) var account: LedgerAccount
+    package private(set) lazy var permissions = makePermissions()
+    /// Quota usage of the client's user.
+    package private(set) var quotaUsage: QuotaUsage
     /// State of the login; nil if the client has logged in or need not log in.
-    var login: Login?
-    var usage = QuotaUsage()
-    /// Time until which a quota keeps the link from reading; `zero` if the link is not throttled.
+    var login: SASLExchange?
+    var rateUsage = RateQuotaUsage()
+    /// Time until which a rate quota keeps the link from reading; `zero` if the link is not throttled.
     var mutedUntil = Instant.zero
     /// Whether the held frames wait for `mutedUntil`.
-    var holdsForQuota = false
+    var holdsForRateQuota = false
     package private(set) var isClosed = false
     var activity: ClientActivity
     package var summary: ClientSummary
@@ -52,7 +53,7 @@ package final class ClientLink {
     private var isClosing = false
     private var isDirty = false
     package private(set) var isPaused = false
-    /// Beginning of the present pause. A wait for a quota counts only if the client has hung up meanwhile.
+    /// Beginning of the present pause. A wait for a rate quota counts only if the client has hung up meanwhile.
     var pausedSince = Instant.zero
     private var oldInput: OldInput?
     /// Frames that wait until a leader is known, or until earlier requests of this client have completed.
@@ -61,11 +62,11 @@ package final class ClientLink {
     private var offloadedBytes = 0 {
         didSet {
             hub.offloadedBytes += offloadedBytes - oldValue
-            account.add(offloadedBytes - oldValue, of: .largeRequests)
+            quotaUsage.add(offloadedBytes - oldValue, of: .largeRequests)
         }
     }
     /// Size of the large frame that the server is receiving, in bytes; 0 if there is none.
-    package var arrivingBytes = 0 { didSet { account.add(arrivingBytes - oldValue, of: .largeRequests) } }
+    package var arrivingBytes = 0 { didSet { quotaUsage.add(arrivingBytes - oldValue, of: .largeRequests) } }
 
     init(
         _ hub: GatewayHub, _ protocolID: ProtocolID, _ connection: any ClientConnection, _ client: ClientIdentity,
@@ -80,7 +81,7 @@ package final class ClientLink {
         self.connection = connection
         self.client = client
         self.isForwarded = isForwarded
-        account = hub.replica.ledger.account(of: client.principal)
+        quotaUsage = hub.replica.ledger.quotaUsage(of: client.principal)
     }
 
     package var replica: Replica { hub.node.replica }
@@ -98,10 +99,13 @@ package final class ClientLink {
 
     func begin(_ session: any ClientSession) { self.session = session }
 
-    private func makeRights() -> Rights { hub.authorizer.rights(of: client, link: isClosed ? nil : self) }
+    private func makePermissions() -> Permissions {
+        hub.authorizer.permissions(of: client, link: isClosed ? nil : self)
+    }
 
-    package func auditRefusedLogin(of name: ByteString?, reason: String) {
-        hub.authorizer.auditRefusedLogin(of: name, host: client.host, listener: client.listener.name, reason: reason)
+    package func auditFailedAuthentication(of name: ByteString?, reason: String) {
+        hub.authorizer.auditFailedAuthentication(
+            of: name, host: client.host, listener: client.listener.name, reason: reason)
     }
 
     /// Called when the client has proven that it is `user`.
@@ -110,17 +114,17 @@ package final class ClientLink {
         login = nil
         hub.awaitingLogin.remove(number)
         client = ClientIdentity(principal: .user(user), host: client.host, listener: client.listener)
-        rights = makeRights()
+        permissions = makePermissions()
         chargeAll(sign: -1)
-        account = replica.ledger.account(of: client.principal)
+        quotaUsage = replica.ledger.quotaUsage(of: client.principal)
         chargeAll(sign: 1)
-        usage = QuotaUsage()
+        rateUsage = RateQuotaUsage()
         connection?.loginSucceeded()
     }
 
     private func chargeAll(sign: Int) {
-        account.add(sign * chargedUnreadBytes, of: .unreadResponses)
-        account.add(sign * (arrivingBytes + offloadedBytes), of: .largeRequests)
+        quotaUsage.add(sign * chargedUnreadBytes, of: .unreadResponses)
+        quotaUsage.add(sign * (arrivingBytes + offloadedBytes), of: .largeRequests)
     }
 
     func end() {
@@ -128,7 +132,7 @@ package final class ClientLink {
         dropUnhandled()
         offloadedBytes = 0
         arrivingBytes = 0
-        rights.link = nil
+        permissions.link = nil
         session?.onEnd()
         connection = nil
         session = nil
@@ -144,13 +148,13 @@ package final class ClientLink {
     package func connectionEnded() { hub.close(self) }
 
     /// Ends the link while its connection still sends. The queued bytes count for the user until `connectionEnded`.
-    /// `ClientLimits` no longer sees them, so the connection is aborted if they exceed the user's share.
+    /// `ClientLimits` no longer sees them, so the connection is aborted if they exceed the user's memory quota.
     package func endBeforeConnection() {
         guard let connection else { return }
         hub.close(self)
         count(unread: connection.queuedBytes)
         guard chargedUnreadBytes > 0, responseBudget < 0 else { return }
-        connection.abort(reason: "the user exceeds the share of unread-answer-bytes")
+        connection.abort(reason: "the user has exceeded its quota of unread-answer-bytes")
         count(unread: 0)
     }
 
@@ -198,7 +202,7 @@ package final class ClientLink {
             let mayWait = (hub.now - openedAt).wholeMilliseconds < hub.settings.importWaitMilliseconds
             return mayWait ? holdForLeader(frame) : refuse(frame, GatewayHub.importReason)
         }
-        if hub.users.areStale, !isForwarded, mustLogIn || !rights.areUnlimited {
+        if hub.users.areStale, !isForwarded, mustLogIn || !permissions.areUnlimited {
             let mayWait = (hub.now - openedAt).wholeMilliseconds < UserOperations.staleWaitMilliseconds
             return mayWait ? holdForLeader(frame) : refuse(frame, UserOperations.staleReason)
         }
@@ -329,23 +333,24 @@ package final class ClientLink {
 
     // MARK: Flow control
 
-    /// Number of bytes by which the unread responses of the client's user may still grow; negative above its share.
-    /// Gateways shrink their responses when the budget is low.
-    package var responseBudget: Int { account.room(for: .unreadResponses) }
+    /// Number of bytes by which the unread responses of the client's user may still grow; negative above its memory
+    /// quota. Gateways shrink their responses when the budget is low.
+    package var responseBudget: Int { quotaUsage.room(for: .unreadResponses) }
 
-    /// Whether the unread responses of the client's user take more than half of its share.
+    /// Whether the unread responses of the client's user take more than half of its memory quota.
     package var isOutputMemoryLow: Bool {
-        !account.isAmple(.unreadResponses) && account[.unreadResponses] > responseBudget
+        !quotaUsage.isAmple(.unreadResponses) && quotaUsage[.unreadResponses] > responseBudget
     }
 
-    /// Whether the user's share has room for a large frame of `bytes`. Each user may have one frame of any size. The
-    /// server enforces the limit for all users together.
+    /// Whether the user's memory quota has room for a large frame of `bytes`. Each user may have one frame of any size.
+    /// The server enforces the limit for all users together.
     package func mayReceive(large bytes: Int) -> Bool {
-        mustLogIn || !account.hasShare || account[.largeRequests] == 0 || bytes <= account.room(for: .largeRequests)
+        mustLogIn || !quotaUsage.hasQuota || quotaUsage[.largeRequests] == 0
+            || bytes <= quotaUsage.room(for: .largeRequests)
     }
 
     /// Part of `unreadBytes` that the user is charged for. The node cannot take the guaranteed part back, so a user
-    /// with many connections could use it to make the shares of the others small.
+    /// with many connections could use it to make the quotas of the others small.
     private var chargedUnreadBytes: Int { max(unreadBytes - ClientLimits.guaranteedBytes, 0) }
 
     /// Updates `unreadBytes`. Returns whether the backlog is so large that the link must stop reading.
@@ -353,7 +358,7 @@ package final class ClientLink {
         guard let backlog = session?.backlog, let queued = connection?.queuedBytes else { return false }
         count(unread: backlog.bytes + queued)
         var limit = login == nil ? hub.settings.maximumQueuedBytes : hub.settings.maximumBytesBeforeLogin
-        if unreadBytes > ClientLimits.guaranteedBytes, !account.isAmple(.unreadResponses), responseBudget < 0 {
+        if unreadBytes > ClientLimits.guaranteedBytes, !quotaUsage.isAmple(.unreadResponses), responseBudget < 0 {
             limit = min(limit, ClientLimits.guaranteedBytes)
         }
         return backlog.isFull || max(backlog.bytes, queued) > limit
@@ -366,7 +371,7 @@ package final class ClientLink {
         if bytes <= ClientLimits.guaranteedBytes { activity.behindSince = nil }
         guard chargedUnreadBytes != before else { return }
         let wasLow = isOutputMemoryLow
-        account.add(chargedUnreadBytes - before, of: .unreadResponses)
+        quotaUsage.add(chargedUnreadBytes - before, of: .unreadResponses)
         if isOutputMemoryLow, !wasLow { hub.lowOutputMemoryCount += 1 }
     }
 

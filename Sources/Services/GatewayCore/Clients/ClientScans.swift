@@ -83,7 +83,7 @@ package final class ClientScans {
         scan.done(!link.isClosed)
     }
 
-    /// Renews the budget, and goes on with the waiting scans.
+    /// Renews the budget, and goes on with the pending scans.
     func endTurn() {
         spent = 0
         guard let slice = next.take() else { return }

@@ -11,8 +11,8 @@ package protocol HTTP2Holder: AnyObject {
 
 /// Shared memory budget for the requests that arrive over HTTP/2. It counts received bytes, not announced ones.
 ///
-/// Above a user's share, that user's connection with the oldest request loses its incomplete calls. Waiting could
-/// deadlock: a connection interleaves its requests, so it would wait while it holds memory.
+/// Above a user's memory quota, that user's connection with the oldest request loses its incomplete calls. Waiting
+/// could deadlock: a connection interleaves its requests, so it would wait while it holds memory.
 ///
 /// Clients that have not logged in have a budget of their own. There the host with the most bytes loses its calls. A
 /// client with a valid signature never needs that budget: it logs in by the headers of its first large request.
@@ -22,11 +22,11 @@ package final class HTTP2Memory {
         let link: ClientLink
         let bytes: Int
         let since: Instant
-        /// Account that is charged; nil before the login.
-        let account: LedgerAccount?
+        /// Quota usage that is charged; nil before the login.
+        let usage: QuotaUsage?
     }
 
-    /// Smallest limit, in which a user's share has room for the largest request.
+    /// Smallest limit, in which a user's memory quota has room for the largest request.
     package static let minimumBytes = 64 << 20
     private static let bytesBeforeLogin = 32 << 20
     /// Size up to which a connection's requests are not counted, like those in the buffer of any other connection.
@@ -43,15 +43,15 @@ package final class HTTP2Memory {
     package func update(_ holder: any HTTP2Holder, of link: ClientLink, bytes: Int, since: @autoclosure () -> Instant) {
         release(link)
         guard bytes > Self.guaranteedBytes else { return }
-        let account = link.mustLogIn ? nil : link.account
-        let claim = Claim(holder: holder, link: link, bytes: bytes, since: since(), account: account)
+        let usage = link.mustLogIn ? nil : link.quotaUsage
+        let claim = Claim(holder: holder, link: link, bytes: bytes, since: since(), usage: usage)
         claims[link.number] = claim
         charge(bytes, to: claim)
-        guard let account else { return reclaimBeforeLogin() }
-        guard account.room(for: .grpcRequests) < 0 else { return }
-        let holders = oldestFirst { $0.account != nil }
+        guard let usage else { return reclaimBeforeLogin() }
+        guard usage.room(for: .grpcRequests) < 0 else { return }
+        let holders = oldestFirst { $0.usage != nil }
         link.replica.ledger.reclaim(.grpcRequests, from: holders, owner: \.link.client.principal) {
-            refuse($0, "the user's incomplete requests exceed \($0.link.account.share(of: .grpcRequests)) bytes")
+            refuse($0, "the user's incomplete requests exceed \($0.link.quotaUsage.quota(of: .grpcRequests)) bytes")
         }
     }
 
@@ -60,15 +60,15 @@ package final class HTTP2Memory {
     }
 
     private func charge(_ bytes: Int, to claim: Claim) {
-        guard let account = claim.account else { return loginUsage.add(bytes, to: claim.link.client.host) }
-        account.add(bytes, of: .grpcRequests)
+        guard let usage = claim.usage else { return loginUsage.add(bytes, to: claim.link.client.host) }
+        usage.add(bytes, of: .grpcRequests)
     }
 
     private func reclaimBeforeLogin() {
         while loginUsage.total > Self.bytesBeforeLogin {
             let host = loginUsage.owners.max { loginUsage[$0] < loginUsage[$1] }
-            guard let oldest = oldestFirst({ $0.account == nil && $0.link.client.host == host }).first else { return }
-            refuse(oldest, "the incomplete requests before a login exceed \(Self.bytesBeforeLogin) bytes")
+            guard let oldest = oldestFirst({ $0.usage == nil && $0.link.client.host == host }).first else { return }
+            refuse(oldest, "the incomplete requests before authentication exceed \(Self.bytesBeforeLogin) bytes")
         }
     }
 

@@ -9,7 +9,7 @@ final class LinkQueues {
     /// Links with frames that wait for the end of an election or of a transfer of leadership, or whose turn to write
     /// has come.
     private var held: [ClientLink] = []
-    /// Links that do not read for now, because of a quota.
+    /// Links that do not read for now, because of a rate quota.
     private var muted: [ClientLink] = []
     /// Links that have `OldInput`.
     private var delayed: [ClientLink] = []

@@ -3,7 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// A client's request on its way to the leader, with the client's identity: the leader checks the rights.
+/// A client's request on its way to the leader, with the client's identity: the leader checks the permissions.
 /// Format: principal, host and listener name, each with its length (u32); then the frame.
 struct ForwardedRequest {
     let client: ClientIdentity
@@ -23,7 +23,7 @@ struct ForwardedRequest {
         // A named listener is called "KIND:NAME". This node need not have it.
         let kindName = name.prefix { $0 != ":" }
         guard let kind = listeners.first(where: { $0.name == kindName }) else { throw .badValue("listener", 0) }
-        let listener = ClientListener(name: name, usesTLS: kind.usesTLS, needsLogin: kind.needsLogin)
+        let listener = ClientListener(name: name, usesTLS: kind.usesTLS, needsAuthentication: kind.needsAuthentication)
         client = ClientIdentity(principal: principal, host: host, listener: listener)
         frame = try reader.bytes(reader.remaining)
     }

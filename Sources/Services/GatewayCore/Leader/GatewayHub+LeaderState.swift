@@ -17,13 +17,13 @@ extension GatewayHub {
     }
 
     /// Result that `submit` would have for `command` now. Nothing changes. Call it from a scan, which pays for it.
-    package func preview(_ command: Command, for rights: Rights) -> ApplyResult {
-        do { try rights.require(command) } catch { return .refused(error) }
+    package func preview(_ command: Command, for permissions: Permissions) -> ApplyResult {
+        do { try permissions.require(command) } catch { return .refused(error) }
         do { try replica.requireBucket(for: command) } catch { return .refused(error) }
-        do { _ = try proposer.rules?.reviewed(command, for: rights) } catch { return .refused(error) }
+        do { _ = try proposer.rules?.reviewed(command, for: permissions) } catch { return .refused(error) }
         // A preview may copy the table that the command changes.
         scans.charge(4 * Steps.command + broker.reach(of: command))
-        let refusal = replica.ledger.refusal(of: command, by: rights.client.principal)
+        let refusal = replica.ledger.refusal(of: command, by: permissions.client.principal)
         return refusal.map { .refused($0) } ?? broker.preview(command)
     }
 }

@@ -106,13 +106,13 @@ package final class NameChecks {
         peers = shards.others.map { Peer(nextQuery: $0.addresses.map { _ in .zero }) }
     }
 
-    /// The shards that send statuses, but have answered no query for `ShardWatch.silence`. Each has its last failure.
+    /// The shards that send statuses, but have answered no query for `ShardWatch.timeout`. Each has its last failure.
     package var unanswering: [(shard: Int, failure: String?)] {
-        zip(shards.others, peers).filter { $1.waited ?? .zero >= ShardWatch.silence }.map { ($0.shard, $1.failure) }
+        zip(shards.others, peers).filter { $1.waited ?? .zero >= ShardWatch.timeout }.map { ($0.shard, $1.failure) }
     }
 
-    /// Reserves `names`. Calls `completion` when each other shard has answered, is silent, or has taken too long. The
-    /// caller must propose its commands during that call. The error is `notLeader` if the term has ended, and
+    /// Reserves `names`. Calls `completion` when each other shard has answered, is unreachable, or has taken too long.
+    /// The caller must propose its commands during that call. The error is `notLeader` if the term has ended, and
     /// `timedOut` if other shards have kept a name reserved beyond `deadline`.
     func check(_ names: [ByteString], deadline: Instant, _ completion: @escaping Completion) {
         guard let term = replica.leader?.term else { return completion(.failure(.notLeader)) }

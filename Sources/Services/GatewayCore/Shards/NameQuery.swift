@@ -123,12 +123,12 @@ package struct NameAnswer: Equatable, Sendable {
     static func states(in bytes: ByteSlice, count: Int, of status: ShardStatus?) throws(ShardCallError) -> [NameState] {
         var reader = ByteReader(bytes)
         let answer: NameAnswer
-        do { answer = try reader.read() } catch { throw .refused("its answer is not a list of names (\(error))") }
+        do { answer = try reader.read() } catch { throw .refused("its response is not a list of names (\(error))") }
         guard answer.shard == status?.shard, answer.cluster == status?.cluster else {
             throw .refused("it is shard \(answer.shard) of cluster \(answer.cluster)")
         }
         let states = answer.states
-        guard states.count == count else { throw .refused("it answers \(states.count) of \(count) names") }
+        guard states.count == count else { throw .refused("it returned \(states.count) of \(count) names") }
         return states
     }
 }

@@ -16,7 +16,7 @@ package final class ShardReporter {
 
     /// Time for which a request waits for a change.
     static let maximumWait = Duration.seconds(1)
-    /// Maximum number of waiting requests. Further ones are answered at once.
+    /// Maximum number of pending requests. Further ones are answered at once.
     private static let maximumWaiters = 256
     /// Pause after a scan of all topics, for each topic or queue. It limits the scans to a small part of a core.
     static let pausePerTopic = Duration.microseconds(20)
@@ -25,8 +25,8 @@ package final class ShardReporter {
     private let node: Node
     private let protocols: ProtocolRegistry
     private let authorizer: Authorizer
-    /// See `ShardStatus.heard`.
-    var heard: [Int] = []
+    /// See `ShardStatus.reachable`.
+    var reachable: [Int] = []
     package private(set) var topics = ShardTopics([])
     /// Log index at which `topics` was last up to date.
     private var index: UInt64 = 0
@@ -55,7 +55,7 @@ package final class ShardReporter {
         let isCurrent = node.clock.now < readyUntil
         return ShardStatus(
             shard: settings.own, cluster: node.identity.cluster, term: replica.term,
-            leader: isCurrent ? replica.leaderID : nil, voters: voters, listed: settings.all, heard: heard,
+            leader: isCurrent ? replica.leaderID : nil, voters: voters, listed: settings.all, reachable: reachable,
             topicsDigest: topics.digest)
     }
 

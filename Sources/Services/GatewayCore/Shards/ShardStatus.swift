@@ -28,8 +28,8 @@ package struct ShardStatus: Equatable, Sendable {
     package var voters: [Voter]
     /// Numbers of all shards in the node's settings, ascending.
     package var listed: [Int]
-    /// Numbers of the other shards that are not silent for the node, ascending.
-    package var heard: [Int]
+    /// Numbers of the other shards that are reachable from the node, ascending.
+    package var reachable: [Int]
     package var topicsDigest: UInt64
 
     package var digest: UInt64 {
@@ -39,12 +39,12 @@ package struct ShardStatus: Equatable, Sendable {
     }
 }
 
-/// Byte layout: shard u8, cluster id, term u64, leader u32 (0 for none), `listed` and `heard` as bit sets u16, digest
-/// of the topics u64, list of voters. A voter: id u32, works u8, list of (name, host, port u16).
+/// Byte layout: shard u8, cluster id, term u64, leader u32 (0 for none), `listed` and `reachable` as bit sets u16,
+/// digest of the topics u64, list of voters. A voter: id u32, works u8, list of (name, host, port u16).
 extension ShardStatus: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.write(UInt8(shard), cluster.high, cluster.low, term, leader?.rawValue ?? 0)
-        for shards in [listed, heard] { writer.uint16(shards.reduce(0) { $0 | 1 << UInt16($1) }) }
+        for shards in [listed, reachable] { writer.uint16(shards.reduce(0) { $0 | 1 << UInt16($1) }) }
         writer.write(topicsDigest, UInt32(voters.count))
         for voter in voters {
             writer.write(voter.id.rawValue, voter.works, UInt32(voter.listeners.count))
@@ -59,7 +59,7 @@ extension ShardStatus: BinaryCodable {
         let leading = try reader.uint32()
         leader = leading == 0 ? nil : NodeID(leading)
         listed = try reader.shardSet()
-        heard = try reader.shardSet()
+        reachable = try reader.shardSet()
         topicsDigest = try reader.read()
         voters = []
         for _ in 0..<(try reader.count(upTo: Self.maximumCount)) {

@@ -3,7 +3,7 @@ import HoldfastPorts
 
 /// Follows the status of one other shard. It decides which nodes to ask, and which answers count. It does no I/O.
 ///
-/// One node of the shard has a waiting request. If its answer is useless or late, the next node gets the request. The
+/// One node of the shard has a pending request. If its answer is useless or late, the next node gets the request. The
 /// remaining nodes are probed now and then, so that a wrong address shows before it is needed.
 package struct ShardWatch {
     struct Call: Equatable {
@@ -21,8 +21,8 @@ package struct ShardWatch {
         var refusal: String?
     }
 
-    /// Time without a status that names a leader, after which a shard is silent.
-    package static let silence = Duration.seconds(5)
+    /// Time without a status that names a leader, after which a shard is unreachable.
+    package static let timeout = Duration.seconds(5)
     /// Time after which the next node is asked. It is twice the time for which a node holds a request.
     static let patience = ShardReporter.maximumWait * 2
     private static let retryPause = Duration.milliseconds(500)
@@ -45,7 +45,7 @@ package struct ShardWatch {
     /// Whether the current node has given a good answer. Its first request does not wait.
     private var mayWait = false
 
-    /// `first` chooses the node that gets the first waiting request.
+    /// `first` chooses the node that gets the first pending request.
     init(_ other: ShardSettings.Other, first: Int, now: Instant) {
         shard = other.shard
         addresses = other.addresses
@@ -54,9 +54,9 @@ package struct ShardWatch {
         current = first % addresses.count
     }
 
-    package func isSilent(now: Instant) -> Bool { now - heardAt >= Self.silence }
+    package func isUnreachable(now: Instant) -> Bool { now - heardAt >= Self.timeout }
 
-    package func works(now: Instant) -> Bool { status != nil && !isSilent(now: now) }
+    package func works(now: Instant) -> Bool { status != nil && !isUnreachable(now: now) }
 
     /// Use of a name in the shard, by its last status.
     func use(of name: ByteString) -> NameUse {
@@ -69,7 +69,7 @@ package struct ShardWatch {
     /// Returns the calls to make now. Each must end in `onAnswer`.
     mutating func takeCalls(now: Instant) -> [Call] {
         if let start = targets[current].startedAt, now - start >= Self.patience {
-            failure = "\(addresses[current]) does not answer"
+            failure = "\(addresses[current]) is not responding"
             moveOn()
         }
         let due = targets.indices.filter { isDue($0, now: now) }
@@ -115,7 +115,7 @@ package struct ShardWatch {
     private func checked(_ bytes: ByteSlice) throws(ShardCallError) -> ShardAnswer {
         let answer: ShardAnswer
         do { answer = try ShardAnswer(decoding: bytes) } catch {
-            throw .refused("its answer is not the status of a shard (\(error))")
+            throw .refused("its response is not the status of a shard (\(error))")
         }
         guard answer.status.shard == shard else { throw .refused("it says that it is shard \(answer.status.shard)") }
         if let known = status?.cluster, answer.status.cluster != known {
@@ -126,7 +126,7 @@ package struct ShardWatch {
 
     /// Returns false if the answer is older than `status`.
     private mutating func adopt(_ answer: ShardAnswer, asOf time: Instant) throws(ShardCallError) -> Bool {
-        guard answer.status.leader != nil else { throw .unreachable("it knows no leader, or has not caught up") }
+        guard answer.status.leader != nil else { throw .unreachable("it has no leader, or has not caught up") }
         if let status, time - heardAt < Self.restoreTime, answer.status.term < status.term || answer.index < index {
             return false
         }

@@ -35,12 +35,13 @@ package final class Shards {
     }
 
     /// The first shard without a current status. It may have any topic, because it may only be cut off.
-    package var unheard: Int? { others.first { !$0.works(now: node.clock.now) }?.shard }
+    package var firstUnreachable: Int? { others.first { !$0.works(now: node.clock.now) }?.shard }
 
-    /// Whether this node's shard is silent. A node without a leader may only be cut off, so the other shards decide.
-    package var isOwnSilent: Bool {
-        timeWithoutLeader >= ShardWatch.silence
-            && !others.contains { $0.works(now: node.clock.now) && $0.status?.heard.contains(settings.own) == true }
+    /// Whether this node's shard is unreachable. A node without a leader may only be cut off, so the other shards
+    /// decide.
+    package var isOwnUnreachable: Bool {
+        timeWithoutLeader >= ShardWatch.timeout
+            && !others.contains { $0.works(now: node.clock.now) && $0.status?.reachable.contains(settings.own) == true }
     }
 
     /// The other shards that have the topic with this stored name, by their last statuses.
@@ -58,7 +59,7 @@ package final class Shards {
         case .names(let query):
             proxy.call(query, deadline: node.clock.now + ShardWatch.patience) { result in
                 guard case .success(let answer) = result else {
-                    return respond(.failure(.unreachable("no leader answers")))
+                    return respond(.failure(.unreachable("no leader is responding")))
                 }
                 var writer = ByteWriter()
                 writer.write(answer)
@@ -89,7 +90,7 @@ package final class Shards {
             let due = others[position].takeCalls(now: now)
             for call in due { start(call, at: position) }
         }
-        reporter.heard = others.filter { $0.works(now: now) }.map(\.shard)
+        reporter.reachable = others.filter { $0.works(now: now) }.map(\.shard)
         reporter.tick(now: now)
         spreadTopics.tick(now: now)
         nameChecks.tick(now: now)

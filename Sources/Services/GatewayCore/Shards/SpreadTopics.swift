@@ -12,8 +12,8 @@ import HoldfastQueues
 ///   asks the other shards first (`NameChecks`), and refuses each command that would or might break these rules.
 /// - A second topic or queue with a name takes RocketMQ's producers from the first. So a queue shares its name with
 ///   nothing, and only users who may alter a topic choose the settings of its parts.
-/// - A silent shard may have any name, so no topic is created meanwhile. The exceptions are the topics that each shard
-///   has for itself (`TopicName.isPerShard`). They never get FIFO or deduplication.
+/// - An unreachable shard may have any name, so no topic is created meanwhile. The exceptions are the topics that each
+///   shard has for itself (`TopicName.isPerShard`). They never get FIFO or deduplication.
 /// - The leader logs `ConfigEntry.spreadMark` for each spread topic. Statuses are lost at a restart, and the mark must
 ///   outlast the topic in the other shard.
 /// - A shard can bring topics that were never checked, as after a restore. If one breaks the first rule, the leader
@@ -24,11 +24,11 @@ package final class SpreadTopics: CommandRules {
         /// The shards that have a topic or a queue with the name, ascending.
         var users: [(shard: Int, use: NameUse)] = []
         /// The first shard whose use is not known for sure.
-        var silentShard: Int?
+        var unreachableShard: Int?
 
         var holders: [(shard: Int, use: NameUse)] { users.filter(\.use.isTopic) }
         var queueShard: Int? { users.first { $0.use == .queue }?.shard }
-        var mayBeSpread: Bool { silentShard != nil || !holders.isEmpty }
+        var mayBeSpread: Bool { unreachableShard != nil || !holders.isEmpty }
     }
 
     private static let maximumConflicts = 10
@@ -60,8 +60,8 @@ package final class SpreadTopics: CommandRules {
 
     // MARK: Commands
 
-    package func reviewed(_ command: Command, for rights: Rights) throws(BrokerError) -> Command {
-        try reviewed(command, for: rights) { usage(of: $0, answers: nil) }
+    package func reviewed(_ command: Command, for permissions: Permissions) throws(BrokerError) -> Command {
+        try reviewed(command, for: permissions) { usage(of: $0, answers: nil) }
     }
 
     package func mustWait(_ command: Command) -> Bool { nameToCheck(for: command) != nil }
@@ -92,8 +92,8 @@ package final class SpreadTopics: CommandRules {
     }
 
     private func review(with answers: NameChecks.Uses) -> Review {
-        { [unowned self] command, rights throws(BrokerError) in
-            try reviewed(command, for: rights) { usage(of: $0, answers: Self.needsCheck($0) ? answers : nil) }
+        { [unowned self] command, permissions throws(BrokerError) in
+            try reviewed(command, for: permissions) { usage(of: $0, answers: Self.needsCheck($0) ? answers : nil) }
         }
     }
 
@@ -116,21 +116,22 @@ package final class SpreadTopics: CommandRules {
         !TopicName.isPerShard(name) && TopicName.invalidReason(of: name) == nil
     }
 
-    /// Takes the use in each shard from `answers`. A shard without an answer counts as silent.
+    /// Takes the use in each shard from `answers`. A shard without an answer counts as unreachable.
     /// If `answers` is nil, the statuses count.
     private func usage(of name: ByteString, answers: NameChecks.Uses?) -> Usage {
-        var usage = Usage(silentShard: answers == nil ? shards.unheard : nil)
+        var usage = Usage(unreachableShard: answers == nil ? shards.firstUnreachable : nil)
         for watch in shards.others {
             let answer = answers?[watch.shard]?[name]
-            if answers != nil, answer == nil { usage.silentShard = usage.silentShard ?? watch.shard }
+            if answers != nil, answer == nil { usage.unreachableShard = usage.unreachableShard ?? watch.shard }
             let use = answer ?? watch.use(of: name)
             if use != .free { usage.users.append((watch.shard, use)) }
         }
         return usage
     }
 
-    /// Calls `usage` only if the result depends on other shards. Checks no permission if `rights` is nil.
-    private func reviewed(_ command: Command, for rights: Rights?, usage: (ByteString) -> Usage) throws(BrokerError)
+    /// Calls `usage` only if the result depends on other shards. Skips authorization if `permissions` is nil.
+    private func reviewed(_ command: Command, for permissions: Permissions?, usage: (ByteString) -> Usage)
+        throws(BrokerError)
         -> Command
     {
         let mark = ConfigEntry.spreadMark
@@ -144,12 +145,12 @@ package final class SpreadTopics: CommandRules {
                 if isAutomatic || configs.contains(.notSpread) {
                     try requireUnused(name, usage, isAutomatic: isAutomatic)
                 }
-                if !usage.users.isEmpty { try rights?.requireSpreading(name) }
+                if !usage.users.isEmpty { try permissions?.requireSpreading(name) }
                 if let shard = usage.queueShard { throw wrongShard(shard, has: "a queue '\(name)'") }
                 try requireNoSingleShardSetting(name, usage)
                 if !configs.contains(mark) { try requireTrustedSettings(name, usage) }
             } else if usage.mayBeSpread, !name.hasPrefix(TopicName.forwarderPrefix) {
-                try rights?.requireSpreading(name)
+                try permissions?.requireSpreading(name)
             }
             for entry in configs { try check(entry, of: name, usage) }
             guard usage.mayBeSpread else { return command }
@@ -198,7 +199,7 @@ package final class SpreadTopics: CommandRules {
             guard let setting = use.singleShardSetting else { continue }
             throw wrongShard(shard, has: "topic '\(name)' with \(setting), which needs a topic in one shard")
         }
-        if let shard = usage.silentShard { throw .shardSilent(shard, topic: name) }
+        if let shard = usage.unreachableShard { throw .shardUnreachable(shard, topic: name) }
     }
 
     /// Throws if a user may have taken the name first, to get a part of its messages under a short retention.
@@ -233,7 +234,7 @@ package final class SpreadTopics: CommandRules {
                 name: entry.name, value: entry.value,
                 expected: "\(allowed), because shard \(other.shard) has topic '\(name)', too")
         }
-        if let shard = usage.silentShard { throw .shardSilent(shard, topic: name) }
+        if let shard = usage.unreachableShard { throw .shardUnreachable(shard, topic: name) }
     }
 
     // MARK: Queues
@@ -247,14 +248,14 @@ package final class SpreadTopics: CommandRules {
             return .nameTakenInShard(queue.name, shard: other.shard)
         }
         if authorizer.allowsSpreading(name, by: Principal(declaredBy: queue.owner)) { return nil }
-        // A silent shard may have a queue with this name, which would lose its route.
-        return shards.unheard.map { .broker(.shardSilent($0, topic: name)) }
+        // An unreachable shard may have a queue with this name, which would lose its route.
+        return shards.firstUnreachable.map { .broker(.shardUnreachable($0, topic: name)) }
     }
 
     // MARK: Marks and conflicts
 
     /// Whether a working shard has this shard's topic, too, and one of them has it with FIFO or deduplication.
-    /// The status of a silent shard is too old to begin a conflict, or to end one.
+    /// The status of an unreachable shard is too old to begin a conflict, or to end one.
     package func statusesShowConflict(of name: ByteString, now: Instant) -> Bool {
         let others = shards.others.compactMap { $0.works(now: now) ? $0.topics[name] : nil }
         guard !others.isEmpty, !TopicName.isPerShard(name), let own = shards.reporter.topics[name] else { return false }
@@ -297,7 +298,7 @@ package final class SpreadTopics: CommandRules {
             guard mark != nil || !holders.isEmpty else { continue }
             let hasConflict = statusesShowConflict(of: own.name, now: now)
             let wanted: ConfigEntry =
-                hasConflict || mark == .conflictMark && shards.unheard != nil ? .conflictMark : .spreadMark
+                hasConflict || mark == .conflictMark && shards.firstUnreachable != nil ? .conflictMark : .spreadMark
             if mark == wanted { continue }
             let change = ConfigChange(name: wanted.name, value: wanted.value)
             let command = Command.topics(.configure(topic: topic.number, changes: [change], replacesAll: false))

@@ -56,7 +56,7 @@ final class AppendReceiver: WriteTrackerDelegate {
     private func append(_ batch: ByteSlice, _ id: BatchID) {
         let halfMessages = replica.leader?.queues?.halfMessages
         let owners = halfMessages?.owners(in: batch, for: id.key) ?? []
-        if let owner = halfMessages?.firstWithoutRoom(of: owners) { return report(.exceedsShare(owner: owner), id) }
+        if let owner = halfMessages?.firstWithoutRoom(of: owners) { return report(.exceedsQuota(owner: owner), id) }
         var write = Write(.quorum, acknowledgements)
         // The batch is not compressed, so the check is short.
         let check = RecordRules(for: batch, topic: id.key.topic, replica).map {
@@ -125,7 +125,7 @@ final class AppendReceiver: WriteTrackerDelegate {
 
     // MARK: WriteTrackerDelegate
 
-    var hasWaitingWrites: Bool { !awaitingCommit.isEmpty || !awaitingCopies.isEmpty }
+    var hasPendingWrites: Bool { !awaitingCommit.isEmpty || !awaitingCopies.isEmpty }
     var hasWritesAwaitingFlush: Bool { !awaitingCopies.isEmpty }
     /// Always nil, because the node that has sent a batch watches its deadline.
     var nextWriteDeadline: Instant? { nil }
@@ -136,7 +136,7 @@ final class AppendReceiver: WriteTrackerDelegate {
     }
 
     private func reportStored(_ waiting: inout Deque<Pending>) {
-        while let first = waiting.first, tracker.state(of: first.condition) != .waiting {
+        while let first = waiting.first, tracker.state(of: first.condition) != .pending {
             waiting.removeFirst()
             report(.stored(first.records), first.id)
         }

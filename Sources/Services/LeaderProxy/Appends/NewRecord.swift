@@ -8,7 +8,7 @@ package struct NewRecord: Equatable, Sendable {
     /// Maximum size of the two lengths of a header, in bytes.
     private static let headerFramingBytes = 10
     private static let gatewayHeaderPrefix: ByteString = "hf."
-    /// Maximum size of a gateway's header that a quota does not count, in bytes.
+    /// Maximum size of a gateway's header that a rate quota does not count, in bytes.
     private static let maximumFreeHeaderBytes = 64
 
     package var key: ByteSlice?
@@ -31,7 +31,7 @@ package struct NewRecord: Equatable, Sendable {
         }
     }
 
-    /// Size that a quota counts, in bytes: key, value and headers. The client has not sent the short header that a
+    /// Size that a rate quota counts, in bytes: key, value and headers. The client has not sent the short header that a
     /// gateway adds at the end, so that one is free.
     var chargedSize: Int {
         let size = maximumSize - Self.recordFramingBytes - Self.headerFramingBytes * headers.count

@@ -137,9 +137,9 @@ final class PartitionWriter {
         case .notStored(let error):
             requeue(from: position)
             if let error { onRefused(appends, error, now: now) }
-        case .exceedsShare(let owner):
+        case .exceedsQuota(let owner):
             requeue(from: position)
-            // All waiting appends of the owner fail. Otherwise each would cost the others a round trip.
+            // All pending appends of the owner fail. Otherwise each would cost the others a round trip.
             let refused = queue.filter { $0.owner == owner }
             for append in refused { append.complete(.failure(.refused(.queueFull))) }
         }

@@ -22,19 +22,19 @@ final class PendingAppend {
     let deadline: Instant
     /// Whether the append gets a batch of its own, because it was in a batch that the leader has refused.
     var isSuspect = false
-    /// Link of a client that waits for the result, and repeats the append elsewhere if the link ends.
+    /// Link of a client that waits for the result, and retries the append elsewhere if the link ends.
     var sender: (any AppendSender)?
     private var completion: Completion?
     private let budget: ProxyBudget
     let permit: AppendPermit
 
-    /// Creates an append whose `size` was taken from `budget`, for the permit's account.
+    /// Creates an append whose `size` was taken from `budget`, for the permit's payer.
     init(
         _ records: [NewRecord], size: Int, deadline: Instant, _ budget: ProxyBudget, _ permit: AppendPermit,
         _ completion: @escaping Completion
     ) {
         self.records = EncodedRecords(records, size: size)
-        owner = records.first.flatMap { WaitingEnvelope.owner(in: $0.headers) }
+        owner = records.first.flatMap { PendingEnvelope.owner(in: $0.headers) }
         recordCount = records.count
         self.size = size
         self.deadline = deadline
@@ -51,7 +51,7 @@ final class PendingAppend {
         self.completion = nil
         records = nil
         sender = nil
-        budget.release(size, for: permit.account)
+        budget.release(size, for: permit.quotaUsage)
         completion(result)
     }
 

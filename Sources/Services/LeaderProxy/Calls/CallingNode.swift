@@ -11,34 +11,34 @@ package final class CallingNode {
 
     /// Maximum number of calls that wait for their response. Further calls wait in the pipe.
     private static let maximumRunningCalls = 10_000
-    /// Size of unsent responses and notices above which calls wait and notices are dropped, in bytes.
+    /// Size of unsent responses and notifications above which calls wait and notifications are dropped, in bytes.
     private static let maximumBacklogBytes = 8 << 20
 
     let pipe: ProxyPipe
     /// Numbers of the calls that wait for their response.
     private var running: Set<UInt64> = []
     /// Number of running calls that wait for messages. They have their own limit, and must not hold up other calls.
-    var waitingTakes = 0
+    var pendingTakes = 0
 
     init(_ pipe: ProxyPipe) { self.pipe = pipe }
 
     package var node: NodeID { pipe.peer }
     package var isOpen: Bool { pipe.isOpen }
-    /// Whether the connection keeps up, so that a notice will probably not be dropped.
+    /// Whether the connection keeps up, so that a notification will probably not be dropped.
     package var hasRoom: Bool { isOpen && pipe.backlogBytes < Self.maximumBacklogBytes / 2 }
 
-    /// Sends a notice to the node. Notices and responses arrive in the order in which they were sent.
-    package func notify<Notice: LeaderNotice>(_ notice: Notice) {
-        let payload = notice.proxyPayload
+    /// Sends a notification to the node. Notifications and responses arrive in the order in which they were sent.
+    package func notify<Notification: LeaderNotification>(_ notification: Notification) {
+        let payload = notification.proxyPayload
         guard !isBacklogged, payload.count <= ProxyMessage.maximumPayloadBytes else { return }
-        pipe.send(.notice(Notice.id, payload: payload))
+        pipe.send(.notification(Notification.id, payload: payload))
     }
 
     private var isBacklogged: Bool { pipe.backlogBytes > Self.maximumBacklogBytes }
 
     /// Runs the calls that have arrived, in order.
     func serve(by server: ProxyServer) {
-        while isOpen, server.isReady, running.count - waitingTakes < Self.maximumRunningCalls, !isBacklogged,
+        while isOpen, server.isReady, running.count - pendingTakes < Self.maximumRunningCalls, !isBacklogged,
             let message = pipe.next()
         {
             guard case .call(let number, let id, let deadline, let payload) = message else { return pipe.close() }
@@ -60,7 +60,7 @@ package final class CallingNode {
         case .success(let payload) where payload.count > limit:
             pipe.send(.failure(number: number, .refused(.messageTooLarge(size: payload.count, limit: limit))))
         case .success(let payload): pipe.send(.response(number: number, payload: payload))
-        // The node repeats this call and all later ones on its next connection, so they keep their order.
+        // The node retries this call and all later ones on its next connection, so they keep their order.
         case .failure(.notLeader): pipe.close()
         case .failure(let error): pipe.send(.failure(number: number, error))
         }

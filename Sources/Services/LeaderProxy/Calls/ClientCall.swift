@@ -3,7 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastOperations
 
-/// Like a `LeaderCall`, for a request of a client. The leader's handler gets that client's `Rights`.
+/// Like a `LeaderCall`, for a request of a client. The leader's handler gets that client's `Permissions`.
 package protocol ClientCall: BinaryCodable {
     associatedtype Response: BinaryCodable
     static var id: CallID { get }
@@ -32,24 +32,26 @@ extension LeaderProxy {
     /// Runs a call on the leader, for a client. The leader may have newer rules, so the error can be `notAllowed` even
     /// if this node has allowed the request. A call that has a limit of its own is not `isCharged` to the client.
     package func call<Call: ClientCall>(
-        _ call: Call, for rights: Rights, isCharged: Bool = true, deadline: Instant,
+        _ call: Call, for permissions: Permissions, isCharged: Bool = true, deadline: Instant,
         completion: @escaping (Result<Call.Response, OperationError>) -> Void
     ) {
         self.call(
-            IdentifiedCall(call, of: rights.client), for: isCharged ? rights.account : nil, deadline: deadline,
+            IdentifiedCall(call, of: permissions.client), for: isCharged ? permissions.quotaUsage : nil,
+            deadline: deadline,
             completion: completion)
     }
 
-    /// Sets the handler for the client calls of one kind. It gets the client's rights on the leader.
+    /// Sets the handler for the client calls of one kind. It gets the client's permissions on the leader.
     package func serve<Call: ClientCall>(
         _ kind: Call.Type,
         _ handler:
-            @escaping (Call, Rights, CallingNode, @escaping (Result<Call.Response, OperationError>) -> Void) -> Void
+            @escaping (Call, Permissions, CallingNode, @escaping (Result<Call.Response, OperationError>) -> Void) ->
+            Void
     ) {
         serve(IdentifiedCall<Call>.self) { [unowned server] identified, caller, respond in
-            let rights = server.rights(of: identified.client)
-            rights.beginRequest()
-            handler(identified.call, rights, caller, respond)
+            let permissions = server.permissions(of: identified.client)
+            permissions.beginRequest()
+            handler(identified.call, permissions, caller, respond)
         }
     }
 }

@@ -2,17 +2,17 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastOperations
 
-/// Number that identifies a kind of call or notice between nodes. A number never changes its meaning.
+/// Number that identifies a kind of call or notification between nodes. A number never changes its meaning.
 package typealias CallID = UInt16
 
-/// Request that any node can send to the leader. It must be safe to repeat: the next leader may get it again.
+/// Request that any node can send to the leader. It must be safe to retry: the next leader may get it again.
 package protocol LeaderCall: BinaryCodable {
     associatedtype Response: BinaryCodable
     static var id: CallID { get }
 }
 
 /// Message from the leader to one node. It has no response, and may be lost.
-package protocol LeaderNotice: BinaryCodable {
+package protocol LeaderNotification: BinaryCodable {
     static var id: CallID { get }
 }
 
@@ -23,7 +23,7 @@ package struct EmptyResponse: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {}
 }
 
-/// Call for a new producer id. A repeated call only leaves an id unused.
+/// Call for a new producer id. A retried call only leaves an id unused.
 struct AllocateProducerCall: LeaderCall {
     typealias Response = Int64
     static let id: CallID = 1
@@ -42,7 +42,7 @@ struct CreateTopicCall: ClientCall {
     let name: ByteString
     let partitions: Int64
     let configs: [ConfigChange]
-    /// Owner of a topic that a node creates with its own rights.
+    /// Owner of a topic that a node creates with its own permissions.
     let owner: Principal?
 }
 
@@ -64,7 +64,7 @@ struct AddSourcesCall: ClientCall {
 
     let topic: UInt32
     let names: [ByteString]
-    /// User for whom a node adds the sources with its own rights.
+    /// User for whom a node adds the sources with its own permissions.
     let user: Principal?
 }
 
@@ -83,7 +83,7 @@ extension BinaryCodable {
         return writer.finish()
     }
 
-    /// Decodes a call, a response or a notice. Further bytes are ignored, so that a later build can add fields.
+    /// Decodes a call, a response or a notification. Further bytes are ignored, so that a later build can add fields.
     static func decode(proxyPayload: ByteSlice) -> Result<Self, OperationError> {
         var reader = ByteReader(proxyPayload)
         do { return .success(try Self(from: &reader)) } catch { return .failure(.unreadable) }

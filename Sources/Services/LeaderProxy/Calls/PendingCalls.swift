@@ -8,7 +8,7 @@ final class PendingCalls {
         let number: UInt64
         let id: CallID
         let payload: ByteSlice
-        let account: LedgerAccount?
+        let usage: QuotaUsage?
         let deadline: Instant
         let completion: (Result<ByteSlice, OperationError>) -> Void
     }
@@ -26,15 +26,15 @@ final class PendingCalls {
     init(_ budget: ProxyBudget) { self.budget = budget }
 
     func add(
-        _ id: CallID, _ payload: ByteSlice, for account: LedgerAccount?, deadline: Instant,
+        _ id: CallID, _ payload: ByteSlice, for usage: QuotaUsage?, deadline: Instant,
         _ completion: @escaping (Result<ByteSlice, OperationError>) -> Void
     ) {
-        if let error = budget.take(payload.count, for: account, mayRefuse: deadline != .distantFuture) {
+        if let error = budget.take(payload.count, for: usage, mayRefuse: deadline != .distantFuture) {
             return completion(.failure(error))
         }
         nextNumber += 1
         calls[nextNumber] = Call(
-            number: nextNumber, id: id, payload: payload, account: account, deadline: deadline, completion: completion)
+            number: nextNumber, id: id, payload: payload, usage: usage, deadline: deadline, completion: completion)
         unsent.append(nextNumber)
         earliestDeadline = min(earliestDeadline, deadline)
     }
@@ -51,7 +51,7 @@ final class PendingCalls {
 
     func complete(_ number: UInt64, _ result: Result<ByteSlice, OperationError>) {
         guard let call = calls.removeValue(forKey: number) else { return }
-        budget.release(call.payload.count, for: call.account)
+        budget.release(call.payload.count, for: call.usage)
         call.completion(result)
     }
 

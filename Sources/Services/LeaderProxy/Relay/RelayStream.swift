@@ -88,7 +88,7 @@ final class RelayStream {
     /// this check, a `tx.commit` could overtake its publishes, and the client would believe that they are stored.
     @discardableResult func admit(_ position: RelayPosition) -> Bool {
         guard position == expectedPosition else {
-            abort(reason: "messages between the nodes have arrived out of order")
+            abort(reason: "messages between the nodes arrived out of order")
             return false
         }
         expectedPosition = expectedPosition.next
@@ -97,7 +97,7 @@ final class RelayStream {
 
     func onBytes(_ bytes: ByteSlice) {
         uncreditedBytes += bytes.count
-        guard uncreditedBytes <= window else { return abort(reason: "the other node has exceeded the window") }
+        guard uncreditedBytes <= window else { return abort(reason: "the other node exceeded the window") }
         end?.onBytes(bytes)
     }
 

@@ -6,8 +6,8 @@ import HoldfastOperations
 import HoldfastQueues
 import HoldfastRecords
 
-/// Takes and settles the messages of subscriptions from any node. The calls outlive a change of leader. The leader
-/// checks the client's rights again.
+/// Takes and settles the messages of subscriptions from any node. The calls outlive a failover. The leader
+/// checks the client's permissions again.
 package final class SubscriptionOperations {
     /// Maximum number of messages in one call.
     package static let maximumMessages = 1_024
@@ -25,13 +25,13 @@ package final class SubscriptionOperations {
 
     /// Takes messages from one topic; see `SubscriptionManager.take`. The request must have an invisible time. The
     /// `deadline` should leave time for a commit after the request's wait. The grant's client is the request's user,
-    /// and its quota is charged for the messages.
+    /// and its rate quota is charged for the messages.
     package func take(
         _ request: TakeRequest, with grant: ConsumerGrant, deadline: Instant,
         completion: @escaping (Result<[TakenMessages], OperationError>) -> Void
     ) {
         let topic = request.sources[0].topic
-        let user = grant.rights.client.principal
+        let user = grant.permissions.client.principal
         // Takes wait long, so they must leave room in the proxy for sends and acknowledgements.
         let bytes = 600 + request.group.count + (request.filter?.expression.count ?? 0)
         let memory: Reservation
@@ -42,7 +42,7 @@ package final class SubscriptionOperations {
         } catch {
             return completion(.failure(.refused(error)))
         }
-        proxy.call(TakeCall(request: request), for: grant.rights, isCharged: false, deadline: deadline) {
+        proxy.call(TakeCall(request: request), for: grant.permissions, isCharged: false, deadline: deadline) {
             [unowned self] result in
             memory.release()
             // A new leader begins the wait again, and must not give messages to a call that has ended.
@@ -56,7 +56,7 @@ package final class SubscriptionOperations {
         }
     }
 
-    /// Ends a waiting take, whose client has gone. If this fails, its messages return after their invisible time.
+    /// Ends a pending take, whose client has gone. If this fails, its messages return after their invisible time.
     /// The grant need not be valid any more, because this changes no message.
     package func cancel(token: UInt64, with grant: ConsumerGrant) {
         proxy.call(CancelTakeCall(group: grant.group.name, token: token), deadline: proposer.defaultDeadline) { _ in }
@@ -74,7 +74,7 @@ package final class SubscriptionOperations {
         if let error = grant.refusal(onTopic: topic) { return completion(.failure(.refused(error))) }
         let call = SettleCall(
             receipts: receipts, group: grant.group.name, topic: topic, type: type, milliseconds: milliseconds)
-        proxy.call(call, for: grant.rights, isCharged: type != .renew, deadline: deadline) { result in
+        proxy.call(call, for: grant.permissions, isCharged: type != .renew, deadline: deadline) { result in
             // The receipts of a deleted topic are invalid.
             if result == .failure(.refused(.unknownTopic)) { return completion(.success(receipts.map { _ in false })) }
             completion(result.flatMap { $0.count == receipts.count ? .success($0) : .failure(.unreadable) })
@@ -88,14 +88,14 @@ package final class SubscriptionOperations {
         completion: @escaping (Result<EmptyResponse, OperationError>) -> Void
     ) {
         let call = SubscribeAtOldestCall(group: grant.group.name, topic: topic)
-        proxy.call(call, for: grant.rights, deadline: deadline, completion: completion)
+        proxy.call(call, for: grant.permissions, deadline: deadline, completion: completion)
     }
 
     private func serveCalls() {
-        proxy.serve(TakeCall.self) { [unowned self] call, rights, caller, respond in
+        proxy.serve(TakeCall.self) { [unowned self] call, permissions, caller, respond in
             var request = call.request
-            request.user = rights.client.principal
-            run(group: request.group, topic: request.sources[0].topic, rights, respond) { manager, grant, reply in
+            request.user = permissions.client.principal
+            run(group: request.group, topic: request.sources[0].topic, permissions, respond) { manager, grant, reply in
                 Self.take(request, from: manager, grant, caller, reply)
             }
         }
@@ -104,18 +104,18 @@ package final class SubscriptionOperations {
             manager.cancel(group: call.group, token: call.token)
             respond(.success(EmptyResponse()))
         }
-        proxy.serve(SettleCall.self) { [unowned self] call, rights, _, respond in
-            run(group: call.group, topic: call.topic, rights, respond) { manager, _, reply in
+        proxy.serve(SettleCall.self) { [unowned self] call, permissions, _, respond in
+            run(group: call.group, topic: call.topic, permissions, respond) { manager, _, reply in
                 manager.settle(
                     call.receipts, group: call.group, topic: call.topic, call.type, milliseconds: call.milliseconds,
-                    by: rights.client.principal, reply)
+                    by: permissions.client.principal, reply)
             }
         }
-        proxy.serve(SubscribeAtOldestCall.self) { [unowned self] call, rights, _, respond in
+        proxy.serve(SubscribeAtOldestCall.self) { [unowned self] call, permissions, _, respond in
             let group = call.group
             let topic = call.topic
-            let user = rights.client.principal
-            run(group: group, topic: topic, rights, respond) { manager, _, reply in
+            let user = permissions.client.principal
+            run(group: group, topic: topic, permissions, respond) { manager, _, reply in
                 manager.subscribe(group: group, topic: topic, .rocketMQ, at: .earliest, by: user) {
                     reply($0.map { EmptyResponse() })
                 }
@@ -123,16 +123,16 @@ package final class SubscriptionOperations {
         }
     }
 
-    /// A take whose client loses a right during the wait gets no messages. They would use up a delivery.
+    /// A take whose client loses a permission during the wait gets no messages. They would use up a delivery.
     private static func take(
         _ request: TakeRequest, from manager: SubscriptionManager, _ grant: ConsumerGrant, _ caller: CallingNode,
         _ reply: @escaping SubscriptionReply<[TakenMessages]>
     ) {
-        // The retries may come from several topics, and each new source needs another right.
-        let mayReadRetries = { [request, rights = grant.rights] () -> Bool in
+        // The retries may come from several topics, and each new source needs another permission.
+        let mayReadRetries = { [request, permissions = grant.permissions] () -> Bool in
             guard request.acceptsForeignRetries || !grant.hasForeignRetries else { return false }
-            return rights.areUnlimited
-                || Broker.retryTopicName(ofGroup: request.group).map { rights.allow(.read, .topic, $0) } == true
+            return permissions.areUnlimited
+                || Broker.retryTopicName(ofGroup: request.group).map { permissions.allow(.read, .topic, $0) } == true
         }
         var request = request
         request.wantsRetries = request.wantsRetries && mayReadRetries()
@@ -141,9 +141,9 @@ package final class SubscriptionOperations {
             refusal = refusal ?? grant.refusal(onTopic: topic)
             return refusal != nil || !caller.isOpen ? .gone : caller.hasRoom ? .ready : .paused
         }
-        caller.waitingTakes += 1
+        caller.pendingTakes += 1
         manager.take(request, demand: demand) { [topic = request.sources[0].topic] result in
-            caller.waitingTakes -= 1
+            caller.pendingTakes -= 1
             let result = result.map { $0.first?.key.topic ?? topic == topic || mayReadRetries() ? $0 : [] }
             reply(refusal.map { .failure(.refused($0)) } ?? result)
         }
@@ -151,13 +151,13 @@ package final class SubscriptionOperations {
 
     /// Calls `body` if this node leads, and if the client may consume the topic in the group.
     private func run<Value>(
-        group: ByteString, topic: UInt32, _ rights: Rights,
+        group: ByteString, topic: UInt32, _ permissions: Permissions,
         _ respond: @escaping (Result<Value, OperationError>) -> Void,
         _ body: (SubscriptionManager, ConsumerGrant, @escaping SubscriptionReply<Value>) -> Void
     ) {
         guard let manager = replica.leader?.queues?.subscriptions else { return respond(.failure(.notLeader)) }
         let grant: ConsumerGrant
-        do { grant = try rights.grantConsuming(topic: topic, group: group) } catch {
+        do { grant = try permissions.grantConsuming(topic: topic, group: group) } catch {
             return respond(.failure(.refused(error)))
         }
         body(manager, grant) { respond($0.mapError { OperationError($0) }) }

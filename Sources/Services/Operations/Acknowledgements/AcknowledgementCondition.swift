@@ -14,7 +14,7 @@ package enum AcknowledgementLevel: Sendable {
 /// Condition for acknowledging one write. `Write` builds the condition, and `WriteTracker` tells when it is met.
 package struct AcknowledgementCondition {
     package enum State {
-        case waiting
+        case pending
         case met
         /// The write may be acknowledged, although only the leader is known to have flushed it.
         case metByLeader
@@ -40,8 +40,8 @@ package struct AcknowledgementCondition {
     /// no `AcknowledgementHold` delays their acknowledgement.
     func state(releasedIndex: UInt64, _ replica: Replica) -> State {
         if lastIndex <= releasedIndex {
-            return copies == 0 || replica.leader?.hasCopies(copies, of: lastIndex) == true ? .met : .waiting
+            return copies == 0 || replica.leader?.hasCopies(copies, of: lastIndex) == true ? .met : .pending
         }
-        return isLeaderEnough && replica.leader?.hasOwnCopy(of: lastIndex) == true ? .metByLeader : .waiting
+        return isLeaderEnough && replica.leader?.hasOwnCopy(of: lastIndex) == true ? .metByLeader : .pending
     }
 }

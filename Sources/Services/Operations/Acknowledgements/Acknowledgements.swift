@@ -11,7 +11,7 @@ import HoldfastQueues
 /// | records | `WriteTracker` | their `AcknowledgementCondition` is met |
 /// | commands | `CommandBatch` | they are committed and applied |
 /// | changes of queues | `whenAcknowledged` | they are committed and applied, and no spool holds them back |
-/// | `min.insync.replicas` of queues and waiting messages | `whenCopied` | enough nodes have them |
+/// | `min.insync.replicas` of queues and pending messages | `whenCopied` | enough nodes have them |
 /// | commits of transactions and half messages | `whenCommitIsCopied` | enough nodes have them |
 /// | ends of transactions | `whenReleased` | they are applied, and no spool holds them back |
 package final class Acknowledgements {
@@ -25,7 +25,7 @@ package final class Acknowledgements {
     let replica: Replica
     private let clock: any Clock
     private let turns: Turns
-    /// Trackers with waiting writes.
+    /// Trackers with pending writes.
     private var trackers: [WriteTracker] = []
     /// Trackers with writes that wait for more copies than a majority, or for the leader's flush alone.
     private var awaitingFlush: [WriteTracker] = []
@@ -143,7 +143,7 @@ package final class Acknowledgements {
             let reachable = replica.membership.activeVoterCount
             tracker.failCommitted(needingMoreThan: reachable, with: .notEnoughReplicasAfterAppend)
         }
-        for tracker in trackers { tracker.isListed = tracker.delegate?.hasWaitingWrites ?? false }
+        for tracker in trackers { tracker.isListed = tracker.delegate?.hasPendingWrites ?? false }
         trackers.removeAll { !$0.isListed }
     }
 
@@ -176,7 +176,7 @@ package final class Acknowledgements {
         var due: [(completion: (Int?) -> Void, copies: Int?)] = []
         for waiter in exchange(&copyWaiters, with: []) {
             switch waiter.wait.state(replica, now: now) {
-            case .waiting: copyWaiters.append(waiter)
+            case .pending: copyWaiters.append(waiter)
             case .ended(let copies): due.append((waiter.completion, copies))
             case .notLeader: due.append((waiter.completion, nil))
             }

@@ -34,15 +34,15 @@ package final class CommandBatch: CommitWaiter {
     var isComplete: Bool { completion == nil }
 
     func propose(
-        _ commands: [Command], for rights: Rights, by author: Principal, to replica: Replica,
+        _ commands: [Command], for permissions: Permissions, by author: Principal, to replica: Replica,
         rules: (any CommandRules)? = nil
     ) {
         if commands.isEmpty { return finish() }
         for (position, command) in commands.enumerated() {
             do throws(BrokerError) {
-                try rights.require(command)
+                try permissions.require(command)
                 try replica.requireBucket(for: command)
-                _ = try rules?.reviewed(command, for: rights)
+                _ = try rules?.reviewed(command, for: permissions)
             } catch {
                 complete(position, .applied(.refused(error)))
             }
@@ -55,7 +55,7 @@ package final class CommandBatch: CommitWaiter {
             switch result {
             case .success(let review):
                 append(commands, by: author, to: replica) { command throws(BrokerError) in
-                    try review(command, rights)
+                    try review(command, permissions)
                 }
             case .failure(let error):
                 for position in commands.indices { complete(position, error == .timedOut ? .timedOut : .notLeading) }

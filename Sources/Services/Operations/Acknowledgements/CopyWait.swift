@@ -14,7 +14,7 @@ package struct CopyWait {
     let deadline: Instant
 
     enum State {
-        case waiting
+        case pending
         /// The wait is over, and this many voters have the entries: `copies` at most.
         case ended(copies: Int)
         case notLeader
@@ -26,7 +26,7 @@ package struct CopyWait {
         var found = copies
         while found > 0, !leader.hasCopies(found, of: index) { found -= 1 }
         let isOver = found >= min(copies, leader.availableVoterCount) || now >= deadline
-        return isOver ? .ended(copies: found) : .waiting
+        return isOver ? .ended(copies: found) : .pending
     }
 }
 

@@ -5,8 +5,8 @@ import HoldfastNode
 /// Owner of writes that wait for their acknowledgement, usually a session. The owner stores each
 /// `AcknowledgementCondition` beside its response, so a write needs no allocation of its own.
 package protocol WriteTrackerDelegate: AnyObject {
-    var hasWaitingWrites: Bool { get }
-    /// Whether a waiting write has `AcknowledgementCondition.awaitsFlush`.
+    var hasPendingWrites: Bool { get }
+    /// Whether a pending write has `AcknowledgementCondition.awaitsFlush`.
     var hasWritesAwaitingFlush: Bool { get }
     /// Deadline of the write that is acknowledged next; nil if there is none.
     var nextWriteDeadline: Instant? { get }

@@ -8,7 +8,7 @@ import HoldfastNode
 extension Proposer {
     /// Aborts the transaction that has begun at the log index `startIndex`. `completion` gets nil on success.
     package func abortTransaction(
-        named name: ByteString, startIndex: UInt64, for rights: Rights,
+        named name: ByteString, startIndex: UInt64, for permissions: Permissions,
         completion: @escaping (OperationError?) -> Void
     ) {
         execute(
@@ -17,12 +17,12 @@ extension Proposer {
                     throw .refused(.invalidTransactionState)
                 }
                 return try planAbort(of: found)
-            }, for: rights, completion: completion)
+            }, for: permissions, completion: completion)
     }
 
     /// Aborts the whole transaction of a producer, if it has records in this partition.
     package func abortTransaction(
-        of producer: ProducerIdentity, inTopic topic: ByteString, partition: Int32, for rights: Rights,
+        of producer: ProducerIdentity, inTopic topic: ByteString, partition: Int32, for permissions: Permissions,
         completion: @escaping (OperationError?) -> Void
     ) {
         execute(
@@ -37,7 +37,7 @@ extension Proposer {
                     throw .refused(.invalidProducerEpoch(current: found.producer.epoch))
                 }
                 return try planAbort(of: found)
-            }, for: rights, completion: completion)
+            }, for: permissions, completion: completion)
     }
 
     /// An end that is in the log already would come first, and this abort could then hit the next transaction.

@@ -50,15 +50,15 @@ extension Proposer {
     /// Like `submit`, for many or costly commands. Applying them can cost far more than their size shows. So they go
     /// in parts, and all users take turns. `willPropose` gets each command when its part begins.
     package func submitInParts(
-        _ commands: [Command], for rights: Rights, by author: Principal? = nil, deadline: Instant?,
+        _ commands: [Command], for permissions: Permissions, by author: Principal? = nil, deadline: Instant?,
         willPropose: @escaping (Command) -> Void = { _ in }, completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
         if commands.count == 1, replica.broker.reach(of: commands[0]) == 0, rules?.mustWait(commands[0]) != true {
             willPropose(commands[0])
-            return submit(commands, for: rights, by: author, deadline: deadline, completion: completion)
+            return submit(commands, for: permissions, by: author, deadline: deadline, completion: completion)
         }
         let budget = parts
-        let user = rights.isNode ? author ?? .cluster : rights.client.principal
+        let user = permissions.isNode ? author ?? .cluster : permissions.client.principal
         let total = commands.reduce(0) { $0 > PartBudget.smallSteps ? $0 : $0 + cost(of: $1) }
         let passes = budget.mayPass(costing: total, for: user)
         budget.requests.add(1, to: user)
@@ -69,7 +69,7 @@ extension Proposer {
         if passes {
             budget.passingSteps += total
             commands.forEach(willPropose)
-            return submit(commands, for: rights, by: author, deadline: deadline) {
+            return submit(commands, for: permissions, by: author, deadline: deadline) {
                 budget.passingSteps -= total
                 finish($0)
             }
@@ -92,7 +92,7 @@ extension Proposer {
                     budget.steps += cost
                 }
                 part.forEach(willPropose)
-                submit(part, for: rights, by: author, deadline: deadline) { [self, steps] in
+                submit(part, for: permissions, by: author, deadline: deadline) { [self, steps] in
                     budget.steps -= steps
                     if budget.hasWaiters { turns.request?() }
                     outcomes += $0

@@ -7,10 +7,10 @@ import HoldfastPorts
 /// Rules that depend on more than the replicated state, so that only the leader can check them.
 package protocol CommandRules: AnyObject {
     /// Returns the command to propose in place of the given one. Throws if that breaks a rule.
-    typealias Review = (Command, Rights) throws(BrokerError) -> Command
+    typealias Review = (Command, Permissions) throws(BrokerError) -> Command
 
     /// Reviews a command by what this node knows now. A refusal is final, but an approval may be outdated.
-    func reviewed(_ command: Command, for rights: Rights) throws(BrokerError) -> Command
+    func reviewed(_ command: Command, for permissions: Permissions) throws(BrokerError) -> Command
 
     /// Whether `prepare` would have to wait for facts about this command.
     func mustWait(_ command: Command) -> Bool
@@ -36,7 +36,7 @@ extension Replica {
             else { return }
         default: return
         }
-        guard broker.backups.history != nil else { return }
+        guard broker.backups.timeline != nil else { return }
         throw .invalidConfig(
             name: on.name, value: on.value,
             expected: "false, because the leader has no bucket; set object-store on all nodes first")
@@ -53,7 +53,7 @@ package final class Proposer {
     /// Time limit for a request that sets none.
     private let timeout: Duration
     let parts = PartBudget()
-    /// Called after commands were proposed with the node's own rights.
+    /// Called after commands were proposed with the node's own permissions.
     package var onOwnCommands: (([Command]) -> Void)?
     /// Rules for all commands; nil in a cluster with one shard.
     package var rules: (any CommandRules)?
@@ -75,38 +75,40 @@ package final class Proposer {
     package func endTurn() { parts.endTurn() }
     package func abandon() { parts.abandon() }
 
-    /// Proposes on the leader those commands that `rights` allow now. `completion` gets one outcome per command, in
-    /// order. The client owns what the commands make. With the node's own rights, `author` owns it, if there is one.
+    /// Proposes on the leader those commands that `permissions` allow now. `completion` gets one outcome per command,
+    /// in order. The client owns what the commands make. With the node's own permissions, `author` owns it, if there is
+    /// one.
     package func submit(
-        _ commands: [Command], for rights: Rights, by author: Principal? = nil, deadline: Instant? = nil,
+        _ commands: [Command], for permissions: Permissions, by author: Principal? = nil, deadline: Instant? = nil,
         completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
         let batch = CommandBatch(count: commands.count, deadline: deadline ?? defaultDeadline, completion: completion)
-        let owner = rights.isNode ? author ?? .anonymous : rights.client.principal
-        batch.propose(commands, for: rights, by: owner, to: replica, rules: rules)
-        if rights.isNode { onOwnCommands?(commands) }
+        let owner = permissions.isNode ? author ?? .anonymous : permissions.client.principal
+        batch.propose(commands, for: permissions, by: owner, to: replica, rules: rules)
+        if permissions.isNode { onOwnCommands?(commands) }
         acknowledgements.add(batch)
     }
 
-    /// Proposes commands with the node's own rights.
+    /// Proposes commands with the node's own permissions.
     package func propose(
         _ commands: [Command], by author: Principal = .anonymous, deadline: Instant? = nil,
         completion: @escaping ([CommandBatch.Outcome]) -> Void
     ) {
-        submit(commands, for: authorizer.nodeRights, by: author, deadline: deadline, completion: completion)
+        submit(commands, for: authorizer.nodePermissions, by: author, deadline: deadline, completion: completion)
     }
 
     /// Confirms leadership, then makes a command and proposes it. The order matters: a deposed leader could refuse a
     /// valid request because its state is stale. `completion` gets nil if the command was applied.
     func execute(
-        _ makeCommand: @escaping () throws(OperationError) -> Command, for rights: Rights, by author: Principal? = nil,
+        _ makeCommand: @escaping () throws(OperationError) -> Command, for permissions: Permissions,
+        by author: Principal? = nil,
         completion: @escaping (OperationError?) -> Void
     ) {
         replica.readBarrier { [unowned self] isCurrent in
             guard isCurrent else { return completion(.notLeader) }
             do throws(OperationError) {
                 submitInParts(
-                    [try makeCommand()], for: rights, by: author, deadline: nil,
+                    [try makeCommand()], for: permissions, by: author, deadline: nil,
                     completion: { completion(OperationError($0[0])) })
             } catch {
                 completion(error)

@@ -8,25 +8,28 @@ import HoldfastQueues
 extension OffsetOperations {
     /// Resets a group that has no members. They would overwrite the position, or go on with their old receipts.
     package func reset(
-        _ offsets: [CommittedOffset], group: ByteString, as kind: Subscription.Kind? = nil, for rights: Rights,
+        _ offsets: [CommittedOffset], group: ByteString, as kind: Subscription.Kind? = nil,
+        for permissions: Permissions,
         by user: Principal? = nil, completion: @escaping (OperationError?) -> Void
     ) {
         if hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
-        resetRunning(offsets, group: group, as: kind, for: rights, by: user, completion: completion)
+        resetRunning(offsets, group: group, as: kind, for: permissions, by: user, completion: completion)
     }
 
     /// Resets a group whose members can follow a reset. `kind` is that of the subscriptions in topics that are new to a
     /// group without subscriptions; with nil, such a group gets committed offsets.
     package func resetRunning(
-        _ offsets: [CommittedOffset], group: ByteString, as kind: Subscription.Kind? = nil, for rights: Rights,
+        _ offsets: [CommittedOffset], group: ByteString, as kind: Subscription.Kind? = nil,
+        for permissions: Permissions,
         by user: Principal? = nil, completion: @escaping (OperationError?) -> Void
     ) {
         if group.isEmpty { return completion(.emptyGroupName) }
         let restarts = restarts(for: offsets, group: group, as: kind)
         let unneeded = Set(restarts.filter { !$0.hasCommitted }.map(\.topic))
-        run(restarts, group: group, for: rights, by: user) { error in
+        run(restarts, group: group, for: permissions, by: user) { error in
             if let error { return completion(error) }
-            commit(offsets.filter { !unneeded.contains($0.key.topic) }, group: group, for: rights, by: user) { result in
+            commit(offsets.filter { !unneeded.contains($0.key.topic) }, group: group, for: permissions, by: user) {
+                result in
                 switch result {
                 case .success(let unknown): completion(unknown.isEmpty ? nil : .refused(.unknownPartition))
                 case .failure(let error): completion(error)
@@ -38,13 +41,13 @@ extension OffsetOperations {
     /// Like `commit`, for a client that is no member. Tools reset a group in this way, so the offsets also replace the
     /// progress of a subscription that is further.
     package func commitAsReset(
-        _ offsets: [CommittedOffset], group: ByteString, for rights: Rights,
+        _ offsets: [CommittedOffset], group: ByteString, for permissions: Permissions,
         completion: @escaping (Result<[PartitionKey], OperationError>) -> Void
     ) {
         let restarts = restarts(for: offsets, group: group, as: nil).filter { !$0.followsCommit }
-        run(restarts, group: group, for: rights, by: nil) { error in
+        run(restarts, group: group, for: permissions, by: nil) { error in
             if let error { return completion(.failure(error)) }
-            commit(offsets, group: group, for: rights, completion: completion)
+            commit(offsets, group: group, for: permissions, completion: completion)
         }
     }
 
@@ -86,13 +89,13 @@ extension OffsetOperations {
     }
 
     private func run(
-        _ restarts: [Restart], group: ByteString, for rights: Rights, by user: Principal?,
+        _ restarts: [Restart], group: ByteString, for permissions: Permissions, by user: Principal?,
         _ completion: @escaping (OperationError?) -> Void
     ) {
         if restarts.isEmpty { return completion(nil) }
         guard let manager = replica.leader?.queues?.subscriptions else { return completion(.notLeader) }
         do {
-            for restart in restarts { _ = try rights.grantConsuming(topic: restart.topic, group: group) }
+            for restart in restarts { _ = try permissions.grantConsuming(topic: restart.topic, group: group) }
         } catch {
             return completion(.refused(error))
         }
@@ -101,7 +104,7 @@ extension OffsetOperations {
         for restart in restarts {
             manager.reset(
                 group: group, topic: restart.topic, restart.kind, to: .offsets(restart.offsets),
-                by: user ?? rights.client.principal
+                by: user ?? permissions.client.principal
             ) { result in
                 if case .failure(let error) = result { failure = failure ?? OperationError(error) }
                 open -= 1

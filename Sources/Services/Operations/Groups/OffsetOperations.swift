@@ -3,8 +3,8 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
 
-/// Commits, fetches, resets and deletes the positions of groups of all kinds, on the leader. For `rights` and `user`,
-/// see `Proposer.submit`.
+/// Commits, fetches, resets and deletes the positions of groups of all kinds, on the leader. For `permissions` and
+/// `user`, see `Proposer.submit`.
 package struct OffsetOperations {
     let replica: Replica
     private let proposer: Proposer
@@ -20,7 +20,7 @@ package struct OffsetOperations {
     /// `completion` gets the partitions that do not exist; the offsets of all others are committed. An offset that
     /// never expires stays so, unless the new one has metadata of its own.
     package func commit(
-        _ offsets: [CommittedOffset], group: ByteString, for rights: Rights, by user: Principal? = nil,
+        _ offsets: [CommittedOffset], group: ByteString, for permissions: Permissions, by user: Principal? = nil,
         completion: @escaping (Result<[PartitionKey], OperationError>) -> Void
     ) {
         if group.isEmpty { return completion(.failure(.emptyGroupName)) }
@@ -31,7 +31,7 @@ package struct OffsetOperations {
             guard new.metadata.isEmpty, stored.offset(of: new.key)?.metadata == permanent else { return new }
             return CommittedOffset(key: new.key, offset: new.offset, leaderEpoch: new.leaderEpoch, metadata: permanent)
         }
-        proposer.submit([.offsets(.commit(group: group, offsets: offsets))], for: rights, by: user) { outcomes in
+        proposer.submit([.offsets(.commit(group: group, offsets: offsets))], for: permissions, by: user) { outcomes in
             if case .applied(.offsetsCommitted(let unknown)) = outcomes[0] { return completion(.success(unknown)) }
             completion(OperationError(outcomes[0]).map { .failure($0) } ?? .success([]))
         }
@@ -40,43 +40,46 @@ package struct OffsetOperations {
     /// Fetches the positions of each group, sorted by partition. Leadership is confirmed first, because a deposed
     /// leader may lack the newest commits.
     package func fetch(
-        groups: [ByteString], for rights: Rights,
+        groups: [ByteString], for permissions: Permissions,
         completion: @escaping (Result<[ChunkedArray<CommittedOffset>], OperationError>) -> Void
     ) {
         replica.readBarrier { isCurrent in
             guard isCurrent else { return completion(.failure(.notLeader)) }
             // A request may repeat the name of a large group.
-            let found = Dictionary(uniqueKeysWithValues: Set(groups).map { ($0, rights.view.nextOffsets(ofGroup: $0)) })
+            let found = Dictionary(
+                uniqueKeysWithValues: Set(groups).map { ($0, permissions.view.nextOffsets(ofGroup: $0)) })
             completion(.success(groups.compactMap { found[$0] }))
         }
     }
 
     package func delete(
-        _ partitions: [PartitionKey], group: ByteString, for rights: Rights, deadline: Instant? = nil,
+        _ partitions: [PartitionKey], group: ByteString, for permissions: Permissions, deadline: Instant? = nil,
         completion: @escaping (OperationError?) -> Void
     ) {
-        proposer.submit([.offsets(.delete(group: group, keys: partitions))], for: rights, deadline: deadline) {
+        proposer.submit([.offsets(.delete(group: group, keys: partitions))], for: permissions, deadline: deadline) {
             completion(OperationError($0[0]))
         }
     }
 
     /// Deletes a group without members, and all its offsets.
-    package func deleteGroup(_ group: ByteString, for rights: Rights, completion: @escaping (OperationError?) -> Void) {
+    package func deleteGroup(
+        _ group: ByteString, for permissions: Permissions, completion: @escaping (OperationError?) -> Void
+    ) {
         replica.readBarrier { isCurrent in
             guard isCurrent else { return completion(.notLeader) }
             if group.isEmpty { return completion(.emptyGroupName) }
             if hasMembers(group) { return completion(.refused(.groupNotEmpty)) }
             guard replica.broker.record(ofGroup: group).kind != nil else { return completion(.refused(.unknownGroup)) }
-            deleteEmptyGroups([group], for: rights) { completion($0[0]) }
+            deleteEmptyGroups([group], for: permissions) { completion($0[0]) }
         }
     }
 
     /// Deletes groups that the caller has found empty. `completion` gets one element for each: its error, or nil.
     package func deleteEmptyGroups(
-        _ groups: [ByteString], for rights: Rights, deadline: Instant? = nil,
+        _ groups: [ByteString], for permissions: Permissions, deadline: Instant? = nil,
         completion: @escaping ([OperationError?]) -> Void
     ) {
-        proposer.submitInParts(groups.map { .groups(.delete($0)) }, for: rights, deadline: deadline) {
+        proposer.submitInParts(groups.map { .groups(.delete($0)) }, for: permissions, deadline: deadline) {
             [protocols] outcomes in
             let errors = outcomes.map { OperationError($0) }
             for (group, error) in zip(groups, errors) where error == nil {

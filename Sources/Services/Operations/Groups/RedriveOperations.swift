@@ -16,19 +16,19 @@ package struct RedriveOperations {
     private struct Request: RedriveRequest {
         let group: ByteString
         let limit: Int
-        let rights: Rights
+        let permissions: Permissions
         let operations: RedriveOperations
         let readers: (any RetryProtocol)?
 
-        var user: Principal { rights.client.principal }
+        var user: Principal { permissions.client.principal }
 
         func permit(storesRetries: Bool) throws(SubscriptionError) {
-            if [.read, .delete].contains(where: { rights.mustRefuse($0, .group, group) }) {
+            if [.read, .delete].contains(where: { permissions.mustRefuse($0, .group, group) }) {
                 throw .refused(.notAllowed(.group))
             }
             guard storesRetries else { return }
             if operations.protocols.hasMembers(inGroup: group, besides: readers) {
-                throw .objection("Kafka's consumers use the group, and would not get RocketMQ's dead letters")
+                throw .objection("Kafka consumers use the group, and would not get RocketMQ dead letters")
             }
             if let reason = operations.authorizer.objection(toRetriesOf: group) { throw .objection(reason) }
         }
@@ -37,7 +37,7 @@ package struct RedriveOperations {
             readers?.retry(of: letter, from: origin, group: group)
         }
 
-        func charge(bytes: Int) { rights.charge(.producerByteRate, bytes: bytes) }
+        func charge(bytes: Int) { permissions.charge(.producerByteRate, bytes: bytes) }
     }
 
     private let replica: Replica
@@ -50,15 +50,17 @@ package struct RedriveOperations {
         self.protocols = protocols
     }
 
-    /// See `SubscriptionManager.redrive`. `rights` must allow reading and deleting the group. The client sees no
-    /// message, so it needs no right on their topics. The copies count towards its quota.
+    /// See `SubscriptionManager.redrive`. `permissions` must allow reading and deleting the group. The client sees no
+    /// message, so it needs no permission on their topics. The copies count towards its rate quota.
     package func redrive(
-        group: ByteString, limit: Int, for rights: Rights,
+        group: ByteString, limit: Int, for permissions: Permissions,
         completion: @escaping (Result<RedriveCounts, OperationError>) -> Void
     ) {
         guard let manager = replica.leader?.queues?.subscriptions else { return completion(.failure(.notLeader)) }
         let readers = protocols.all.compactMap { $0 as? any RetryProtocol }.first
-        manager.redrive(Request(group: group, limit: limit, rights: rights, operations: self, readers: readers)) {
+        manager.redrive(
+            Request(group: group, limit: limit, permissions: permissions, operations: self, readers: readers)
+        ) {
             completion($0.mapError { OperationError($0) })
         }
     }

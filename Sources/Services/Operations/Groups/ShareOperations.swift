@@ -6,12 +6,13 @@ import HoldfastQueues
 
 /// Takes and settles records for sessions that hold their locks in the leader's memory, like those of Kafka's share
 /// groups. Each operation runs on the leader, and needs grants to read the group and the topic. The caller charges the
-/// whole response to the quota, with `ClientLink.chargeFetch`.
+/// whole response to the rate quota, with `ClientLink.chargeFetch`.
 package struct ShareOperations {
     /// Part of a take's answer, for one partition.
     package enum Answer {
         case taken(TakenMessages)
-        /// The client has lost a right during the wait. The records stay locked until their lock or the session ends.
+        /// The client has lost a permission during the wait. The records stay locked until their lock or the session
+        /// ends.
         case refused(PartitionKey, BrokerError)
     }
 
@@ -52,7 +53,7 @@ package struct ShareOperations {
         completion: @escaping (Result<[Answer], OperationError>) -> Void
     ) {
         let name = request.group
-        let rights = group.rights
+        let permissions = group.permissions
         let rulesChangedAt = replica.broker.acls.changedAt
         for source in request.sources {
             guard let error = Self.refusal(name, source.topic, group, topics[source.topic]) else { continue }
@@ -60,10 +61,10 @@ package struct ShareOperations {
         }
         guard let manager = queues?.subscriptions else { return completion(.failure(.notLeader)) }
         var request = request
-        request.user = rights.client.principal
+        request.user = permissions.client.principal
         manager.take(request) { [unowned replica] in
             // After a change of the rules, the client's next request checks them. So a denied client locks no record.
-            rights.areUnlimited || replica.broker.acls.changedAt == rulesChangedAt ? demand() : .gone
+            permissions.areUnlimited || replica.broker.acls.changedAt == rulesChangedAt ? demand() : .gone
         } _: { result in
             // A dead-letter topic may have got a new source during the wait, without any change of the rules.
             let check = { (taken: TakenMessages) -> Answer in
@@ -82,7 +83,8 @@ package struct ShareOperations {
     ) throws(OperationError) -> UInt64? {
         let manager = try manager(key.topic, group, topic)
         guard let id = replica.broker.subscriptions.id(group: group.name, topic: key.topic),
-            manager.acknowledge(ranges, group: group.name, at: key, token: token, by: group.rights.client.principal)
+            manager.acknowledge(
+                ranges, group: group.name, at: key, token: token, by: group.permissions.client.principal)
         else { return nil }
         return id
     }
@@ -96,7 +98,7 @@ package struct ShareOperations {
         }
     }
 
-    /// Ends the waiting take of a session, and releases its locks. The grant may have become invalid: the records must
+    /// Ends the pending take of a session, and releases its locks. The grant may have become invalid: the records must
     /// return to the group all the more.
     package func endSession(token: UInt64, group: Grant) {
         queues?.subscriptions.endSession(group: group.name, token: token)
@@ -108,7 +110,7 @@ package struct ShareOperations {
     package func subscribe(group: Grant, topic: Grant, completion: @escaping (OperationError?) -> Void) {
         guard let number = topic.topic else { return completion(.unknownTopic) }
         do {
-            let user = group.rights.client.principal
+            let user = group.permissions.client.principal
             try manager(number, group, topic).subscribe(group: group.name, topic: number, .kafka, by: user) { result in
                 if case .failure(let error) = result { completion(OperationError(error)) } else { completion(nil) }
             }

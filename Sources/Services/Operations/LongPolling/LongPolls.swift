@@ -7,11 +7,11 @@ import HoldfastPorts
 package protocol LongPollRequest: AnyObject {
     /// Called after a watched partition has changed. The request must call `endWait` before it responds.
     func onChange(endWait: () -> Void)
-    /// Called when the wait has ended, by its deadline or by a change of leader. The request must respond now.
+    /// Called when the wait has ended, by its deadline or by a failover. The request must respond now.
     func onExpired(_ watch: PartitionWatch)
 }
 
-/// The node's waiting read requests, by partition and by deadline. A request costs nothing until one of its partitions
+/// The node's pending read requests, by partition and by deadline. A request costs nothing until one of its partitions
 /// changes or its deadline comes. Responses never depend on the iteration order of a `Set`, so simulations are
 /// deterministic.
 package final class LongPolls {
@@ -21,7 +21,7 @@ package final class LongPolls {
     /// Maximum number of partitions in a watch that is kept between requests. Nothing else limits the memory of
     /// watches.
     private static let maximumKeptPartitions = 2048
-    /// Maximum time that one turn of the event loop spends on waiting requests. One record can wake thousands of them.
+    /// Maximum time that one turn of the event loop spends on pending requests. One record can wake thousands of them.
     private static let turnLimit = Duration.milliseconds(10)
 
     private let replica: Replica
@@ -63,7 +63,7 @@ package final class LongPolls {
         deadlines.insert(watch)
     }
 
-    /// Drops the waiting requests of a connection without responding to them.
+    /// Drops the pending requests of a connection without responding to them.
     package func cancel(_ owner: WatchSet) {
         for watch in Self.inOrder(owner.watches.filter { $0.request != nil }) { endWait(on: watch) }
         if let spare = owner.spare { remove(spare) }

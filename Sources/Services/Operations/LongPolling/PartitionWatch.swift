@@ -41,7 +41,7 @@ package struct PollQuery: Equatable {
 
 /// Watches of one client connection. Pass it to `LongPolls.cancel` when the connection ends.
 package final class WatchSet {
-    /// All watches of the connection: one for each waiting request, and `spare`.
+    /// All watches of the connection: one for each pending request, and `spare`.
     var watches: Set<PartitionWatch> = []
     /// Watch of the last request that waited, kept for reuse; nil once another request has taken it.
     package internal(set) var spare: PartitionWatch?
@@ -72,7 +72,7 @@ package final class PartitionWatch: Hashable {
     /// Request that waits; nil between two requests. The properties below describe its wait.
     var request: (any LongPollRequest)?
     var deadline = Instant.zero
-    /// Order of arrival among the node's waiting requests.
+    /// Order of arrival among the node's pending requests.
     var arrival: UInt64 = 0
     /// Position of the watch in the heap of `PollDeadlines`.
     var heapIndex = 0

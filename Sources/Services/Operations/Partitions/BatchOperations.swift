@@ -4,8 +4,8 @@ import HoldfastBytes
 import HoldfastNode
 
 /// Finds stored batches, for a protocol that sends them unread and from many partitions in one response. Bytes leave
-/// only with a grant that is valid after the wait for the disk. The caller charges the whole response to the quota,
-/// with `ClientLink.chargeFetch`.
+/// only with a grant that is valid after the wait for the disk. The caller charges the whole response to the rate
+/// quota, with `ClientLink.chargeFetch`.
 package struct BatchOperations {
     private let replica: Replica
 
@@ -24,7 +24,9 @@ package struct BatchOperations {
 
     /// Begins to download the batch at `offset` if only the bucket has it; see `PartitionReader.load`. The end of the
     /// download wakes the requests that wait for the partition.
-    package func load(_ key: PartitionKey, at offset: Int64) -> PackState { replica.reader.load(key, at: offset) }
+    package func load(_ key: PartitionKey, at offset: Int64) -> RemoteSegmentState {
+        replica.reader.load(key, at: offset)
+    }
 
     /// Waits for the download that `load` begins. `completion` gets false if it fails or takes too long.
     package func whenLoaded(_ key: PartitionKey, at offset: Int64, _ completion: @escaping (Bool) -> Void) {
@@ -38,7 +40,7 @@ package struct BatchOperations {
         replica.reader.loadOffsetIndex(key, at: place, completion)
     }
 
-    /// Reads a range of the grant's topic. `completion` gets nil if it is unreadable, or if the right is gone.
+    /// Reads a range of the grant's topic. `completion` gets nil if it is unreadable, or if the permission is gone.
     package func read(_ range: StoredRange, with grant: Grant, _ completion: @escaping (ByteSlice?) -> Void) {
         replica.reader.read(range) { completion(grant.readRefusal == nil ? $0 : nil) }
     }

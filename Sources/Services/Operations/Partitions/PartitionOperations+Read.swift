@@ -24,11 +24,11 @@ package struct FetchedRecords {
 
 extension PartitionOperations {
     /// Reads about `maximumBytes` of the batches that this node has applied, from memory or the disk, but at least one
-    /// batch. If there is none yet, waits for one until `deadline` or a change of leader. `completion` may start the
+    /// batch. If there is none yet, waits for one until `deadline` or a failover. `completion` may start the
     /// next read. It is not called if `watches` is cancelled during the wait.
     ///
-    /// `grant` must allow reading, also when the read ends. Its quota is charged for the batches. A caller that passes
-    /// on only some of their records charges those itself, and sets `isCharged` to false.
+    /// `grant` must allow reading, also when the read ends. Its rate quota is charged for the batches. A caller that
+    /// passes on only some of their records charges those itself, and sets `isCharged` to false.
     package func read(
         _ key: PartitionKey, from offset: Int64, maximumBytes: Int, isolation: IsolationLevel, with grant: Grant,
         isCharged: Bool = true, waitingUntil deadline: Instant, in watches: WatchSet,

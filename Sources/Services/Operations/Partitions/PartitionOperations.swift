@@ -27,8 +27,8 @@ package final class PartitionOperations {
         self.protocols = protocols
     }
 
-    /// Appends record batches on the leader, and charges them to the quota of `grant`, which is a grant to write. Calls
-    /// `completion` when they may be acknowledged at `level`.
+    /// Appends record batches on the leader, and charges them to the rate quota of `grant`, which is a grant to write.
+    /// Calls `completion` when they may be acknowledged at `level`.
     package func append(
         _ batches: ByteSlice, to key: PartitionKey, with grant: Grant, level: AcknowledgementLevel,
         deadline: Instant? = nil, completion: @escaping (Result<AppendedRecords, OperationError>) -> Void
@@ -124,12 +124,12 @@ private final class SingleWrite: WriteTrackerDelegate {
         completion(result)
     }
 
-    var hasWaitingWrites: Bool { pending != nil }
+    var hasPendingWrites: Bool { pending != nil }
     var hasWritesAwaitingFlush: Bool { pending?.condition.awaitsFlush ?? false }
     var nextWriteDeadline: Instant? { pending?.condition.deadline }
 
     func sendReady() {
-        if let pending, tracker.state(of: pending.condition) != .waiting { finish(.success(pending.records)) }
+        if let pending, tracker.state(of: pending.condition) != .pending { finish(.success(pending.records)) }
     }
 
     func onWriteProgress() { sendReady() }

@@ -66,7 +66,7 @@ package struct RecordCheck: Sendable {
     /// Maximum size of the uncompressed records that the event loop checks itself for one request, in bytes.
     private static let maximumInlineBytes = 32 << 10
 
-    /// Maximum number of times that a request is compressed again, because other requests have changed its repeats.
+    /// Maximum number of times that a request is compressed again, because other requests have changed its duplicates.
     private static let maximumCompressions = 3
 
     package let items: [Item]
@@ -104,7 +104,7 @@ package struct RecordCheck: Sendable {
         batches.reduce(0) { $0 + $1.count } <= maximumInlineBytes && !batches.contains(where: RecordBatch.hasCompressed)
     }
 
-    /// Makes the job that removes the repeats from compressed batches; nil if the request can be appended now.
+    /// Makes the job that removes the duplicates from compressed batches; nil if the request can be appended now.
     package func compressionJob(_ replica: Replica) -> (@Sendable () -> RecordCheck)? {
         guard produced.contains(where: { $0?.batches.contains { $0.header.codec != CompressionCodec.none } ?? false }),
             compressions < Self.maximumCompressions, let leader = replica.leader
@@ -113,7 +113,9 @@ package struct RecordCheck: Sendable {
         var removals: [(item: Int, batch: Int, positions: [UInt32])] = []
         for case (let item, let ids?) in produced.enumerated() {
             for (number, batch) in ids.batches.enumerated() {
-                guard let positions = leader.repeats(in: batch, of: ids.hasher.topic, earlier: &earlier) else { break }
+                guard let positions = leader.duplicates(in: batch, of: ids.hasher.topic, earlier: &earlier) else {
+                    break
+                }
                 if batch.needsCompression(toRemove: positions) { removals.append((item, number, positions)) }
             }
         }

@@ -56,7 +56,7 @@ package struct Write {
 
     /// Appends the batches of one partition, and extends the condition for the acknowledgement. `rejection` is the
     /// error from a `RecordCheck`, if any, and `ids` are from the same check. For `earlier` and `mayJoin`, see
-    /// `Admission.admit`. The caller charges the whole request to the quota, with `ClientLink.chargeProduce`.
+    /// `Admission.admit`. The caller charges the whole request to the rate quota, with `ClientLink.chargeProduce`.
     package mutating func append(
         _ batches: ByteSlice, to key: PartitionKey, with grant: Grant, rejection: OperationError? = nil,
         ids: ProducedIDs? = nil, earlier: EarlierBatches = .unknown, mayJoin: Bool = false
@@ -78,19 +78,19 @@ package struct Write {
         }
         if required.isLeaderEnough { required.isLeaderEnough = Self.isLeaderEnough(for: batches, settings) }
         if let rejection { return .failure(rejection) }
-        if replica.diskShares.isBlocked(key.topic) { return .failure(.writesBlocked) }
+        if replica.diskQuotas.isBlocked(key.topic) { return .failure(.writesBlocked) }
         // The original of a duplicate is already applied, but may still lack copies or be held by a spool.
         let duplicatesWait = copies > 0 || acknowledgements.areHeld
         defer {
             if !isTransactional, required.lastIndex > 0 { acknowledgements.hold?.awaited[key] = required.lastIndex }
         }
         guard let leader = replica.leader else { return .failure(.notLeader) }
-        let repeats = leader.repeatCount
+        let duplicates = leader.duplicateCount
         switch leader.admit(batches, to: key, earlier: earlier, mayJoin: mayJoin, ids: ids) {
         case nil: return .failure(.notLeader)
         case .accepted(let offset, let time, let start):
-            // A repeat waits until its original is committed.
-            if leader.repeatCount != repeats { required.isLeaderEnough = false }
+            // A duplicate waits until its original is committed.
+            if leader.duplicateCount != duplicates { required.isLeaderEnough = false }
             required.lastIndex = leader.openEntryIndex
             required.firstIndex = min(required.firstIndex, required.lastIndex)
             return .success(.init(baseOffset: offset, logAppendTime: time, logStartOffset: start, isDuplicate: false))

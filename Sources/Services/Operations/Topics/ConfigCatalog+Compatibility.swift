@@ -11,8 +11,11 @@ extension ConfigCatalog {
     private static let spread = ConfigDefinition(
         name: ConfigEntry.spreadMark.name, type: .string, defaultValue: "false",
         rule: .oneOf(["false", ConfigEntry.spreadMark.value, ConfigEntry.conflictMark.value]),
-        documentation: "Whether new RocketMQ groups begin at the oldest message. A shard sets it when another shard "
-            + "has the topic. It sets 'conflict' if that breaks FIFO or deduplication.")
+        documentation: """
+            Whether new RocketMQ groups start at the oldest message. A shard sets it when another shard has the same \
+            topic, and sets 'conflict' if that breaks FIFO ordering or deduplication. Creating a topic with an \
+            explicit false fails if another shard has it.
+            """)
 
     /// Defines a setting that is accepted and stored, but has no effect. `reason` tells users why.
     package static func unused(
@@ -33,7 +36,7 @@ extension ConfigCatalog {
 
     private static let unusedOfTopics: [ConfigDefinition] = {
         let storedAsSent = "Batches are stored as the producer compressed them."
-        let notThrottled = "Followers are never slowed down."
+        let notThrottled = "Replication is never throttled."
         let sharedLog = "Segments belong to the log that all topics share."
         let gzipLevels: [ByteString] = ["-1"] + (1...9).map { "\($0)" }
         let codecs: [ByteString] = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]

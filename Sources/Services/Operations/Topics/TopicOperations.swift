@@ -36,35 +36,38 @@ package struct TopicOperations {
 
     /// Creates a topic. In `configs`, a nil value stands for the default. `completion` gets nil on success.
     package func create(
-        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], for rights: Rights,
+        _ name: ByteString, partitions: Int, configs: [ConfigChange] = [], for permissions: Permissions,
         by owner: Principal? = nil,
         completion: @escaping (OperationError?) -> Void
     ) {
         proposer.execute(
             { () throws(OperationError) in try planCreation(name, partitions: partitions, configs: configs).command },
-            for: rights, by: owner, completion: completion)
+            for: permissions, by: owner, completion: completion)
     }
 
     package func addPartitions(
-        to name: ByteString, total: Int, for rights: Rights, completion: @escaping (OperationError?) -> Void
+        to name: ByteString, total: Int, for permissions: Permissions, completion: @escaping (OperationError?) -> Void
     ) {
         proposer.execute(
-            { () throws(OperationError) in try planPartitions(of: name, total: total) }, for: rights,
+            { () throws(OperationError) in try planPartitions(of: name, total: total) }, for: permissions,
             completion: completion)
     }
 
     /// Changes a topic's settings. In `changes`, a nil value restores the default. `completion` gets nil on success.
     package func configure(
-        _ name: ByteString, _ changes: [ConfigChange], for rights: Rights,
+        _ name: ByteString, _ changes: [ConfigChange], for permissions: Permissions,
         completion: @escaping (OperationError?) -> Void
     ) {
         proposer.execute(
-            { () throws(OperationError) in try planConfigs(of: name, changes) }, for: rights, completion: completion)
+            { () throws(OperationError) in try planConfigs(of: name, changes) }, for: permissions,
+            completion: completion)
     }
 
-    package func delete(_ name: ByteString, for rights: Rights, completion: @escaping (OperationError?) -> Void) {
+    package func delete(
+        _ name: ByteString, for permissions: Permissions, completion: @escaping (OperationError?) -> Void
+    ) {
         proposer.execute(
-            { () throws(OperationError) in .topics(.delete(try find(name).number)) }, for: rights,
+            { () throws(OperationError) in .topics(.delete(try find(name).number)) }, for: permissions,
             completion: completion)
     }
 

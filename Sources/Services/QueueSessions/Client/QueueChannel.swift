@@ -57,13 +57,13 @@ package final class ChannelConsumer {
     private var ownsQueue: Bool { queue >= ExclusiveQueues.firstNumber }
 
     /// Throws if the consumer may not go on. The leader checks only its beginning, so call this when the rules change.
-    package func check(_ rights: Rights) throws(QueueError) {
-        try rights.requireTaking(from: queueName, isOwner: ownsQueue)
+    package func check(_ permissions: Permissions) throws(QueueError) {
+        try permissions.requireTaking(from: queueName, isOwner: ownsQueue)
     }
 }
 
 /// One channel of a `QueueSession`: its consumers, its unacked deliveries and its transaction. The leader checks
-/// the client's rights when it carries out a request, a publish or a commit.
+/// the client's permissions when it carries out a request, a publish or a commit.
 package final class QueueChannel {
     package typealias Completion<Value> = (Result<Value, QueueRefusal>) -> Void
 

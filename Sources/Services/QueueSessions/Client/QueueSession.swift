@@ -22,7 +22,7 @@ package protocol QueueSessionDelegate: AnyObject {
     func onEnded(failure: String?, abandoned: Int)
 }
 
-/// The session of one client with the queues, on the node that has the client's socket. It outlives changes of leader.
+/// The session of one client with the queues, on the node that has the client's socket. It outlives failovers.
 ///
 /// The session numbers the client's operations, and keeps them until they are committed. It *attaches* to each new
 /// leader: it reports what its client holds, learns which operations have taken effect, and sends the others again.
@@ -395,9 +395,9 @@ package final class QueueSession {
         ownBlockReason = nil
         let unanswered = requests
         requests = []
-        repeatOperations()
+        retryOperations()
         updateCredit()
-        for request in unanswered { repeatRequest(request, outcomes) }
+        for request in unanswered { retryRequest(request, outcomes) }
         if !outcomes.isEmpty { forgetOutcomes() }
         if identity.isNew {
             identity.isNew = false
@@ -408,9 +408,9 @@ package final class QueueSession {
         wake()
     }
 
-    /// Sends the pending operations again, with new numbers. Settlements are safe to repeat. A new leader has no staged
+    /// Sends the pending operations again, with new numbers. Settlements are safe to retry. A new leader has no staged
     /// messages, so it gets those of each uncommitted transaction again.
-    private func repeatOperations() {
+    private func retryOperations() {
         func stage(_ batches: [MessageBatch], of channel: QueueChannel) {
             for batch in batches { submit(PendingOperation(.stage(batch), of: channel)) }
         }
@@ -430,7 +430,7 @@ package final class QueueSession {
         for channel in sortedChannels { stage(channel.staged, of: channel) }
     }
 
-    private func repeatRequest(_ old: Request, _ outcomes: [OperationOutcome]) {
+    private func retryRequest(_ old: Request, _ outcomes: [OperationOutcome]) {
         var request = old.request
         if request.takesMessages, old.channel?.isClosed == true {
             return old.completion(.failure(QueueRefusal(.conflict, "the channel is closed")))
@@ -471,7 +471,7 @@ package final class QueueSession {
         wake()
     }
 
-    /// Gives up everything that the client will repeat, and tells the protocol to close the connection.
+    /// Gives up everything that the client will retry, and tells the protocol to close the connection.
     func lose(_ failure: String) {
         guard loss == nil else { return }
         finishOpenOperation()
@@ -493,7 +493,7 @@ package final class QueueSession {
     /// Removes the publishes that must not be sent again. `last` is the last operation that has taken effect. If it is
     /// nil, each publish that was ever sent may be stored.
     private func resolve(through last: UInt64?, _ outcomes: [OperationOutcome]) {
-        lose("this node was out of the leader's reach for too long")
+        lose("this node was cut off from the leader for too long")
         if let last { finishStored(through: last, outcomes) }
         drop { publish in
             let isDiscarded = publish.followsFailure || last == nil && publish.number < firstUnsent

@@ -81,7 +81,7 @@ package final class QueueSessions {
     }
 
     /// Stores the publishes of a lost session through a new one, which ends after them. It holds no deliveries, so it
-    /// may wait for a leader, for disk space or for a quota without a timeout.
+    /// may wait for a leader, for disk space or for a rate quota without a timeout.
     func adopt(_ publishes: [(operation: PendingOperation, delegate: (any QueueChannelDelegate)?)], of old: Attachment)
     {
         let identity = Attachment(client: old.client, clientName: old.clientName, host: old.host, outbox: old.outbox)

@@ -45,7 +45,7 @@ final class LeaderChannel {
     /// Whether settlements have no effect, because they follow a publish that has none.
     var ignoresSettlements: Bool { hasFailed || unknownRefusal != nil }
     /// Whether a spool can commit the staged messages even if their queues are full.
-    var hasWaitingLists: Bool { manager.hasWaitingLists(for: staged.lazy.map(\.publication)) }
+    var hasPendingLists: Bool { manager.hasPendingLists(for: staged.lazy.map(\.publication)) }
 
     /// Returns a staged message whose id is in an open Kafka transaction, of `user` or else of any user.
     func undecidedMessage(awaiting user: Principal? = nil) -> Publication? {
@@ -55,7 +55,7 @@ final class LeaderChannel {
 
     /// Finds a blocked queue for which the transaction must wait; see `SessionPublisher.awaitedQueue`.
     func awaitedQueue(isFromSpool: Bool) -> UInt32? {
-        guard session.publisher.replica.diskShares.isExceeded else { return nil }
+        guard session.publisher.replica.diskQuotas.isExceeded else { return nil }
         for (message, _) in staged {
             let queue = session.publisher.awaitedQueue(of: message, isConfirmed: false, isFromSpool: isFromSpool)
             if queue != nil { return queue }
@@ -111,7 +111,7 @@ final class LeaderChannel {
         sharedPrefetch.onSettled()
     }
 
-    /// Settles deliveries. Unknown tags are ignored, so a settlement is safe to repeat.
+    /// Settles deliveries. Unknown tags are ignored, so a settlement is safe to retry.
     func settle(_ settlements: [Settlement]) {
         guard !ignoresSettlements else { return }
         for settlement in settlements { settle(settlement.tags, settlement.disposition) }
@@ -181,7 +181,7 @@ final class LeaderChannel {
 
     /// Sets `Publication.isResult` for the messages of the transaction.
     func markStaged(asResults areResults: Bool) {
-        guard session.publisher.replica.diskShares.isExceeded else { return }
+        guard session.publisher.replica.diskQuotas.isExceeded else { return }
         for position in staged.indices { staged[position].publication.isResult = areResults }
     }
 
@@ -196,8 +196,10 @@ final class LeaderChannel {
     func commit(_ settlements: [Settlement], isFromSpool: Bool) throws(QueueError) -> OperationOutcome.Kind? {
         defer { rollBack() }
         var publications = try manager.withoutDeletedQueues(staged.map(\.publication))
-        session.publisher.forgetRights()
-        for (publication, options) in staged { try session.publisher.requireRights(toCommit: publication, options) }
+        session.publisher.forgetPermissions()
+        for (publication, options) in staged {
+            try session.publisher.requirePermissions(toCommit: publication, options)
+        }
         var copies = manager.neededCopies(of: publications.lazy.compactMap { $0 })
         var progress: UInt32?
         if isFromSpool, case var last?? = publications.last {
@@ -217,7 +219,7 @@ final class LeaderChannel {
             try manager.commit(
                 publications.compactMap { $0 }, settled.map { ($0.receipt, $1) },
                 payer: session.publisher.currentPayer(), awaiting: isFromSpool ? session.user : nil,
-                usesWaitingLists: isFromSpool)
+                usesPendingLists: isFromSpool)
         } catch {
             unacked.restore(settled.map(\.delivery))
             throw error

@@ -17,7 +17,7 @@ final class LeaderConsumer: QueueConsumer {
     var unacked = 0
     /// Prefetch credit that `SharedPrefetch` has reserved for this consumer.
     var reserved = 0
-    /// Whether the consumer is in the waiting list of `SharedPrefetch`.
+    /// Whether the consumer is in `SharedPrefetch.waiting`.
     var isWaiting = false
     var wantsTurn = false
     private var awaitsTurn = false

@@ -7,13 +7,13 @@ import HoldfastPorts
 import HoldfastQueues
 
 /// The leader's side of a `QueueSession`. It carries out the operations in order, and reports their commit. It
-/// serves one attachment. When its node is silent, it only keeps the client's messages and consumers.
+/// serves one attachment. When its node is unreachable, it only keeps the client's messages and consumers.
 final class LeaderSession {
     enum Progress {
         case idle
         /// The session's quantum, or the budget of this turn of the event loop, is spent.
         case outOfBudget
-        /// The next publish waits for the log, disk space, a quota, an internal queue, or a Kafka transaction.
+        /// The next publish waits for the log, disk space, a rate quota, an internal queue, or a Kafka transaction.
         case stalled
     }
 
@@ -37,7 +37,7 @@ final class LeaderSession {
 
     /// Maximum size of the operations that wait, in bytes. A node that keeps to its own limits stays below it.
     private static let maximumInboxBytes = 256 << 20
-    /// Time for which the publishes of a closed connection may wait for a quota or for the log.
+    /// Time for which the publishes of a closed connection may wait for a rate quota or for the log.
     private static let lingerTime = Duration.seconds(30)
 
     let id: QueueClient
@@ -55,7 +55,7 @@ final class LeaderSession {
     var hasClaims = false
     /// Last sign of life of the session's previous attachment to this leader.
     var heardBefore = Instant.zero
-    /// Whether the leader ends the session, because its node is silent or has restarted.
+    /// Whether the leader ends the session, because its node is unreachable or has restarted.
     var hasExpired = false
     private var channels: [UInt64: LeaderChannel] = [:]
     private var inbox = Deque<(entry: Entry, size: Int)>()
@@ -66,10 +66,10 @@ final class LeaderSession {
     private var quantumEnd = 0
     /// Whether the next publish waits for disk space. Other channels' settlements pass it, and free space.
     private var isBlocked = false
-    /// Channels that have a waiting publish or settlement while `isBlocked`. Their settlements keep their place.
+    /// Channels that have a pending publish or settlement while `isBlocked`. Their settlements keep their place.
     private var blockedChannels: Set<UInt64> = []
     var allowance = ResultAllowance()
-    /// Topic number of the queue for whose share of the disk the next publish waits.
+    /// Topic number of the queue for whose disk quota the next publish waits.
     private var awaitedQueue: UInt32?
     /// Message of the next operation, if it waits for a Kafka transaction.
     private var undecided: Undecided?
@@ -134,7 +134,7 @@ final class LeaderSession {
         manager.onRestored(id)
     }
 
-    /// Stops all work, because the pipe to the node has ended. The node sends the waiting operations again.
+    /// Stops all work, because the pipe to the node has ended. The node sends the pending operations again.
     func detach() {
         isAttached = false
         inbox = []
@@ -195,7 +195,7 @@ final class LeaderSession {
 
     private var mustYield: Bool { manager.isBusy || manager.requestSteps >= quantumEnd }
 
-    /// Carries out the waiting operations, for about `quantum` steps.
+    /// Carries out the pending operations, for about `quantum` steps.
     func serve(quantum: Int) -> Progress {
         quantumEnd = manager.requestSteps + quantum
         defer { if isReportUrgent { report() } else { scheduleReport() } }
@@ -236,7 +236,7 @@ final class LeaderSession {
                     }
                     // The awaited queue has room again, but another may have none.
                     if channel.awaitedQueue(isFromSpool: isFromSpool) != nil { return .stalled }
-                    if isFromSpool, !channel.hasWaitingLists { return .stalled }
+                    if isFromSpool, !channel.hasPendingLists { return .stalled }
                     if let message = channel.undecidedMessage() {
                         if beginWait(for: message) { return .stalled }
                         // A spool has confirmed its messages, so it is not refused. It outwaits only its own user.
@@ -274,9 +274,9 @@ final class LeaderSession {
     private func take(_ batch: inout MessageBatch, from number: inout UInt64, on channel: LeaderChannel, isStaged: Bool)
         -> Progress
     {
-        publisher.refreshQuota()
-        publisher.forgetRights()
-        let mayLackShare = !isStaged && publisher.replica.diskShares.isExceeded
+        publisher.refreshRateQuota()
+        publisher.forgetPermissions()
+        let mayLackQuota = !isStaged && publisher.replica.diskQuotas.isExceeded
         while batch.count > 0, !channel.hasFailed {
             if mustYield { return .outOfBudget }
             let unread = batch
@@ -297,14 +297,14 @@ final class LeaderSession {
                 do throws(QueueError) {
                     publication = try publisher.route(message, options)
                 } catch {
-                    if error.needsRoutingAgain, mayLackShare || manager.mayLackDelayQueues || manager.isImporting {
+                    if error.needsRoutingAgain, mayLackQuota || manager.mayLackDelayQueues || manager.isImporting {
                         batch = unread
                         return .stalled
                     }
                     advance()
                     throw error
                 }
-                if mayLackShare {
+                if mayLackQuota {
                     publication.isResult = allowance.covers(size)
                     if let queue = publisher.awaitedQueue(of: publication, isConfirmed: options.contains(.confirmed)) {
                         batch = unread
@@ -372,7 +372,7 @@ final class LeaderSession {
         let replica = publisher.replica
         if let queue = awaitedQueue {
             let isResult = mayUseReserve && bytes.map(allowance.covers) == true
-            if !replica.diskShares.isBlocked(queue, forResult: isResult) { awaitedQueue = nil }
+            if !replica.diskQuotas.isBlocked(queue, forResult: isResult) { awaitedQueue = nil }
         }
         if let bytes {
             allowance.isInForce = replica.diskSpace.areWritesBlocked

@@ -8,22 +8,22 @@ struct SessionRequest {
     private let number: UInt64
     private let session: LeaderSession
     private let channel: LeaderChannel?
-    private let rights: RequestRights
+    private let permissions: RequestPermissions
 
     init(_ request: QueueRequest, number: UInt64, of session: LeaderSession, _ channel: LeaderChannel?) {
         self.request = request
         self.number = number
         self.session = session
         self.channel = channel
-        rights = RequestRights(request, of: session)
+        permissions = RequestPermissions(request, of: session)
     }
 
     private var manager: QueueManager { session.manager }
-    private var permit: RequestPermit { { [rights] () throws(QueueError) in try rights.permit() } }
+    private var permit: RequestPermit { { [permissions] () throws(QueueError) in try permissions.permit() } }
 
     func run() {
         guard session.isAttached else { return }
-        do { try rights.check() } catch { return finish(.failure(error)) }
+        do { try permissions.check() } catch { return finish(.failure(error)) }
         if needsAllConsumers, manager.awaitsSessions { return retry() }
         let client = session.id
         switch request {
@@ -82,7 +82,7 @@ struct SessionRequest {
 
     // MARK: Removing
 
-    /// Prevents a removal that the node is about to repeat, and the deletion of a queue that is newer than `begun`.
+    /// Prevents a removal that the node is about to retry, and the deletion of a queue that is newer than `begun`.
     private func check(_ begun: QueueRemoval?, _ name: QueueName) -> RemovalCheck {
         { queue throws(QueueError) in
             guard session.isAttached else { throw .disconnected }
@@ -122,7 +122,7 @@ struct SessionRequest {
 
     private func cancel(_ consumer: LeaderConsumer?) {
         let end = {
-            // A detached session keeps the consumer. Its node reports it again, and repeats this request.
+            // A detached session keeps the consumer. Its node reports it again, and retries this request.
             guard session.isAttached else { return }
             consumer?.cancel()
             finishAfterCascade(true)
@@ -140,7 +140,7 @@ struct SessionRequest {
         manager.get(name, options, by: session.id, permit: permit) { result in
             // The request may have waited for its queue.
             if case .success(let taken) = result {
-                do throws(QueueError) { try rights.check() } catch {
+                do throws(QueueError) { try permissions.check() } catch {
                     if let taken { manager.unclaim(taken.delivery.receipt) }
                     return finish(.failure(error))
                 }
@@ -163,7 +163,7 @@ struct SessionRequest {
 
     private func finish(_ result: Result<Void, QueueError>) { respond(result.map { QueueResponse() }) }
 
-    /// Sends the response, unless leadership has ended. The node then repeats the request at the next leader.
+    /// Sends the response, unless leadership has ended. The node then retries the request at the next leader.
     private func respond(_ result: Result<QueueResponse, QueueError>) {
         guard manager.isOpen else { return }
         switch result {

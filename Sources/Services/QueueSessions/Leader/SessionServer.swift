@@ -7,7 +7,7 @@ import HoldfastPorts
 import HoldfastQueues
 
 /// Serves the `QueueSession`s of all nodes while this node leads. It attaches their sessions, lets them take turns,
-/// and ends the sessions of silent nodes.
+/// and ends the sessions of unreachable nodes.
 package final class SessionServer {
     /// Maximum number of sessions that one tick ends, so that the tick stays short.
     private static let maximumEndsPerTick = 1_000
@@ -269,7 +269,7 @@ package final class SessionServer {
     /// Runs `work` at the next tick, unless the term ends first.
     func atNextTick(_ work: @escaping () -> Void) { deferred.append(work) }
 
-    /// Whether the session has ended, is closing, or has a silent node.
+    /// Whether the session has ended, is closing, or has an unreachable node.
     func isEnding(_ client: QueueClient) -> Bool {
         sessions[client].map { !$0.isAttached || $0.closingSince != nil } ?? true
     }

@@ -10,7 +10,7 @@ package struct PublishOptions: OptionSet, Sendable {
 
     /// The publisher gets the message back if it reaches no queue.
     package static var mandatory: Self { Self(rawValue: 1) }
-    /// The message goes to a reply queue. It needs no right, because the queue's name cannot be guessed.
+    /// The message goes to a reply queue. It needs no permission, because the queue's name cannot be guessed.
     package static var reply: Self { Self(rawValue: 2) }
     /// The publisher waits for a confirm, so `min.insync.replicas` applies.
     package static var confirmed: Self { Self(rawValue: 4) }

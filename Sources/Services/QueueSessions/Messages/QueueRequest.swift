@@ -14,7 +14,7 @@ package struct ConsumerDescription: Equatable {
 }
 
 /// Request of a `QueueChannel`. It sees the effects of all earlier operations of its connection. A request without a
-/// response is repeated at the next leader. `QueuePermissions` has the rights that each request needs.
+/// response is retried at the next leader. `QueuePermissions` has the permissions that each request needs.
 package enum QueueRequest: Equatable {
     case declareQueue(QueueDeclaration, isExclusive: Bool)
     case inspectQueue(QueueName)

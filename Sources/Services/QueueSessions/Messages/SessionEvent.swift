@@ -21,10 +21,10 @@ package struct ChannelDelivery: Equatable {
 /// Message from a `LeaderSession` to its `QueueSession`.
 package enum SessionEvent: Equatable {
     /// The session is restored. Publishes and transactions up to `lastOperation` have taken effect, and later ones
-    /// never will. A node that has applied `accessIndex` knows the current users, rights and virtual hosts. A node
+    /// never will. A node that has applied `accessIndex` knows the current users, permissions and virtual hosts. A node
     /// that copies old entries thus need not wait for those that hold messages.
     case attached(lastOperation: UInt64, [OperationOutcome], accessIndex: UInt64)
-    /// A leader has ended the session, because its node was silent. Its final state is unknown.
+    /// A leader has ended the session, because its node was unreachable. Its final state is unknown.
     case expired
     /// Like `expired`, with the final state. The values mean the same as in `attached`.
     case expiredAfter(lastOperation: UInt64, [OperationOutcome])

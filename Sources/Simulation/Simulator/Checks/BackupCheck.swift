@@ -6,43 +6,44 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastSimulatedIO
 
-/// Checks the backups and the packs of all clusters that share a bucket. `Testing/Simulator.md` explains the rules.
+/// Checks the backups and the remote segments of all clusters that share a bucket. `Testing/Simulator.md` explains the
+/// rules.
 final class BackupCheck {
     /// The known state of one cluster.
     struct Site {
         fileprivate(set) var log = CommittedLog()
         /// State of the backup after the last entry of `log`.
-        fileprivate(set) var history: BackupHistory?
+        fileprivate(set) var timeline: BackupTimeline?
         /// Breaks of the backup for which a fault has given a reason.
-        var excused: Set<BackupHistory.Break> = []
-        /// Histories that this cluster has begun.
-        fileprivate var own: Set<HistoryID> = []
-        fileprivate var packs = PackHistory()
+        var excused: Set<BackupTimeline.Break> = []
+        /// Timelines that this cluster has begun.
+        fileprivate var own: Set<TimelineID> = []
+        fileprivate var remoteSegments = RemoteSegmentHistory()
 
         /// Last entry that is not one of the backup's own commands.
-        var lastChange: UInt64 { history?.lastChange(through: log.last) ?? log.last }
+        var lastChange: UInt64 { timeline?.lastChange(through: log.last) ?? log.last }
     }
 
     /// A request's sender is the node's `Machine.number`, plus this for each earlier site.
     static let sendersPerSite = 100
 
     var sites: [Site] = []
-    /// Histories that others have changed: a clone, or a lifecycle rule. O2 does not hold for them.
-    var disturbed: Set<HistoryID> = []
+    /// Timelines that others have changed: a clone, or a lifecycle rule. O2 does not hold for them.
+    var disturbed: Set<TimelineID> = []
     /// Time for which entries must stay restorable; nil in runs whose clocks may be wrong.
     var keepTime: Duration?
     /// Whether a majority of a site has had an entry on disk.
     var isFlushed: (_ site: Int, _ index: UInt64) -> Bool = { _, _ in true }
     var onViolation: (String) -> Void = { _ in }
-    /// Called for the events of packs that `Coverage` counts.
+    /// Called for the events of remote segments that `Coverage` counts.
     var onCovered: (FaultClass) -> Void = { _ in }
     /// Number of puts so far, without the followers' tests of access.
     private(set) var putCount = 0
 
     private let bucket: SimulatedBucket
     private var objects = BucketHistory()
-    /// Whether any pack was sent to the bucket. Until then, no entry can have one.
-    private var hasPacks = false
+    /// Whether any remote segment was sent to the bucket. Until then, no entry can have one.
+    private var hasRemoteSegments = false
     /// Ids that restores have chosen for a new cluster, with their last entries.
     private var newClusters: [(id: ClusterID, last: LogPoint)] = []
 
@@ -66,86 +67,92 @@ final class BackupCheck {
     /// `state` is the result of `entry`, and `oldest` is the first entry of the node's log.
     func onApplied(_ entry: LogEntry, state: Broker, oldest: UInt64, at site: Int) {
         guard sites[site].log.record(entry, state: state, oldest: oldest) else { return }
-        let before = exchange(&sites[site].history, with: state.backups.history)
-        if hasPacks { checkPacks(after: entry.index, state, at: site) }
-        guard let history = sites[site].history, history != before else { return }
-        if history.writers.first?.index == entry.index { sites[site].own.insert(history.id) }
-        if let reason = history.lastBreak, !sites[site].excused.contains(reason) {
+        let before = exchange(&sites[site].timeline, with: state.backups.timeline)
+        if hasRemoteSegments { checkRemoteSegments(after: entry.index, state, at: site) }
+        guard let timeline = sites[site].timeline, timeline != before else { return }
+        if timeline.writers.first?.index == entry.index { sites[site].own.insert(timeline.id) }
+        if let reason = timeline.lastBreak, !sites[site].excused.contains(reason) {
             onViolation("O2: no fault explains the break at entry \(entry.index): \(reason.text)")
         }
-        if let keepTime, let oldest = history.bases.first?.base, before?.id == history.id,
-            before?.bases.first.map({ $0.base != oldest }) == true,
+        if let keepTime, let oldest = timeline.baseBackups.first?.base, before?.id == timeline.id,
+            before?.baseBackups.first.map({ $0.base != oldest }) == true,
             entry.timestamp - oldest.timeMs < keepTime.wholeMilliseconds
         {
-            onViolation("O2: the oldest kept base is only \(entry.timestamp - oldest.timeMs) ms old")
+            onViolation("O2: the oldest kept base backup is only \(entry.timestamp - oldest.timeMs) ms old")
         }
-        if before.map(BucketHistory.Promise.init) != BucketHistory.Promise(history) {
-            checkPromise(history) { "O2: the log relies on \($0), which the bucket lacks" }
+        if before.map(BucketHistory.Promise.init) != BucketHistory.Promise(timeline) {
+            checkPromise(timeline) { "O2: the log relies on \($0), which the bucket lacks" }
         }
     }
 
     /// Checks O6: describes what keeps a site from being restorable through `goal`; nil if nothing does.
     func lag(of site: Int, goal: UInt64) -> String? {
-        guard let history = sites[site].history else { return "O6: no leader begins a history" }
-        guard history.mark >= goal else { return "O6: the mark stays at \(history.mark), before entry \(goal)" }
-        guard let newest = history.bases.last, newest.end == nil else { return "O6: no leader stores a base" }
+        guard let timeline = sites[site].timeline else { return "O6: no leader begins a timeline" }
+        guard timeline.mark >= goal else { return "O6: the mark stays at \(timeline.mark), before entry \(goal)" }
+        guard let newest = timeline.baseBackups.last, newest.end == nil else {
+            return "O6: no leader stores a base backup"
+        }
         return nil
     }
 
-    // MARK: Packs
+    // MARK: Remote segments
 
-    private func checkPacks(after index: UInt64, _ state: Broker, at site: Int) {
+    private func checkRemoteSegments(after index: UInt64, _ state: Broker, at site: Int) {
         do throws(ViolationError) {
-            let added = try sites[site].packs.onApplied(index, PackHistory.partitions(of: state))
-            // A restored cluster has inherited the packs of other histories.
-            for (key, pack, offset) in added where sites[site].own.contains(pack.id.history) {
-                let logged = try sites[site].log.batches(of: key, offset..<pack.endOffset, at: index - 1)
-                if let wrong = PackHistory.check(bucket.contents(pack.id.name), of: pack, from: offset, logged: logged)
+            let added = try sites[site].remoteSegments.onApplied(index, RemoteSegmentHistory.partitions(of: state))
+            // A restored cluster has inherited the remote segments of other timelines.
+            for (key, segment, offset) in added where sites[site].own.contains(segment.id.timeline) {
+                let logged = try sites[site].log.batches(of: key, offset..<segment.endOffset, at: index - 1)
+                if let wrong = RemoteSegmentHistory.check(
+                    bucket.contents(segment.id.name), of: segment, from: offset, logged: logged)
                 {
                     throw ViolationError(wrong)
                 }
-                onCovered(.packLogged)
+                onCovered(.remoteSegmentLogged)
             }
         } catch {
             onViolation(error.description)
         }
     }
 
-    private func onDeleted(_ id: PackID) {
+    private func onDeleted(_ id: RemoteSegmentID) {
         for site in sites {
-            guard let history = site.history, history.id == id.history else { continue }
-            if let need = site.packs.need(for: id, in: history) {
+            guard let timeline = site.timeline, timeline.id == id.timeline else { continue }
+            if let need = site.remoteSegments.need(for: id, in: timeline) {
                 return onViolation("O4: a node deletes \(id.name), but \(need)")
             }
-            onCovered(site.packs.isRetired(id) ? .packSwept : .orphanSwept)
+            onCovered(site.remoteSegments.isRetired(id) ? .remoteSegmentSwept : .orphanSwept)
         }
     }
 
-    /// Names of the packs in a site's history that nothing needs.
-    func garbagePacks(of site: Int) -> [String] {
-        guard let history = sites[site].history else { return [] }
+    /// Names of the remote segments in a site's timeline that nothing needs.
+    func garbageRemoteSegments(of site: Int) -> [String] {
+        guard let timeline = sites[site].timeline else { return [] }
         return bucket.names.filter { name in
-            guard let id = PackHistory.id(ofObject: name), id.history == history.id else { return false }
-            return sites[site].packs.need(for: id, in: history) == nil
+            guard let id = RemoteSegmentHistory.id(ofObject: name), id.timeline == timeline.id else { return false }
+            return sites[site].remoteSegments.need(for: id, in: timeline) == nil
         }
     }
 
-    /// Names of the packs in a site's history that no partition has or had. Each must be logged or deleted soon.
-    func unloggedPacks(of site: Int) -> [String] {
+    /// Names of the remote segments in a site's timeline that no partition has or had. Each must be logged or deleted
+    /// soon.
+    func unloggedRemoteSegments(of site: Int) -> [String] {
         bucket.names.filter { name in
-            guard let id = PackHistory.id(ofObject: name), id.history == sites[site].history?.id else { return false }
-            return !sites[site].packs.wasLogged(id)
+            guard let id = RemoteSegmentHistory.id(ofObject: name), id.timeline == sites[site].timeline?.id else {
+                return false
+            }
+            return !sites[site].remoteSegments.wasLogged(id)
         }
     }
 
-    /// Checks that the bucket has the packs of a restored state, if the site promises that restore.
-    private func requirePacks(of state: Broker, at index: UInt64, _ site: Int) throws(ViolationError) {
-        guard let history = sites[site].history, !disturbed.contains(history.id),
-            index >= history.bases.first?.base.last ?? .max
+    /// Checks that the bucket has the remote segments of a restored state, if the site promises that restore.
+    private func requireRemoteSegments(of state: Broker, at index: UInt64, _ site: Int) throws(ViolationError) {
+        guard let timeline = sites[site].timeline, !disturbed.contains(timeline.id),
+            index >= timeline.baseBackups.first?.base.last ?? .max
         else { return }
-        for pack in state.packsByPartition.joined()
-        where pack.id.history == history.id && bucket.contents(pack.id.name) == nil {
-            throw ViolationError("O3: the restore at entry \(index) lacks \(pack.id.name)")
+        for segment in state.remoteSegmentsByPartition.joined()
+        where segment.id.timeline == timeline.id && bucket.contents(segment.id.name) == nil {
+            throw ViolationError("O3: the restore at entry \(index) lacks \(segment.id.name)")
         }
     }
 
@@ -160,7 +167,7 @@ final class BackupCheck {
         if case .probe = object { return }
         if case .witness = object { return }
         putCount += 1
-        if case .pack = object { hasPacks = true }
+        if case .remoteSegment = object { hasRemoteSegments = true }
         if case .part(let part) = object, !isFlushed(site, part.last) {
             onViolation("O1: entry \(part.last) is uploaded before a majority has it on disk")
         }
@@ -170,42 +177,44 @@ final class BackupCheck {
         if request.operation == .put { objects.onChanged(request.name, size: request.bytes.count) }
         guard request.operation == .delete else { return }
         objects.onChanged(request.name, size: nil)
-        if let id = PackHistory.id(ofObject: request.name) { onDeleted(id) }
-        for history in sites.compactMap(\.history) where request.name.hasPrefix(history.id.prefix) {
-            checkPromise(history) { "O4: a node deletes \(request.name), but the log relies on \($0)" }
+        if let id = RemoteSegmentHistory.id(ofObject: request.name) { onDeleted(id) }
+        for timeline in sites.compactMap(\.timeline) where request.name.hasPrefix(timeline.id.prefix) {
+            checkPromise(timeline) { "O4: a node deletes \(request.name), but the log relies on \($0)" }
         }
     }
 
-    private func checkPromise(_ history: BackupHistory, _ violation: (_ lack: String) -> String) {
-        if !disturbed.contains(history.id), let lack = objects.lack(of: .init(history)) { onViolation(violation(lack)) }
+    private func checkPromise(_ timeline: BackupTimeline, _ violation: (_ lack: String) -> String) {
+        if !disturbed.contains(timeline.id), let lack = objects.lack(of: .init(timeline)) {
+            onViolation(violation(lack))
+        }
     }
 
     /// Removes an object, as a lifecycle rule does. Returns whether a log relies on something that is missing now.
     func lose(_ name: String) -> Bool {
         bucket.remove(name)
         objects.onChanged(name, size: nil)
-        if let id = HistoryID(ofObject: name) { disturbed.insert(id) }
-        return sites.compactMap(\.history).contains { objects.lack(of: .init($0)) != nil }
+        if let id = TimelineID(ofObject: name) { disturbed.insert(id) }
+        return sites.compactMap(\.timeline).contains { objects.lack(of: .init($0)) != nil }
     }
 
     // MARK: Restores
 
-    /// Lists a history, as a restore does first.
-    func reader(of history: HistoryID) throws -> BackupReader {
-        try BackupStore(WaitingBucket(bucket), only: history).reader()
+    /// Lists a timeline, as a restore does first.
+    func reader(of timeline: TimelineID) throws -> BackupReader {
+        try BackupStore(BlockingBucket(bucket), only: timeline).reader()
     }
 
     /// Restores a site at an entry or a time that its log calls restorable, or at the newest entry. Returns the entry;
-    /// nil if there is no base yet, or after a violation.
+    /// nil if there is no base backup yet, or after a violation.
     @discardableResult func restore(_ site: Int, isNewest: Bool, using random: inout SimulationRandom) -> UInt64? {
-        guard let history = sites[site].history, let newest = history.bases.last else { return nil }
-        let kept = isNewest ? newest : random.pick(history.bases)
-        let end = kept.end ?? history.mark
+        guard let timeline = sites[site].timeline, let newest = timeline.baseBackups.last else { return nil }
+        let kept = isNewest ? newest : random.pick(timeline.baseBackups)
+        let end = kept.end ?? timeline.mark
         let entry = isNewest ? end : random.between(kept.base.last...end)
         let time = sites[site].log.entry(entry)?.timestamp ?? 0
         let target: RestorePoint.Target = isNewest ? .newest : random.pick([.entry(entry), .time(time)])
         do {
-            let last = try restore(target, from: try reader(of: history.id)).last.index
+            let last = try restore(target, from: try reader(of: timeline.id)).last.index
             if sites[site].log.isReached(target, at: last, storedThrough: end) { return last }
             onViolation("O2: the restore for the target \(target) ends at entry \(last)")
         } catch let error as ViolationError {
@@ -231,7 +240,7 @@ final class BackupCheck {
         var entries: [LogEntry] = []
         try point.image.forEachEntry { entries.append($0) }
         try sites[site].log.check(point.image.state, entries: entries, at: last.index)
-        try requirePacks(of: point.image.state, at: last.index, site)
+        try requireRemoteSegments(of: point.image.state, at: last.index, site)
         let id = point.newCluster(inputs: "")
         if let other = newClusters.first(where: { $0.id == id && $0.last != last }) {
             throw ViolationError("O1: restores at the entries \(other.last.index) and \(last.index) get one cluster id")

@@ -8,27 +8,27 @@ import HoldfastNode
 struct BucketHistory {
     /// The objects that a cluster's log relies on.
     struct Promise: Equatable {
-        var id: HistoryID
-        var bases: [KeptBase]
-        /// First entry that the next base may need.
-        var floor: UInt64
+        var id: TimelineID
+        var baseBackups: [KeptBaseBackup]
+        /// First entry that the next base backup may need.
+        var threshold: UInt64
         var mark: UInt64
     }
 
     /// Checksum of each object that was ever sent, by name.
     private var checksums: [String: UInt32] = [:]
     /// Size of each object that exists, in bytes.
-    private var sizes: [HistoryID: [BackupObject: UInt64]] = [:]
+    private var sizes: [TimelineID: [BackupObject: UInt64]] = [:]
 
-    static func parse(_ name: String) -> (history: HistoryID, object: BackupObject)? {
-        HistoryID(ofObject: name).flatMap { id in BackupObject(name: name, in: id).map { (id, $0) } }
+    static func parse(_ name: String) -> (timeline: TimelineID, object: BackupObject)? {
+        TimelineID(ofObject: name).flatMap { id in BackupObject(name: name, in: id).map { (id, $0) } }
     }
 
-    /// Checks a request that changes the bucket. `bytes` is nil for a delete. `own` are the histories that the sender's
+    /// Checks a request that changes the bucket. `bytes` is nil for a delete. `own` are the timelines that the sender's
     /// cluster has logged.
-    mutating func onSent(_ name: String, bytes: ByteSlice?, own: Set<HistoryID>) -> String? {
-        guard let id = Self.parse(name)?.history, own.contains(id) else {
-            return "O4: a node \(bytes == nil ? "deletes" : "writes") \(name), which is not in its cluster's history"
+    mutating func onSent(_ name: String, bytes: ByteSlice?, own: Set<TimelineID>) -> String? {
+        guard let id = Self.parse(name)?.timeline, own.contains(id) else {
+            return "O4: a node \(bytes == nil ? "deletes" : "writes") \(name), which is not in its cluster's timeline"
         }
         guard let checksum = bytes.map({ CRC32C.checksum($0) }) else { return nil }
         return checksums.updateValue(checksum, forKey: name) ?? checksum == checksum
@@ -52,18 +52,20 @@ struct BucketHistory {
             for part in parts where part.first <= next { next = max(next, part.last + 1) }
             return next > last ? nil : "entry \(next)"
         }
-        for kept in promise.bases {
+        for kept in promise.baseBackups {
             let base = kept.base
-            if objects[.manifest(base)] == nil { return "the manifest of the base at entry \(base.last)" }
+            if objects[.manifest(base)] == nil { return "the manifest of the base backup at entry \(base.last)" }
             var offset: UInt64 = 0
             while let size = objects[.state(base, offset: offset)], size > 0 { offset += size }
-            if offset != base.stateLength { return "byte \(offset) of the base at entry \(base.last)" }
+            if offset != base.stateLength { return "byte \(offset) of the base backup at entry \(base.last)" }
             if let entry = lack(from: base.first, through: kept.end ?? promise.mark) { return entry }
         }
-        return lack(from: promise.floor, through: promise.mark)
+        return lack(from: promise.threshold, through: promise.mark)
     }
 }
 
 extension BucketHistory.Promise {
-    init(_ state: BackupHistory) { self.init(id: state.id, bases: state.bases, floor: state.floor, mark: state.mark) }
+    init(_ state: BackupTimeline) {
+        self.init(id: state.id, baseBackups: state.baseBackups, threshold: state.threshold, mark: state.mark)
+    }
 }

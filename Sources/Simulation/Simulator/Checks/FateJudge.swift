@@ -39,7 +39,7 @@ struct FateJudge {
         let sent: UInt64
         /// False until a client asks to commit the message's transaction.
         var mayBeStored: Bool
-        /// Whether the message joins the queue's waiting list if the queue is full.
+        /// Whether the message joins the queue's pending list if the queue is full.
         let mayWait: Bool
         /// Time from which the message is known to have arrived, if it ever does.
         var arrivedBy = UInt64.max
@@ -149,7 +149,7 @@ struct FateJudge {
         let others = messages.indices.filter { $0 != position }.map { messages[$0] }.filter {
             $0.mayBeStored && $0.goneBy >= sent
         }
-        // A queue with room refuses messages until its waiting list is empty.
+        // A queue with room refuses messages until its pending list is empty.
         if mayHaveRedriven || others.contains(where: { $0.mayWait && $0.arrivedBy >= sent }) { return true }
         return rules.contains { $0.limits.maximumBytes != nil || others.count >= $0.limits.maximumLength ?? .max }
     }

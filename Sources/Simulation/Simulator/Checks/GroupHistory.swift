@@ -17,15 +17,15 @@ package final class GroupHistory {
         var owner: String { instance.map { "instance \($0)" } ?? member.description }
     }
 
-    /// One request to commit an offset. `sent` is the logical time of sending, and `floor` is the highest offset that
-    /// was known to be committed at that time.
+    /// One request to commit an offset. `sent` is the logical time of sending, and `threshold` is the highest offset
+    /// that was known to be committed at that time.
     package struct CommitAttempt {
         let identity: MemberIdentity
         let partition: Int
         let offset: Int64
         let ownership: Int
         let sent: Int
-        let floor: Int64
+        let threshold: Int64
         let inTransaction: Bool
         /// Reason why the coordinator must refuse the commit; nil if it may accept it.
         package let fencingReason: String?
@@ -67,7 +67,7 @@ package final class GroupHistory {
 
     private struct Partition {
         /// Highest committed offset that any client has seen; -1 if none. Later responses must not be lower.
-        var floor: Int64 = -1
+        var threshold: Int64 = -1
         /// For each offset, the number of requests that may have committed it.
         var possibleOffsets: [Int64: Int] = [:]
         /// Members have processed all records below this offset.
@@ -227,7 +227,7 @@ package final class GroupHistory {
         }
         return CommitAttempt(
             identity: identity, partition: partition, offset: offset, ownership: ownership, sent: nextTimestamp(),
-            floor: groups[identity.group].partitions[partition].floor, inTransaction: inTransaction,
+            threshold: groups[identity.group].partitions[partition].threshold, inTransaction: inTransaction,
             fencingReason: fencingReason)
     }
 
@@ -294,8 +294,8 @@ package final class GroupHistory {
 
     /// Records that an offset is committed, either by an acknowledged request or by a committed transaction.
     package func ended(_ attempt: CommitAttempt) -> String? {
-        if attempt.offset < attempt.floor {
-            return "went back: \(attempt.description) was acknowledged, but \(attempt.floor) was committed before"
+        if attempt.offset < attempt.threshold {
+            return "went back: \(attempt.description) was acknowledged, but \(attempt.threshold) was committed before"
         }
         var received: Int64?
         updatePending(attempt) { received = $0.received }
@@ -316,7 +316,7 @@ package final class GroupHistory {
     }
 
     private func raiseFloor(_ group: Int, _ partition: Int, to offset: Int64) {
-        groups[group].partitions[partition].floor = max(groups[group].partitions[partition].floor, offset)
+        groups[group].partitions[partition].threshold = max(groups[group].partitions[partition].threshold, offset)
     }
 
     /// Whether another member committed an offset between two commits of the same, uninterrupted ownership.
@@ -330,15 +330,20 @@ package final class GroupHistory {
     // MARK: Committed offsets
 
     /// Lowest committed offset that a request sent now may return; -1 if no offset is known to be committed.
-    package func floor(_ group: Int, _ partition: Int) -> Int64 { groups[group].partitions[partition].floor }
+    package func threshold(_ group: Int, _ partition: Int) -> Int64 { groups[group].partitions[partition].threshold }
 
-    /// Checks the committed offset in an OffsetFetch response (-1 means none). `floor` and `requestedAt` are the
-    /// results of `floor` and `nextTimestamp` just before the request was sent.
-    package func fetched(_ group: Int, _ partition: Int, _ offset: Int64, floor: Int64, requestedAt: Int) -> String? {
-        if offset < 0, floor >= 0 { return "lost: partition \(partition) was committed to \(floor), now to nothing" }
-        if offset < floor { return "went back: partition \(partition) was committed to \(floor), now to \(offset)" }
+    /// Checks the committed offset in an OffsetFetch response (-1 means none). `threshold` and `requestedAt` are the
+    /// results of `threshold` and `nextTimestamp` just before the request was sent.
+    package func fetched(_ group: Int, _ partition: Int, _ offset: Int64, threshold: Int64, requestedAt: Int) -> String?
+    {
+        if offset < 0, threshold >= 0 {
+            return "lost: partition \(partition) was committed to \(threshold), now to nothing"
+        }
+        if offset < threshold {
+            return "went back: partition \(partition) was committed to \(threshold), now to \(offset)"
+        }
         let isCommitted = groups[group].partitions[partition].possibleOffsets[offset] ?? 0 > 0
-        // After a commit in another partition, the group may begin here at the oldest record. That sets no floor.
+        // After a commit in another partition, the group may begin here at the oldest record. That sets no threshold.
         let mayBeStart =
             offset == 0
             && groups[group].partitions.enumerated().contains { $0 != partition && !$1.possibleOffsets.isEmpty }

@@ -41,7 +41,7 @@ package final class History {
     private enum Outcome {
         /// Sent, but the result is unknown.
         case open
-        /// Acknowledged by the leader alone (`acks=1`), so a change of leader may lose it.
+        /// Acknowledged by the leader alone (`acks=1`), so a failover may lose it.
         case acknowledgedByLeader
         /// Acknowledged at this offset; nil if the offset is unknown.
         case acknowledged(Int64?)

@@ -5,7 +5,7 @@ import HoldfastBytes
 struct LeaderContact {
     /// Time for which a node needs a working leader to attach its sessions. A shorter contact ends no outage.
     private static let attachTime: UInt64 = 300_000
-    /// Time after which a leader notices that a node is silent.
+    /// Time after which a leader notices that a node is unreachable.
     private static let silenceLimit = Duration.milliseconds(1_500)
 
     /// Times without a working leader, each with `attachTime` added.
@@ -35,7 +35,8 @@ struct LeaderContact {
 
     /// Checks that the leader may still keep a session of this node.
     func checkKeptSession(timeout: Duration, now: UInt64) -> String? {
-        Self.isOver(timeout + Self.silenceLimit, after: now - lastHeard) ? "S9: a silent node keeps its session" : nil
+        Self.isOver(timeout + Self.silenceLimit, after: now - lastHeard)
+            ? "S9: an unreachable node keeps its session" : nil
     }
 
     private static func isOver(_ timeout: Duration, after time: UInt64) -> Bool {

@@ -21,7 +21,7 @@ enum LedgerCheck {
     }
 
     /// Checks that the intruder has at most half of a limit, and that each of `others` has room for `piece` more.
-    static func shares(
+    static func quotas(
         of resource: Resource, _ usage: Tally<Principal>, _ limits: ResourceLimits, intruder: Principal,
         others: [Principal], piece: Int
     ) -> String? {

@@ -75,9 +75,9 @@ final class MajorityCheck {
         }
         if let chosen = failed.first(where: { $0 == target || !before.voters.contains($0) }) {
             let action = chosen == target ? "hands over to" : "promotes"
-            return "I22: node \(leader) \(action) node \(chosen), which is silent or behind"
+            return "I22: node \(leader) \(action) node \(chosen), which is unreachable or behind"
         }
         guard turn.voters.count - failed.count < Quorum.size(voters: turn.voters.count) else { return nil }
-        return "I22: node \(leader) relies on the voters \(turn.voters), of which \(failed) are silent or behind"
+        return "I22: node \(leader) relies on the voters \(turn.voters), of which \(failed) are unreachable or behind"
     }
 }

@@ -1,7 +1,7 @@
 /// Records the messages of the `MixedWorkload`, and checks the rules M1 to M7 of `Testing/Simulator.md`.
 ///
-/// Each send is a message with a number of its own. A repeat has the `id` of an earlier message. Methods that return a
-/// `String?` return the violation, or nil.
+/// Each send is a message with a number of its own. A duplicate has the `id` of an earlier message. Methods that return
+/// a `String?` return the violation, or nil.
 final class MixedHistory {
     /// A message as its producer has sent it.
     struct Message {
@@ -154,8 +154,8 @@ final class MixedHistory {
 
     /// Registers a message, and returns its number.
     func send(_ message: Message) -> Int {
-        let isRepeat = plan.deduplicated.contains(.stream) && message.id != messages.count
-        if isRepeat, message.targets.contains(.stream) { stream.onRepeatSent() }
+        let isDuplicate = plan.deduplicated.contains(.stream) && message.id != messages.count
+        if isDuplicate, message.targets.contains(.stream) { stream.onDuplicateSent() }
         messages.append(message)
         sendTimes.append(time.microseconds)
         outcomes.append(Outcome(sentAt: nextTimestamp()))
@@ -194,7 +194,7 @@ final class MixedHistory {
         return nil
     }
 
-    /// Records a nack that may mean a used-up share of the disk. Each queue then refuses or stores its own copy.
+    /// Records a nack that may mean a used-up disk quota. Each queue then refuses or stores its own copy.
     func allowMissingCopies(of number: Int) { outcomes[number].mayLackCopies = true }
 
     /// Checks the refusal of a publish, or of all messages of a transaction.
@@ -246,7 +246,7 @@ final class MixedHistory {
         if plan.deduplicated.contains(copy.home) {
             let original = originals[copy.home]?[message.id] ?? number
             originals[copy.home, default: [:]][message.id] = original
-            if original != number, !mayForgetIDs { return "M3: \(copy) repeats message \(original)" }
+            if original != number, !mayForgetIDs { return "M3: \(copy) duplicates message \(original)" }
         }
         return plan.limits[copy.home] == nil ? nil : follow(copy, reasons, at: time)
     }
@@ -341,12 +341,12 @@ final class MixedHistory {
         let committed = Set(messages.indices.filter { outcomes[$0].isSeen }.compactMap { messages[$0].transaction })
         for (number, message) in messages.enumerated() {
             let outcome = outcomes[number]
-            let repeats = sameID[message.id] ?? []
+            let duplicates = sameID[message.id] ?? []
             // A message reaches all its targets in one step, and so does a transaction.
             let isWhole = outcome.isConfirmed || message.transaction.map(committed.contains) == true
             let isStored = outcome.isSeen && !outcome.mayLackCopies
             for store in message.targets where !outcome.isParked && (isWhole || isStored && !mayBeFull(store)) {
-                let candidates = plan.deduplicated.contains(store) ? repeats : [number]
+                let candidates = plan.deduplicated.contains(store) ? duplicates : [number]
                 if candidates.contains(where: { mayHaveArrived($0, in: store) }) { continue }
                 let proof = outcome.isConfirmed ? "was confirmed" : "belongs to a publish or transaction that is stored"
                 return "M1: message \(number) \(proof), but never arrives in \(store)"
@@ -354,7 +354,7 @@ final class MixedHistory {
             for store in plan.workQueues {
                 if let wrong = checkEnd(of: Copy(message: number, home: store)) { return wrong }
             }
-            if repeats.count > 1, message.targets.contains(where: plan.deduplicated.contains) {
+            if duplicates.count > 1, message.targets.contains(where: plan.deduplicated.contains) {
                 meet(number, [.deduplication])
             }
         }
@@ -362,9 +362,9 @@ final class MixedHistory {
         return (logs + plan.boundStores.map { Log(store: $0) }).lazy.compactMap(checkOrder).first
     }
 
-    /// Bounds for the account of a queue. Call it when the queues are empty.
-    func accountCheck(of store: MixedStore) -> AccountCheck {
-        var check = AccountCheck(refused: store == .queue ? refusals : 0)
+    /// Bounds for the message counts of a queue. Call it when the queues are empty.
+    func countCheck(of store: MixedStore) -> MessageCountCheck {
+        var check = MessageCountCheck(refused: store == .queue ? refusals : 0)
         for (number, message) in messages.enumerated() {
             if let journey = journeys[Copy(message: number, home: store)] {
                 if journey.moves.count > 0 { check.seenDead += 1 }

@@ -272,7 +272,7 @@ final class RocketMQHistory {
         return nil
     }
 
-    /// A producer repeats a send after an error or a timeout, and then sends the next step of its key. So the first
+    /// A producer retries a send after an error or a timeout, and then sends the next step of its key. So the first
     /// attempt must not be stored after any message that was sent when the producer had given it up.
     private func checkSteps() -> String? {
         let stored = messages.enumerated().filter { $1.kind == .plain && $1.offset != nil }

@@ -14,20 +14,20 @@ struct StreamJudge {
     private static let overheadBytes = 400
     /// The same for a dead letter, which has up to four entries in `x-death`.
     private static let deadLetterOverheadBytes = 2_000
-    /// Upper bound of the empty batch that a dropped repeat leaves, in bytes.
-    private static let repeatBytes = 100
+    /// Upper bound of the empty batch that a dropped duplicate leaves, in bytes.
+    private static let duplicateBytes = 100
 
     /// Size limit in bytes; nil if the stream has none.
     private let limit: Int?
     private var records: [Int64: Record] = [:]
-    private var repeats = 0
+    private var duplicates = 0
     /// Offset before which the stream has deleted its records.
     var start: Int64 = 0
 
     init(limit: Int?) { self.limit = limit }
 
     /// Records that a client sends a message with the id of an earlier one.
-    mutating func onRepeatSent() { repeats += 1 }
+    mutating func onDuplicateSent() { duplicates += 1 }
 
     /// Records that a client has read a message. `sentCount` is the number of messages that have been sent so far.
     mutating func onRead(at offset: Int64, bodyBytes: Int, isDeadLetter: Bool, sentCount: Int) {
@@ -44,7 +44,7 @@ struct StreamJudge {
     /// Checks that the messages that are left reach the limit, if any are deleted. Returns the violation, or nil.
     func audit() -> String? {
         guard let limit, start > 0 else { return nil }
-        let kept = records.reduce(repeats * Self.repeatBytes) { $1.key >= start ? $0 + $1.value.bytes : $0 }
+        let kept = records.reduce(duplicates * Self.duplicateBytes) { $1.key >= start ? $0 + $1.value.bytes : $0 }
         if kept >= limit { return nil }
         return "Q19: the stream begins at offset \(start), but keeps at most \(kept) of \(limit) bytes"
     }

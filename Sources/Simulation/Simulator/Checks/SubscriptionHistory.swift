@@ -22,7 +22,7 @@ struct SubscriptionHistory {
 
     /// A request for messages, and its answer.
     struct Take {
-        /// Number of the request. Its repeats have the same.
+        /// Number of the request. Its retries have the same number.
         let token: Int
         let sent: UInt64
         let holdTime: UInt64
@@ -31,7 +31,7 @@ struct SubscriptionHistory {
         var subscription: UInt64 = 0
         /// Whether the answer may also come from an earlier subscription, because a reset was under way.
         var isUncertain = false
-        var isRepeat = false
+        var isRepeated = false
         /// Whether the request is an orderly POP.
         var isOrdered = false
         /// Number of the share session that holds the locks; nil for a RocketMQ consumer.
@@ -164,7 +164,7 @@ private struct MessageLife {
             let wrong = checkCount(of: delivery) ?? checkReceipt(of: delivery, neighbours)
             if let wrong = wrong ?? checkDueTime(of: delivery) ?? checkOrder(of: delivery, neighbours) { return wrong }
         }
-        return checkRepeats(neighbours) ?? checkOutcome()
+        return checkRepeatedTakes(neighbours) ?? checkOutcome()
     }
 
     /// A dead letter that a redrive has deleted must be accepted later, or become a dead letter again.
@@ -178,7 +178,7 @@ private struct MessageLife {
 
     /// Number of things that may have settled the message before `time`.
     private func reasonsToBeSettled(at time: UInt64) -> Int {
-        // After a reset, a node's repeat of a successful call is refused.
+        // After a reset, a node's retry of a successful call is refused.
         let tried = acks.count { ack in
             ack.type == .accept && ack.sent < time && ack.answer.map { $0.isValid || $0.time >= end } ?? true
         }
@@ -210,7 +210,7 @@ private struct MessageLife {
     /// release an unseen delivery, so it hides the message for its whole invisible time.
     private func checkUnseenDeliveries(before letter: SubscriptionHistory.DeadLetter) -> Violation? {
         // The receipt of a repeated request also fits an unseen delivery with the same token.
-        if deliveries.contains(where: \.take.isRepeat) { return nil }
+        if deliveries.contains(where: \.take.isRepeated) { return nil }
         // Half of the time allows for fast clocks.
         let half = min(group.holdTime, SubscriptionPlan.renewalTime) / 2
         let shortest = half - min(history.clockError, half)
@@ -241,7 +241,7 @@ private struct MessageLife {
 
     /// Whether an abandoned request with this token may arrive late, and take the message again.
     private func mayBeRetaken(_ take: SubscriptionHistory.Take) -> Bool {
-        take.isRepeat || deliveries.contains { $0.take.token == take.token && $0.take.isRepeat }
+        take.isRepeated || deliveries.contains { $0.take.token == take.token && $0.take.isRepeated }
     }
 
     /// Deliveries that are known to follow the answer to `take`.
@@ -296,10 +296,10 @@ private struct MessageLife {
     }
 
     /// A repeated request must get the same messages. Its answer may lack the last ones.
-    private func checkRepeats(_ neighbours: [MessageLife]) -> Violation? {
-        for new in deliveries where new.take.isRepeat && history.logStarts.isEmpty {
+    private func checkRepeatedTakes(_ neighbours: [MessageLife]) -> Violation? {
+        for new in deliveries where new.take.isRepeated && history.logStarts.isEmpty {
             let same = neighbours.flatMap(\.deliveries).filter { $0.take.token == new.take.token }
-            guard let old = same.first(where: { !$0.take.isRepeat }),
+            guard let old = same.first(where: { !$0.take.isRepeated }),
                 new.take.received < old.take.sent + shortest(old.take.holdTime, from: old, to: new),
                 !same.contains(where: { $0.place == old.place && $0.take.sent == new.take.sent })
             else { continue }

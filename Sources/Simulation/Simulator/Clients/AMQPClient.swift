@@ -229,7 +229,7 @@ class AMQPClient {
     private var contact: LeaderContact { sessions.contacts[machine] }
     private var timeouts: SessionTimeouts { sessions.plan.timeouts }
 
-    /// `QueueSessions.resumedCount` of the connection's process; nil if that has ended.
+    /// `QueueSessions.resumedCount` of the connection's process; nil if that has exited.
     private var resumedCount: Int? {
         let machine = simulation.machines[machine]
         return machine.incarnation == socket?.incarnation ? machine.gateways?.proxy.queues.resumedCount : nil

@@ -8,7 +8,7 @@ import HoldfastSimulatedIO
 /// has its own random numbers, and the `Nemesis` does not know it: no other rule may depend on the bucket (O5).
 final class BackupWorkload {
     let bucket: SimulatedBucket
-    /// Nil in a run without packs.
+    /// Nil in a run without remote segments.
     let tiering: TieringWorkload?
 
     private unowned let simulation: Simulation
@@ -30,7 +30,7 @@ final class BackupWorkload {
         check.onViolation = { [unowned simulation] in simulation.fail($0) }
         check.onCovered = { [unowned simulation] in simulation.coverage[$0] += 1 }
         // With changes of the members, the size of a majority at the time of a flush is unknown.
-        let majority = simulation.plan.spares > 0 ? 1 : simulation.plan.founders / 2 + 1
+        let majority = simulation.plan.spares > 0 ? 1 : simulation.plan.initialVoters / 2 + 1
         check.isFlushed = { [observer = simulation.observer] in observer.machineCount(thatHaveFlushed: $1) >= majority }
         let checking = bucket.onRequest
         bucket.onRequest = { [unowned self] request, mishap in
@@ -56,7 +56,7 @@ final class BackupWorkload {
 
     func onEvent(_ event: BrokerEvent) {
         switch event {
-        case .backup(.baseStored): simulation.coverage[.baseStored] += 1
+        case .backup(.baseBackupStored): simulation.coverage[.baseBackupStored] += 1
         case .backup(.gap): simulation.coverage[.backupGap] += 1
         case .backup(.swept(let deleted, let merged)):
             simulation.coverage[.objectSwept] += deleted
@@ -92,14 +92,14 @@ final class BackupWorkload {
         simulation.logEvent("operator", "restores", "entry \(entry)")
     }
 
-    /// Heals the bucket. All entries so far must then become restorable, and all garbage packs must go (O6).
+    /// Heals the bucket. All entries so far must then become restorable, and all garbage remote segments must go (O6).
     func audit() {
         setFault(nil)
         let goal = check.sites[0].lastChange
         let hasCaughtUp = simulation.wait {
             check.lag(of: 0, goal: goal)
         } backlog: {
-            check.sites[0].history.map { Int(goal - min(goal, $0.mark)) }
+            check.sites[0].timeline.map { Int(goal - min(goal, $0.mark)) }
         }
         guard hasCaughtUp else { return }
         restore(isNewest: false)
@@ -108,12 +108,12 @@ final class BackupWorkload {
     }
 
     private func awaitSweep() {
-        var garbage = check.garbagePacks(of: 0)
-        var unlogged = check.unloggedPacks(of: 0)
+        var garbage = check.garbageRemoteSegments(of: 0)
+        var unlogged = check.unloggedRemoteSegments(of: 0)
         // A sweep lists and deletes all older objects first, one request at a time.
         _ = simulation.wait(within: 3 * Simulation.livenessBound) {
             garbage.removeAll { bucket.contents($0) == nil }
-            if !unlogged.isEmpty { unlogged = unlogged.filter(Set(check.unloggedPacks(of: 0)).contains) }
+            if !unlogged.isEmpty { unlogged = unlogged.filter(Set(check.unloggedRemoteSegments(of: 0)).contains) }
             return (garbage.first ?? unlogged.first).map { "O6: no sweep deletes \($0), which nothing needs" }
         } backlog: {
             bucket.names.count

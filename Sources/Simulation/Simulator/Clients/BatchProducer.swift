@@ -51,7 +51,7 @@ final class BatchProducer: KafkaClient {
         }
     }
 
-    /// Repeats a request until it succeeds. Begins again if the leader has aborted the transaction.
+    /// Retries a request until it succeeds. Begins again if the leader has aborted the transaction.
     private func send<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, _ code: @escaping (Response) -> KafkaErrorCode?,
         then: @escaping (Response) -> Void

@@ -25,7 +25,7 @@ final class ClientSocket: ClientConnection {
     /// Number of bytes that the node has read before it closed the connection.
     private(set) var readBytes = 0
     private(set) var hasSessionEnded = false
-    /// Whether the broker's process has ended while the connection was open and intact.
+    /// Whether the broker's process has exited while the connection was open and intact.
     private(set) var hasDiedWithProcess = false
 
     /// True if a fault has dropped bytes. The connection then delivers nothing more.
@@ -130,21 +130,21 @@ final class ClientSocket: ClientConnection {
         case .kafka:
             return machine.kafka.map { $0.hub.open(self, by: KafkaListener.plain.listener, of: $0, user: user) }
         case .amqp:
-            let listener = AMQPListener.plain.listener(needsLogin: false)
+            let listener = AMQPListener.plain.listener(needsAuthentication: false)
             return machine.amqp.flatMap { machine.gateways?.open(self, by: listener, of: $0, user: user) }
         case .grpc:
-            let listener = RocketMQListener.plain.listener(needsLogin: false)
+            let listener = RocketMQListener.plain.listener(needsAuthentication: false)
             return machine.rocketMQ.flatMap { machine.gateways?.open(self, by: listener, of: $0.grpc, user: user) }
         case .rocketMQ:
-            let listener = RocketMQListener.plain.listener(needsLogin: false)
+            let listener = RocketMQListener.plain.listener(needsAuthentication: false)
             return machine.rocketMQ.flatMap { machine.gateways?.open(self, by: listener, of: $0, user: user) }
         }
     }
 
-    /// Called just before the broker's process ends, which closes all its links.
+    /// Called just before the broker's process exits, which closes all its links.
     func onProcessEnding() { if !isBroken, link?.isOpen == true { hasDiedWithProcess = true } }
 
-    /// Ends the broker's side of the connection. `isNoticed` is false if the broker's process has ended.
+    /// Ends the broker's side of the connection. `isNoticed` is false if the broker's process has exited.
     func endSession(isNoticed: Bool = true) {
         hasSessionEnded = true
         if isNoticed { link?.connectionEnded() }

@@ -27,7 +27,7 @@ class GRPCClient {
 
     func anyMachine() -> Int { random.below(sockets.count) }
 
-    /// Ends the client's process. The nodes of half of the clients do not notice that.
+    /// Terminates the client's process. The nodes of half of the clients do not notice that.
     func stop() {
         isStopped = true
         let isSilent = random.chance(perMille: 500)

@@ -116,7 +116,7 @@ class KafkaClient {
         }
     }
 
-    /// Creates a topic through a random machine, and repeats the request until the topic exists.
+    /// Creates a topic through a random machine, and retries the request until the topic exists.
     func createTopic(
         _ name: ByteString, partitions: Int, configs: [(name: ByteString, value: ByteString)] = [],
         then: @escaping () -> Void

@@ -115,7 +115,7 @@ final class ProducerClient: KafkaClient {
         if isInvalid { addBatch(to: target) }
     }
 
-    /// Begins a new epoch, in which the first waiting batch has the sequence number 0.
+    /// Begins a new epoch, in which the first pending batch has the sequence number 0.
     private func renumber(_ position: Int) {
         queues[position].epoch += 1
         queues[position].nextSequence = 0
@@ -161,7 +161,7 @@ final class ProducerClient: KafkaClient {
         }
     }
 
-    /// Sends waiting batches, up to the maximum number that may be in flight.
+    /// Sends pending batches, up to the maximum number that may be in flight.
     private func pump() {
         guard !isPumping, simulation.now >= stalledUntil, !style.isIdempotent || producerId != nil else { return }
         guard queues.contains(where: { !$0.batches.isEmpty }) else { return }

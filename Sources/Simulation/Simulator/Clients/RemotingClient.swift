@@ -81,7 +81,7 @@ class RemotingClient {
         throw ViolationError("unexpected request \(request.code)")
     }
 
-    /// Ends the client's process.
+    /// Terminates the client's process.
     func stop() {
         isStopped = true
         closeAll()

@@ -134,8 +134,8 @@ final class TopicAdminClient: KafkaClient {
             } catch {
                 return self.simulation.fail("audit of \(topic.name): \(error)")
             }
-            // A fetch has no records while their pack is being downloaded.
-            if self.simulation.plan.hasPacks, self.contents.map(\.count) == before {
+            // A fetch has no records while their remote segment is being downloaded.
+            if self.simulation.plan.hasRemoteSegments, self.contents.map(\.count) == before {
                 return self.simulation.after(20_000) { [unowned self] in self.read(topic, then: then) }
             }
             self.read(topic, then: then)

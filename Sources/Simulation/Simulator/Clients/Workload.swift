@@ -90,7 +90,7 @@ final class Workload {
         if !plan.mixed.features.isEmpty { mixed = MixedWorkload(simulation: simulation, plan: plan.mixed) }
         if let mixed, let plan = plan.subscriptions { subscriptions = SubscriptionWorkload(mixed, plan: plan) }
         mixed?.begin()
-        // With tenants, a share of the disk may refuse a result without a nack.
+        // With tenants, a disk quota may refuse a result without a nack.
         if plan.sessions.hasWorker, plan.mixed.has(.amqp), !plan.mixed.has(.tenants) {
             jobs = JobWorkload(simulation: simulation)
         }

@@ -4,12 +4,12 @@ import HoldfastRaft
 import HoldfastSimulatedIO
 
 /// Simulated operator who adds, promotes and removes members, and replaces lost disks. The operator works on one
-/// machine at a time, uses the same calls as the admin port, and repeats each change until it is confirmed.
+/// machine at a time, uses the same calls as the admin port, and retries each change until it is confirmed.
 final class ClusterOperator {
     enum Step: String {
         /// Replaces the disk by an empty one. The process must refuse to start with it.
         case loseDisk
-        /// Formats the empty disk as a founding member's by mistake. The other nodes must refuse the node.
+        /// Formats the empty disk as an initial voter's by mistake. The other nodes must refuse the node.
         case pose
         case awaitRefusal
         case format
@@ -49,14 +49,14 @@ final class ClusterOperator {
     func hasRemoved(_ machine: Machine) -> Bool { removed.contains(machine.number) }
 
     /// Whether the node is allowed to stop as a non-member: its removal was requested or confirmed, or its disk was
-    /// wrongly formatted as a founder's. A removal after a disk loss does not count, because it applies to the old
-    /// disk.
+    /// wrongly formatted as an initial voter's. A removal after a disk loss does not count, because it applies to the
+    /// old disk.
     func mayLeave(_ machine: Machine) -> Bool {
-        hasRemoved(machine) || machine.data == .falseFounder
+        hasRemoved(machine) || machine.data == .falseInitialVoter
             || (isChanging(machine) && steps.first == .remove && !isDiskLost)
     }
 
-    private var isDiskLost: Bool { [.lostDisk, .lostDiskAsFounder].contains(fault) }
+    private var isDiskLost: Bool { [.lostDisk, .lostDiskAsInitialVoter].contains(fault) }
 
     // MARK: Jobs
 
@@ -67,7 +67,7 @@ final class ClusterOperator {
         case .memberAdded: add(fault)
         case .memberRemoved: remove(fault, removable.filter { !$0.isLeader })
         case .leaderRemoved: remove(fault, removable.filter(\.isLeader))
-        case .lostDisk, .lostDiskAsFounder: loseDisk(fault)
+        case .lostDisk, .lostDiskAsInitialVoter: loseDisk(fault)
         default: if random.chance(perMille: 500) { add(fault) } else { remove(fault, removable) }
         }
     }
@@ -91,10 +91,10 @@ final class ClusterOperator {
         guard !machines.isEmpty else { return }
         let machine = random.pick(machines)
         let isKnown = isKnownToAll(machine)
-        if fault == .lostDiskAsFounder, !isKnown { return }
+        if fault == .lostDiskAsInitialVoter, !isKnown { return }
         var orders: [[Step]] = [[.remove, .format, .add, .promote]]
         if isKnown { orders.append([.format, .remove, .add, .promote]) }
-        if fault == .lostDiskAsFounder {
+        if fault == .lostDiskAsInitialVoter {
             return begin(fault, machine, [.loseDisk, .awaitRefusal, .pose, .awaitRefusal] + random.pick(orders))
         }
         orders.append([.remove, .add, .format, .promote])
@@ -161,7 +161,7 @@ final class ClusterOperator {
         guard let step = steps.first, let machine = target else { return }
         switch step {
         case .loseDisk: simulation.loseDisk(of: machine, random.pick([.killed, .power]))
-        case .pose: simulation.reformat(machine, asFounder: true)
+        case .pose: simulation.reformat(machine, asInitialVoter: true)
         case .format:
             removed.removeAll { $0 == machine.number }
             simulation.reformat(machine)
@@ -203,7 +203,7 @@ final class ClusterOperator {
         simulation.finishTurn(leader)
     }
 
-    /// Returns the id for a new request, and starts a timer that repeats the current step if no response arrives.
+    /// Returns the id for a new request, and starts a timer that retries the current step if no response arrives.
     private func nextRequestNumber() -> Int {
         requestNumber += 1
         let number = requestNumber

@@ -9,7 +9,7 @@ extension FaultClass: CustomStringConvertible {
             .pauseAndKill, .noSpace, .lowSpace, .stall, .slowDisk, .helix, .clockJump, .clockDrift, .transfer,
             .transferToMember, .clientKilled, .clientStalled, .overload, .leaderFrozen, .cutAtRequest, .longCut,
         ] + powerFaults + dataLossFaults + membershipFaults.filter { !dataLossFaults.contains($0) }
-        + [.largePacketsDropped, .silentMachine, .newAddress, .endlessStall]
+        + [.largePacketsDropped, .unreachableHost, .newAddress, .endlessStall]
 
     /// Chance that a run has this fault among others.
     var perMille: Int {
@@ -17,20 +17,21 @@ extension FaultClass: CustomStringConvertible {
         case .longCut: 25
         case .helix, .crashAtAnswer, .leaderFrozen, .cutAtRequest: 120
         case .lostBlock, .truncatedFile, .deletedFiles: 200
-        case .silentMachine, .newAddress, .endlessStall: 150
+        case .unreachableHost, .newAddress, .endlessStall: 150
         default: 300
         }
     }
 
     /// Changes of the members. A run with one of these has extra machines.
     static let membershipFaults: [FaultClass] = [
-        .memberAdded, .memberRemoved, .leaderRemoved, .lostDisk, .lostDiskAsFounder, .twoChanges,
+        .memberAdded, .memberRemoved, .leaderRemoved, .lostDisk, .lostDiskAsInitialVoter, .twoChanges,
     ]
 
     /// Faults that can destroy stored data. They hit only a fixed minority of the machines.
     static let dataLossFaults: [FaultClass] = [
         .syncError, .writeError, .readError, .damagedLog, .damagedSegmentIndex, .damagedSnapshot, .damagedVoteSlot,
-        .staleSector, .misdirectedWrite, .lostDisk, .lostDiskAsFounder, .lostBlock, .truncatedFile, .bitRot, .oldCopy,
+        .staleSector, .misdirectedWrite, .lostDisk, .lostDiskAsInitialVoter, .lostBlock, .truncatedFile, .bitRot,
+        .oldCopy,
         .oldImage, .damagedTail, .deletedFiles,
     ]
 
@@ -39,8 +40,10 @@ extension FaultClass: CustomStringConvertible {
         .bucketDown, .bucketRefuses, .bucketSilent, .bucketSlow, .bucketError, .bucketAnswerLost, .bucketLate,
     ]
 
-    /// Faults that the `TieringWorkload` aims at the uploads and downloads of packs.
-    static let packFaults: [FaultClass] = [.packNotFound, .packDamaged, .packStalled]
+    /// Faults that the `TieringWorkload` aims at the uploads and downloads of remote segments.
+    static let remoteSegmentFaults: [FaultClass] = [
+        .remoteSegmentNotFound, .remoteSegmentDamaged, .remoteSegmentStalled,
+    ]
 
     /// Power failures. In runs with `holdfast.flush=async`, they can destroy data, and so hit only a fixed minority.
     static let powerFaults: [FaultClass] = [

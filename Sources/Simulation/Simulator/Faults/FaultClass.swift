@@ -22,7 +22,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case pause
     case pauseAndKill = "pause-and-kill"
     // A machine is gone for seconds, and closes no connection. After `newAddress`, clients need other ports.
-    case silentMachine = "silent-machine"
+    case unreachableHost = "unreachable-host"
     case newAddress = "new-address"
     // Power failures, and their effects on writes and file names that were not synced.
     case powerOne = "power-one"
@@ -63,7 +63,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case leaderRemoved = "leader-removed"
     case memberReturned = "member-returned"
     case lostDisk = "lost-disk"
-    case lostDiskAsFounder = "lost-disk-as-founder"
+    case lostDiskAsInitialVoter = "lost-disk-as-initial-voter"
     case twoChanges = "two-changes"
     case transferToMember = "transfer-to-member"
     // Transfers of the leadership, and faults of producers.
@@ -137,8 +137,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case deadDiverted = "dead-diverted"
     // Queues: the work budget of a turn was used up, so work was left for the next turn.
     case budgetSpent = "budget-spent"
-    // A leader has ended a turn while some user was above its share of the disk.
-    case shareExceeded = "disk-share-exceeded"
+    // A leader has ended a turn while some user was above its disk quota.
+    case diskQuotaExceeded = "disk-quota-exceeded"
     // Queues: messages that several queues share were moved, sent with a snapshot, or repaired from a peer.
     case sharedMoved = "shared-moved"
     case sharedInSnapshot = "shared-in-snapshot"
@@ -157,8 +157,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case publishAbandoned = "publish-abandoned"
     case publishFailed = "publish-failed"
     case directReply = "direct-reply"
-    // A topic or queue with deduplication has not stored a repeat.
-    case repeatDropped = "repeat-dropped"
+    // A topic or queue with deduplication has not stored a duplicate.
+    case duplicateDropped = "duplicate-dropped"
     // Events of subscriptions: Kafka's share groups, and RocketMQ's gRPC consumers.
     case shareRedelivered = "share-redelivered"
     case popRedelivered = "pop-redelivered"
@@ -181,7 +181,7 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case forbiddenRefused = "forbidden-refused"
     case foreignIDRefused = "foreign-id-refused"
     case transactionEvicted = "transaction-evicted"
-    case shareFilled = "share-filled"
+    case quotaFilled = "quota-filled"
     // Events of RocketMQ clients.
     case sendRetried = "send-retried"
     // A send has got SEND_OK although a new leader was elected while it waited.
@@ -214,25 +214,26 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case bucketAnswerLost = "bucket-answer-lost"
     case bucketLate = "bucket-late"
     // Events of the continuous backup.
-    case baseStored = "base-stored"
+    case baseBackupStored = "base-backup-stored"
     case objectSwept = "object-swept"
     case partsMerged = "parts-merged"
     case backupGap = "backup-gap"
     case backupRestored = "backup-restored"
-    // Faults of single requests for packs. A stalled request succeeds after seconds.
-    case packNotFound = "pack-not-found"
-    case packDamaged = "pack-damaged"
-    case packStalled = "pack-stalled"
-    // A pack is in the log, or deleted from the bucket. An orphan was stored, but no partition has ever had it.
-    case packLogged = "pack-logged"
-    case packSwept = "pack-swept"
+    // Faults of single requests for remote segments. A stalled request succeeds after seconds.
+    case remoteSegmentNotFound = "remote-segment-not-found"
+    case remoteSegmentDamaged = "remote-segment-damaged"
+    case remoteSegmentStalled = "remote-segment-stalled"
+    // A remote segment is in the log, or deleted from the bucket. An orphan was stored, but no partition has ever had
+    // it.
+    case remoteSegmentLogged = "remote-segment-logged"
+    case remoteSegmentSwept = "remote-segment-swept"
     case orphanSwept = "orphan-swept"
-    // A record in a pack has reached a Kafka consumer, a search by time, a RocketMQ pull, or a subscription.
-    case packFetched = "pack-fetched"
-    case packSearched = "pack-searched"
-    case packPulled = "pack-pulled"
-    case packShared = "pack-shared"
-    case packPopped = "pack-popped"
+    // A record in a remote segment has reached a Kafka consumer, a search by time, a RocketMQ pull, or a subscription.
+    case remoteSegmentFetched = "remote-segment-fetched"
+    case remoteSegmentSearched = "remote-segment-searched"
+    case remoteSegmentPulled = "remote-segment-pulled"
+    case remoteSegmentShared = "remote-segment-shared"
+    case remoteSegmentPopped = "remote-segment-popped"
 }
 
 /// Number of times that each fault has taken effect.

@@ -53,7 +53,7 @@ extension Nemesis {
         var crowded = Array(machines.shuffled(using: &random).prefix(1 + random.below(machines.count)))
         if let leader = machines.first(where: \.isLeader), random.chance(perMille: 400) { crowded = [leader] }
         let minimum = plan.settings.minimumFreeBytes
-        // Shares of the disk block only while some space is left above the watermark.
+        // Disk quotas block only while some space is left above the watermark.
         let isAlmostLow = plan.mixed.has(.tenants) && random.chance(perMille: 500)
         let free = isAlmostLow ? minimum + 1...minimum + 2_048 : minimum / 2...minimum - 1
         for machine in crowded {

@@ -35,7 +35,7 @@ final class Nemesis {
     init(random: SimulationRandom, plan: SimulationPlan) {
         var random = random
         var order = (0..<plan.machines).shuffled(using: &random)
-        if plan.founders == 1 { order = [0] + order.filter { $0 != 0 } }
+        if plan.initialVoters == 1 { order = [0] + order.filter { $0 != 0 } }
         let isHurt =
             plan.faults.contains(where: FaultClass.dataLossFaults.contains)
             || plan.hasRelaxed && plan.faults.contains(where: FaultClass.powerFaults.contains)
@@ -130,12 +130,12 @@ final class Nemesis {
         case .crashAtAnswer: armedCrashPoints.insert(random.pick(QueueCrashPoint.allCases))
         case .cutAtRequest: armCut(in: simulation)
         case .leaderFrozen: freezeLeader(in: simulation)
-        case .silentMachine, .newAddress: silenceMachine(fault, in: simulation)
+        case .unreachableHost, .newAddress: makeHostUnreachable(fault, in: simulation)
         case .endlessStall: stallForever(in: simulation)
         case .lowSpace: fillDisks(in: simulation)
         case .leaderRelay: isolateLeaders(4 + random.below(6), after: nil, in: simulation)
         case .clockJump, .clockDrift: disturbClock(fault, in: simulation)
-        case .memberAdded, .memberRemoved, .leaderRemoved, .lostDisk, .lostDiskAsFounder, .twoChanges:
+        case .memberAdded, .memberRemoved, .leaderRemoved, .lostDisk, .lostDiskAsInitialVoter, .twoChanges:
             simulation.clusterOperator.begin(fault)
         case .transferToMember: transferToMember(in: simulation)
         case .transfer, .clientKilled, .clientStalled, .overload: disturbClients(fault, in: simulation)

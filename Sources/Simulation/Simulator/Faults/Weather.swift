@@ -53,7 +53,7 @@ final class Weather {
         let count = simulation.machines.reduce(nemesis.faultCount) { $0 + $1.incarnation }
         let latest = max(now + simulation.plan.latency.upperBound, delayEnd)
         let isCalm =
-            count == disturbances && nemesis.isIdle && simulation.plan.spares == 0 && !simulation.hasThinLinks
+            count == disturbances && nemesis.isIdle && simulation.plan.spares == 0 && !simulation.hasSlowLinks
             && simulation.machines.allSatisfy { $0.isUp && !$0.isPaused }
             && simulation.pairs.allSatisfy { $0.connection != nil && $0.lastArrival.allSatisfy { $0 <= latest } }
         disturbances = count

@@ -13,7 +13,7 @@ import HoldfastRaft
 import HoldfastRocketMQGateway
 import HoldfastSimulatedIO
 
-/// Simulated machine that runs the real code of a node. When the process ends, the disk and the clock remain.
+/// Simulated machine that runs the real code of a node. When the process exits, the disk and the clock remain.
 package final class Machine {
     package let id: NodeID
     package private(set) var disk: SimulatedDisk
@@ -39,7 +39,7 @@ package final class Machine {
 
     /// Counter of process starts. Events for an earlier process are dropped.
     var incarnation = 0
-    /// True while the process ends because the node was removed from the cluster.
+    /// True while the process exits because the node was removed from the cluster.
     var isLeaving = false
     /// End of the current pause (SIGSTOP), in microseconds; 0 if the process is not paused.
     private(set) var pausedUntil: UInt64 = 0
@@ -54,7 +54,7 @@ package final class Machine {
     var hungThreads: [DiskThread] = []
     var health = MachineHealth()
     /// True while the machine is gone: it closes no connection, and refuses no new one.
-    var isSilent = false
+    var isUnreachable = false
     /// Number of times that the machine has got new addresses for clients.
     var moves = 0
     /// Peers that the running process has refused as members of another cluster.
@@ -79,11 +79,11 @@ package final class Machine {
     var isUp: Bool { runtime != nil }
     var isLeader: Bool { node?.replica.leader != nil }
 
-    /// Formats the data directory. Without `founders`, the node joins an existing cluster.
+    /// Formats the data directory. Without `initialVoters`, the node joins an existing cluster.
     func format(
-        _ cluster: ClusterID, founders: Membership = Membership(voters: []), _ settings: LogStoreSettings
+        _ cluster: ClusterID, initialVoters: Membership = Membership(voters: []), _ settings: LogStoreSettings
     ) throws(NodeError) {
-        let identity = NodeIdentity(cluster: cluster, node: id, membership: founders)
+        let identity = NodeIdentity(cluster: cluster, node: id, membership: initialVoters)
         try DataDirectory.format(disk, identity: identity, settings: settings, entropy: entropy)
     }
 
@@ -130,15 +130,15 @@ package final class Machine {
         return (hub, kafka)
     }
 
-    /// Proposes commands with the node's own rights, if the node serves clients. Their outcomes are ignored.
+    /// Proposes commands with the node's own permissions, if the node serves clients. Their outcomes are ignored.
     package func submit(_ commands: [Command]) {
-        if let gateways { gateways.submit(commands, for: gateways.authorizer.nodeRights) { _ in } }
+        if let gateways { gateways.submit(commands, for: gateways.authorizer.nodePermissions) { _ in } }
     }
 
     /// Ends a turn of the event loop: the node proposes its collected records, and the gateways send their responses.
     @discardableResult package func endTurn() -> TurnWork { runtime?.endTurn() ?? TurnWork() }
 
-    /// Ends the process. With `losesPower`, unsynced writes may be lost; otherwise all writes are kept.
+    /// Terminates the process. With `losesPower`, unsynced writes may be lost; otherwise all writes are kept.
     @discardableResult func crash(losesPower: Bool) -> PowerLoss {
         if let node { health.savedBootEpochs = node.replica.savedBootEpochs }
         queue.dropAll()
@@ -186,7 +186,7 @@ package final class Machine {
 
 /// Damage that faults have done to a machine's disk, and its consequences. A new disk starts without any.
 struct MachineHealth {
-    /// Whether a fault was injected that may end the process.
+    /// Whether a fault was injected that may terminate the process.
     var mayFail = false
     /// True if stored data was damaged. The liveness check then requires the other machines to serve without this one.
     var isDamaged = false
@@ -198,7 +198,7 @@ struct MachineHealth {
     var countedLosses: UInt64 = 0
     /// `Disk.cacheIdentity` at the last start.
     var lastBoot: UInt64 = 0
-    /// Boot epochs that the last process had saved when it ended.
+    /// Boot epochs that the last process had saved when it exited.
     var savedBootEpochs = BootEpochs()
     /// True if the node refuses to start because of damage. It stays down until its disk is replaced.
     var isKeptDown = false
@@ -214,8 +214,8 @@ enum MachineData {
     case own
     /// The disk was lost, and the new one is empty. The node cannot start, but is still a member of the cluster.
     case lost
-    /// The disk was lost, and the new disk was formatted as a founding member's by mistake.
-    case falseFounder
+    /// The disk was lost, and the new disk was formatted as an initial voter's by mistake.
+    case falseInitialVoter
 }
 
 extension Advertisement {

@@ -32,9 +32,9 @@ package final class SimulatedCluster {
         bucket = hasBucket ? SimulatedBucket(seed: seed, clock: clock) : nil
         entropy = SeededEntropy(seed: seed)
         for number in 1...UInt64(count) { add(SimulatedDisk(seed: seed &+ number)) }
-        let founders = Membership(voters: members.map(\.id.rawValue))
+        let initialVoters = Membership(voters: members.map(\.id.rawValue))
         for member in members {
-            try member.format(id, founders: founders, settings.log)
+            try member.format(id, initialVoters: initialVoters, settings.log)
             try start(member)
         }
     }
@@ -69,12 +69,12 @@ package final class SimulatedCluster {
         return member
     }
 
-    /// Gives a stopped node an empty disk. With `founders`, formats the disk as a founding member's. Otherwise formats
-    /// the disk for joining a cluster, and starts the node.
-    package func replaceDisk(of member: Member, founders: Membership? = nil) throws(NodeError) {
+    /// Gives a stopped node an empty disk. With `initialVoters`, formats the disk as an initial voter's. Otherwise
+    /// formats the disk for joining a cluster, and starts the node.
+    package func replaceDisk(of member: Member, initialVoters: Membership? = nil) throws(NodeError) {
         member.replaceDisk()
-        try member.format(id, founders: founders ?? Membership(voters: []), settings.log)
-        if founders == nil { try start(member) }
+        try member.format(id, initialVoters: initialVoters ?? Membership(voters: []), settings.log)
+        if initialVoters == nil { try start(member) }
     }
 
     package func member(_ id: UInt32) -> Member { members[Int(id) - 1] }
@@ -87,7 +87,7 @@ package final class SimulatedCluster {
         network.attach(member)
     }
 
-    /// Ends the process. With `losesPower`, unsynced writes may be lost; otherwise all writes are kept.
+    /// Terminates the process. With `losesPower`, unsynced writes may be lost; otherwise all writes are kept.
     package func crash(_ member: Member, losesPower: Bool) {
         member.crash(losesPower: losesPower)
         network.detach(member.id)

@@ -115,7 +115,8 @@ extension Simulation: FrameCarrier {
         }
     }
 
-    /// Lets the machine of a stopped node refuse a connection. After every second stop, the machine is silent instead.
+    /// Lets the machine of a stopped node refuse a connection. After every second stop, the machine is unreachable
+    /// instead.
     private func refuseConnection(between one: Machine, _ other: Machine) {
         let (running, stopped) = one.isUp ? (one, other) : (other, one)
         guard running.isUp, !running.isPaused, !stopped.isUp, (stopped.incarnation + stopped.number) % 2 == 0 else {

@@ -10,13 +10,13 @@ struct BackupPlan: Sendable {
     let faults: [FaultClass]
     /// Whether the bucket is silent during the whole recovery phase.
     let isDownInRecovery: Bool
-    /// Nil if no topic keeps old records in the bucket.
+    /// Nil if no topic uses tiered storage.
     let tiering: TieringPlan?
 
     init(_ choices: PlanChoices) {
         seed = choices.seed("backup")
         settings.uploadInterval = .milliseconds(choices.pick("backup.upload-ms", [200, 500, 1_000]) as Int)
-        settings.baseInterval = .milliseconds(choices.pick("backup.base-ms", [1_000, 2_000, 5_000]) as Int)
+        settings.baseBackupInterval = .milliseconds(choices.pick("backup.base-ms", [1_000, 2_000, 5_000]) as Int)
         settings.keepTime = .milliseconds(choices.pick("backup.keep-ms", [500, 3_000, 600_000]) as Int)
         settings.partBytes = choices.pick("backup.part-bytes", [8_192, 65_536, 1 << 20])
         settings.listLag = .milliseconds(300)

@@ -64,7 +64,7 @@ package struct FeaturePair: Hashable, Sendable, CustomStringConvertible {
         case topicAndQueue = "the broker refuses: one feature is only for topics, and the other only for queues"
         case wayOfSending = "the broker refuses, or no request can ask for both: a message is sent in one way"
         /// Seeds do not draw such a pair. A stored plan shows the fault.
-        case openFault = "left out until a known fault is mended"
+        case openFault = "left out until a known fault is fixed"
     }
 
     package static let all = Feature.allCases.enumerated().flatMap { position, first in

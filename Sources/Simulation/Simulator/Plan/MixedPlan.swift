@@ -63,7 +63,7 @@ struct MixedPlan: Sendable {
     /// Maximum time in which an AMQP consumer processes a message, in microseconds.
     let processingTime: UInt64
     let maximumBodyBytes: Int
-    /// Stores that drop repeats.
+    /// Stores that drop duplicates.
     private(set) var deduplicated: [MixedStore] = []
     private(set) var limits: [MixedStore: Limits] = [:]
     /// Whether an import makes the queues and exchanges. Otherwise a client declares them.

@@ -23,7 +23,7 @@ package struct SimulationPlan: Sendable {
         /// Applications that use `HoldfastClient`.
         case swiftClient = "swift-client"
         /// Continuous backup to a bucket with faults, and an operator who restores from it. Most of these runs
-        /// also keep old records there.
+        /// also use tiered storage.
         case backup
 
         package var description: String { rawValue }
@@ -60,7 +60,7 @@ package struct SimulationPlan: Sendable {
     /// Bytes that a link between nodes carries in a millisecond, during the phase with faults; nil for no limit.
     let bandwidth: Int?
     /// Whether `bandwidth` limits only the links of the first machine.
-    let hasOneThinMachine: Bool
+    let hasOneSlowLink: Bool
     package var diskLatency: ClosedRange<UInt64>
 
     // MARK: Faults
@@ -116,7 +116,7 @@ package struct SimulationPlan: Sendable {
         latency = least...least + choices.number("link-jitter", in: 50...2_000)
         hasReliableLinks = choices.flag("reliable-links", perMille: 500)
         bandwidth = choices.pickOptional("link-bandwidth", Array(repeating: nil, count: 15) + [4, 16, 64])
-        hasOneThinMachine = choices.flag("one-thin-machine", perMille: 500)
+        hasOneSlowLink = choices.flag("one-thin-machine", perMille: 500)
         let fastest: UInt64 = choices.number("disk-latency", in: 50...500)
         diskLatency = fastest...fastest + choices.number("disk-jitter", in: 100...5_000)
         hasOnlyFastClocks = choices.flag("only-fast-clocks", perMille: 500)
@@ -161,13 +161,13 @@ package struct SimulationPlan: Sendable {
     func isRelaxed(topic number: Int) -> Bool { hasRelaxed && number % every.relaxed == 0 }
 
     /// Number of the first voters. The other `machines` join before the clients start.
-    var founders: Int { grows && faults.contains { $0 == .oldCopy || $0 == .oldImage } ? 1 : machines }
+    var initialVoters: Int { grows && faults.contains { $0 == .oldCopy || $0 == .oldImage } ? 1 : machines }
 
     /// Number of extra machines, for members that join later.
     package var spares: Int { faults.contains(where: FaultClass.membershipFaults.contains) ? 2 : 0 }
 
-    /// Whether topics keep their old records in the bucket.
-    var hasPacks: Bool { backup?.tiering != nil }
+    /// Whether topics use tiered storage.
+    var hasRemoteSegments: Bool { backup?.tiering != nil }
 
     /// Whether a spool runs beside the cluster.
     package var hasSpool: Bool { mixed.has(.spool) }

@@ -33,8 +33,8 @@ final class BareCluster: CommitWaiter {
     var machines: [Machine] { cluster.members }
     var replicas: [Replica] { machines.compactMap { $0.node?.replica } }
 
-    /// Formats and starts the nodes. Those above `founders` wait to be added.
-    init(seed: UInt64, founders: UInt32, trace: ((UInt64, String, String, String) -> Void)?) throws {
+    /// Formats and starts the nodes. Those above `initialVoters` wait to be added.
+    init(seed: UInt64, initialVoters: UInt32, trace: ((UInt64, String, String, String) -> Void)?) throws {
         var settings = NodeSettings()
         settings.peers = [1, 2, 3]
         settings.log.segmentBytes = 16 << 10
@@ -47,8 +47,8 @@ final class BareCluster: CommitWaiter {
         random = SimulationRandom(seed: seed)
         self.trace = trace
         for machine in machines {
-            let voters = machine.id.rawValue <= founders ? Array(1...founders) : []
-            try machine.format(cluster.id, founders: Membership(voters: voters), settings.log)
+            let voters = machine.id.rawValue <= initialVoters ? Array(1...initialVoters) : []
+            try machine.format(cluster.id, initialVoters: Membership(voters: voters), settings.log)
             try start(machine)
         }
     }
@@ -77,7 +77,7 @@ final class BareCluster: CommitWaiter {
     /// Restarts a node with an empty directory that waits to be added.
     func replaceDisk(of machine: Machine) throws {
         stop(machine)
-        try cluster.replaceDisk(of: machine, founders: Membership(voters: []))
+        try cluster.replaceDisk(of: machine, initialVoters: Membership(voters: []))
         try start(machine)
     }
 

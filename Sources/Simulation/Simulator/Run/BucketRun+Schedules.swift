@@ -21,9 +21,9 @@ extension BucketRun {
         case .steadyLoad: try keepSteadyLoad()
         case .restoreBesideSweep: try restoreBesideSweep()
         case .lifecycleRule: try loseObjects()
-        case .oldRecords: try sweepPacks()
-        case .inheritedPacks: try inheritPacks()
-        case .lostPack: try losePack()
+        case .tieredStorage: try sweepRemoteSegments()
+        case .inheritedRemoteSegments: try inheritRemoteSegments()
+        case .lostRemoteSegment: try loseRemoteSegment()
         }
     }
 
@@ -52,13 +52,13 @@ extension BucketRun {
         }
     }
 
-    /// The leader freezes as it begins a sweep. It goes on listing when its successor has stored a base.
+    /// The leader freezes as it begins a sweep. It goes on listing when its successor has stored a base backup.
     private func deposeSweepingLeader() throws {
         bucket.pageSize = 1
         settings.backup.keepTime = .seconds(10)
         let site = try begin()
         let old = try leader(of: site)
-        let prefix = try history(of: 0).id.prefix
+        let prefix = try timeline(of: 0).id.prefix
         bucket.aim = { request in
             if request.operation == .list, request.name == prefix { old.pause(until: .max) }
             return nil
@@ -66,8 +66,8 @@ extension BucketRun {
         try wait { old.isPaused ? nil : "O6: the leader does not sweep" }
         bucket.aim = nil
         setLinks(of: old, in: site, up: false)
-        let base = try history(of: 0).bases.last
-        try wait { try history(of: 0).bases.last == base ? "O6: the next leader stores no base" : nil }
+        let base = try timeline(of: 0).baseBackups.last
+        try wait { try timeline(of: 0).baseBackups.last == base ? "O6: the next leader stores no base backup" : nil }
         log("nemesis", "resumes", "node \(old.id)")
         _ = old.resume()
         try pass(.milliseconds(500))
@@ -96,7 +96,7 @@ extension BucketRun {
         try pass(.milliseconds(600))
         lose(site)
         bucket.aim = nil
-        let point = try restoreWhole(from: try check.reader(of: try history(of: 0).id))
+        let point = try restoreWhole(from: try check.reader(of: try timeline(of: 0).id))
         guard point.last.index + 1 == hole, point.shortfall != nil else {
             let said = point.shortfall == nil ? "without" : "with"
             throw ViolationError(
@@ -114,9 +114,9 @@ extension BucketRun {
         try wait { zip(transfers, before).allSatisfy { $0.commits > $1 } ? nil : "O1: a transaction stays open" }
     }
 
-    /// The leader dies with entries that the bucket lacks. No client writes again, and no base is due.
+    /// The leader dies with entries that the bucket lacks. No client writes again, and no base backup is due.
     private func leaveIdleSuccessor() throws {
-        settings.backup.baseInterval = .hours(1)
+        settings.backup.baseBackupInterval = .hours(1)
         let site = try begin()
         bucket.faults.outage = .unreachable
         try awaitRecords(5, at: site)
@@ -147,23 +147,23 @@ extension BucketRun {
         try awaitRecords(400, at: site)
         bucket.faults.outage = nil
         try awaitBackup(of: 0)
-        guard try history(of: 0).lastBreak == .gap else { throw ViolationError("O2: the log reports no gap") }
+        guard try timeline(of: 0).lastBreak == .gap else { throw ViolationError("O2: the log reports no gap") }
     }
 
     /// A restore drill and an empty cluster use the prefix of a running cluster.
     private func addSecondClusters() throws {
         try begin()
-        try addSite(from: try restoreWhole(from: try check.reader(of: try history(of: 0).id)))
+        try addSite(from: try restoreWhole(from: try check.reader(of: try timeline(of: 0).id)))
         try addSite()
         try pass(.seconds(3))
-        try requireQuestion(try BackupStore(WaitingBucket(bucket)), about: "--history")
+        try requireQuestion(try BackupStore(BlockingBucket(bucket)), about: "--timeline")
     }
 
     /// All disks are copied, and both clusters run. Sometimes the original rests until the clone has begun to upload.
     private func cloneVolumes() throws {
-        settings.backup.baseInterval = .seconds(3)
+        settings.backup.baseBackupInterval = .seconds(3)
         let original = try begin()
-        let shared = try history(of: 0).id
+        let shared = try timeline(of: 0).id
         original.isWriting = random.chance(perMille: 300)
         try pass(.milliseconds(200))
         check.disturbed.insert(shared)
@@ -171,14 +171,14 @@ extension BucketRun {
         _ = try addClone()
         try pass(.milliseconds(800))
         original.isWriting = true
-        try wait { try history(of: 0).id == history(of: 1).id ? "O4: two clusters go on writing one history" : nil }
-        let store = try BackupStore(WaitingBucket(bucket), only: shared)
-        let branches = store.histories.flatMap { BackupCatalog($0).branches }
+        try wait { try timeline(of: 0).id == timeline(of: 1).id ? "O4: two clusters go on writing one timeline" : nil }
+        let store = try BackupStore(BlockingBucket(bucket), only: shared)
+        let branches = store.timelines.flatMap { BackupCatalog($0).branches }
         log("operator", "lists", "\(branches.count) branches")
         if branches.count > 1 { try requireQuestion(store, about: "--branch") }
         for branch in branches { try restoreOrName(.newest) { try store.reader(branch: branch.writer) } }
-        // A cluster that stays in the shared history has replaced all its bases after this time.
-        try pass(settings.backup.baseInterval * 4)
+        // A cluster that stays in the shared timeline has replaced all its base backups after this time.
+        try pass(settings.backup.baseBackupInterval * 4)
         check.disturbed = []
     }
 
@@ -202,9 +202,9 @@ extension BucketRun {
         settings.backup.keepTime = .hours(1)
         settings.backup.partBytes = 1 << 20
         try begin()
-        let id = try history(of: 0).id
+        let id = try timeline(of: 0).id
         let early = try check.reader(of: id)
-        try pass(settings.backup.baseInterval * 3)
+        try pass(settings.backup.baseBackupInterval * 3)
         _ = try restoreWhole(from: early)
         _ = try restoreWhole(from: try check.reader(of: id))
     }
@@ -214,65 +214,66 @@ extension BucketRun {
         load.deletes = random.chance(perMille: 500)
         settings.backup.keepTime = .hours(1)
         let site = try begin()
-        let before = try history(of: 0)
+        let before = try timeline(of: 0)
         check.sites[0].excused.insert(.damage)
         for name in bucket.names.shuffled(using: &random) {
             log("lifecycle rule", "removes", name)
             if check.lose(name) { break }
         }
-        for target in [.newest] + before.bases.map({ RestorePoint.Target.entry($0.base.last) }) {
+        for target in [.newest] + before.baseBackups.map({ RestorePoint.Target.entry($0.base.last) }) {
             try restoreOrName(target) { try check.reader(of: before.id) }
         }
-        try wait(within: settings.backup.baseInterval * 3) {
+        try wait(within: settings.backup.baseBackupInterval * 3) {
             site.alarms.isEmpty ? "O2: an object is lost, and no leader reports it" : nil
         }
-        try pass(settings.backup.baseInterval * 2)
+        try pass(settings.backup.baseBackupInterval * 2)
         try awaitBackup(of: 0)
-        _ = try restoreWhole(from: try check.reader(of: try history(of: 0).id))
-        // If only an old base was hit, the history goes on and stays damaged.
+        _ = try restoreWhole(from: try check.reader(of: try timeline(of: 0).id))
+        // If only an old base backup was hit, the timeline goes on and stays damaged.
         lose(site)
     }
 
-    // MARK: Packs
+    // MARK: Remote segments
 
-    /// Packs are written and retired under random faults. In the end, the bucket keeps no retired pack and no orphan.
-    private func sweepPacks() throws {
-        load.hasPacks = true
+    /// Remote segments are written and retired under random faults. In the end, the bucket keeps no retired segment and
+    /// no orphan.
+    private func sweepRemoteSegments() throws {
+        load.hasRemoteSegments = true
         try injectRandomFaults()
         bucket.faults = .init()
         try wait { bucket.isIdle ? nil : "the bucket does not finish its late requests" }
-        let pack = try awaitPack(at: 0)
-        let garbage = check.garbagePacks(of: 0) + [pack.id.name]
+        let segment = try awaitRemoteSegment(at: 0)
+        let garbage = check.garbageRemoteSegments(of: 0) + [segment.id.name]
         try wait { garbage.first { bucket.contents($0) != nil }.map { "O6: no sweep deletes \($0)" } }
     }
 
-    /// A site is lost and restored. The new cluster deletes the old records, but no pack of the old history.
-    private func inheritPacks() throws {
-        load.hasPacks = true
+    /// A site is lost and restored. The new cluster deletes the old records, but no remote segment of the old timeline.
+    private func inheritRemoteSegments() throws {
+        load.hasRemoteSegments = true
         load.deletes = false
         let site = try begin()
-        try awaitPack(at: 0)
+        try awaitRemoteSegment(at: 0)
         try awaitBackup(of: 0)
         lose(site)
-        try addSite(from: try restoreWhole(from: try check.reader(of: try history(of: 0).id)))
-        try pass(settings.backup.baseInterval * 2)
+        try addSite(from: try restoreWhole(from: try check.reader(of: try timeline(of: 0).id)))
+        try pass(settings.backup.baseBackupInterval * 2)
         if let alarm = sites[1].alarms.first { throw ViolationError("O3: a restored cluster misses \(alarm)") }
         load.deletes = true
-        try awaitPack(at: 1)
-        try pass(settings.backup.baseInterval * 2)
+        try awaitRemoteSegment(at: 1)
+        try pass(settings.backup.baseBackupInterval * 2)
     }
 
-    /// A lifecycle rule removes a pack with live records.
-    private func losePack() throws {
-        load.hasPacks = true
+    /// A lifecycle rule removes a remote segment with live records.
+    private func loseRemoteSegment() throws {
+        load.hasRemoteSegments = true
         load.deletes = false
         let site = try begin()
-        let name = try awaitPack(at: 0).id.name
+        let name = try awaitRemoteSegment(at: 0).id.name
         log("lifecycle rule", "removes", name)
         _ = check.lose(name)
-        try wait(within: settings.backup.baseInterval * 3) {
+        try wait(within: settings.backup.baseBackupInterval * 3) {
             let isReported = site.alarms.contains { $0.hasPrefix("the object \(name) (offsets ") }
-            return isReported ? nil : "O3: a pack is lost, and no leader reports it"
+            return isReported ? nil : "O3: a remote segment is lost, and no leader reports it"
         }
         lose(site)
     }
@@ -288,7 +289,7 @@ extension BucketRun {
         }
     }
 
-    /// Restores from a history that others have changed. The restore may refuse, but must not be wrong.
+    /// Restores from a timeline that others have changed. The restore may refuse, but must not be wrong.
     private func restoreOrName(_ target: RestorePoint.Target, from reader: () throws -> BackupReader) throws {
         do {
             _ = try check.restore(target, from: try reader())

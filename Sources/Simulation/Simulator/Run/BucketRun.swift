@@ -23,9 +23,9 @@ package final class BucketRun: CommitWaiter {
         case steadyLoad = "steady-load"
         case restoreBesideSweep = "restore-beside-sweep"
         case lifecycleRule = "lifecycle-rule"
-        case oldRecords = "old-records"
-        case inheritedPacks = "inherited-packs"
-        case lostPack = "lost-pack"
+        case tieredStorage = "tiered-storage"
+        case inheritedRemoteSegments = "inherited-remote-segments"
+        case lostRemoteSegment = "lost-remote-segment"
     }
 
     /// A cluster and its producer. Its position in `sites` is also that in `BackupCheck.sites`.
@@ -34,7 +34,7 @@ package final class BucketRun: CommitWaiter {
         var isWriting = true
         /// Objects that the cluster's leaders have reported as missing.
         var alarms: [String] = []
-        /// Highest index that each node had on disk when one of its processes ended.
+        /// Highest index that each node had on disk when one of its processes exited.
         fileprivate var flushed: [UInt64] = [0, 0, 0]
 
         init(_ cluster: SimulatedCluster) { self.cluster = cluster }
@@ -50,12 +50,12 @@ package final class BucketRun: CommitWaiter {
         var deletes = true
         /// Whether the topic has `holdfast.flush=async`.
         var isRelaxed = false
-        /// Whether the topic keeps most of its records in packs.
-        var hasPacks = false
+        /// Whether the topic keeps most of its records in remote segments.
+        var hasRemoteSegments = false
     }
 
     private static let topic: ByteString = "t"
-    private static let founders = Membership(voters: [1, 2, 3])
+    private static let initialVoters = Membership(voters: [1, 2, 3])
 
     let bucket: SimulatedBucket
     let check: BackupCheck
@@ -88,11 +88,11 @@ package final class BucketRun: CommitWaiter {
         settings.rewriteCheckInterval = .milliseconds(100)
         settings.backup.uploadInterval = .milliseconds(100)
         settings.backup.listLag = .milliseconds(300)
-        settings.backup.baseInterval = .seconds(1)
+        settings.backup.baseBackupInterval = .seconds(1)
         settings.backup.keepTime = .seconds(2)
         settings.backup.partBytes = random.pick([4_096, 65_536, 1 << 20])
-        settings.tiering.minimumPackBytes = 4_096
-        settings.tiering.maximumPackBytes = 16_384
+        settings.tiering.minimumSegmentBytes = 4_096
+        settings.tiering.maximumSegmentBytes = 16_384
         settings.tiering.checkInterval = .milliseconds(100)
         check.onViolation = { [unowned self] in violation = violation ?? $0 }
         check.isFlushed = { [unowned self] number, index in
@@ -128,7 +128,7 @@ package final class BucketRun: CommitWaiter {
         try wait { bucket.isIdle ? nil : "the bucket does not finish its late requests" }
         try wait { numbers.allSatisfy { sites[$0].leader != nil } ? nil : "I17: no node leads" }
         for number in numbers { try awaitBackup(of: number) }
-        let interval = min(settings.backup.baseInterval, .seconds(3))
+        let interval = min(settings.backup.baseBackupInterval, .seconds(3))
         try pass(.seconds(1))
         let changes = check.sites.map(\.lastChange)
         try pass(interval * 5)
@@ -139,7 +139,7 @@ package final class BucketRun: CommitWaiter {
         }
         for number in numbers {
             for isNewest in [false, false, true] { check.restore(number, isNewest: isNewest, using: &random) }
-            let reader = try check.reader(of: try history(of: number).id)
+            let reader = try check.reader(of: try timeline(of: number).id)
             _ = try reader.verify()
             if let problem = reader.problems.first { throw ViolationError("O2: verify reports \(problem)") }
         }
@@ -147,17 +147,17 @@ package final class BucketRun: CommitWaiter {
 
     // MARK: Clusters
 
-    /// Starts a new cluster, and waits for its first base. It is empty, or restored from `point`.
+    /// Starts a new cluster, and waits for its first base backup. It is empty, or restored from `point`.
     @discardableResult func addSite(from point: RestorePoint? = nil) throws -> Site {
         let cluster = SimulatedCluster(empty: 3, seed: random.next(), settings: settings, clock: clock)
         let entropy = SeededEntropy(seed: random.next())
         let id = point?.newCluster(inputs: "") ?? ClusterID(high: random.next(), low: random.next())
         for member in cluster.members {
             if let point {
-                let identity = NodeIdentity(cluster: id, node: member.id, membership: Self.founders)
+                let identity = NodeIdentity(cluster: id, node: member.id, membership: Self.initialVoters)
                 try point.image.install(on: member.disk, as: identity, settings: settings.log, entropy: entropy)
             } else {
-                try member.format(id, founders: Self.founders, settings.log)
+                try member.format(id, initialVoters: Self.initialVoters, settings.log)
             }
         }
         let site = try start(cluster, known: BackupCheck.Site())
@@ -210,9 +210,11 @@ package final class BucketRun: CommitWaiter {
         }
     }
 
-    func history(of number: Int) throws -> BackupHistory {
-        guard let history = check.sites[number].history else { throw ViolationError("O6: no leader begins a history") }
-        return history
+    func timeline(of number: Int) throws -> BackupTimeline {
+        guard let timeline = check.sites[number].timeline else {
+            throw ViolationError("O6: no leader begins a timeline")
+        }
+        return timeline
     }
 
     func leader(of site: Site) throws -> Machine {
@@ -263,13 +265,15 @@ package final class BucketRun: CommitWaiter {
 
     // MARK: The producer
 
-    /// Waits until the leader's topic has a pack of the site's own history, and returns it.
-    @discardableResult func awaitPack(at number: Int) throws -> Pack {
-        var found: Pack?
-        let reason = "O6: no old record moves to the bucket"
+    /// Waits until the leader's topic has a remote segment of the site's own timeline, and returns it.
+    @discardableResult func awaitRemoteSegment(at number: Int) throws -> RemoteSegment {
+        var found: RemoteSegment?
+        let reason = "O6: no record moves to tiered storage"
         try wait {
-            let id = try history(of: number).id
-            found = sites[number].leader?.node?.replica.broker.packsByPartition.joined().first { $0.id.history == id }
+            let id = try timeline(of: number).id
+            found = sites[number].leader?.node?.replica.broker.remoteSegmentsByPartition.joined().first {
+                $0.id.timeline == id
+            }
             return found == nil ? reason : nil
         }
         guard let found else { throw ViolationError(reason) }
@@ -294,7 +298,7 @@ package final class BucketRun: CommitWaiter {
         guard let (key, state) = Self.partition(in: replica.broker) else {
             var configs = [ConfigEntry(name: "retention.ms", value: "-1")]
             if load.isRelaxed { configs.append(ConfigEntry(name: "holdfast.flush", value: "async")) }
-            if load.hasPacks {
+            if load.hasRemoteSegments {
                 configs.append(ConfigEntry(name: ConfigCatalog.remoteStorageName, value: "true"))
                 configs.append(ConfigEntry(name: "local.retention.bytes", value: "2000"))
             }
@@ -303,7 +307,7 @@ package final class BucketRun: CommitWaiter {
             _ = leader.propose(.topics(creation), waiter: self, ticket: 0)
             return
         }
-        let kept: Int64 = load.hasPacks ? 40 : 10
+        let kept: Int64 = load.hasRemoteSegments ? 40 : 10
         if load.deletes, state.endOffset - state.logStartOffset >= 2 * kept {
             _ = leader.propose(.records(.delete(key, before: state.endOffset - kept)), waiter: self, ticket: 0)
         }

@@ -26,7 +26,7 @@ package final class LostEntriesRun {
     /// Returns the first violation; nil if there is none.
     package static func run(seed: UInt64, trace: ((UInt64, String, String, String) -> Void)? = nil) -> String? {
         do {
-            let nodes = try BareCluster(seed: seed, founders: min(UInt32(seed % 4) + 1, 3), trace: trace)
+            let nodes = try BareCluster(seed: seed, initialVoters: min(UInt32(seed % 4) + 1, 3), trace: trace)
             defer { nodes.stopAll() }
             do {
                 try LostEntriesRun(nodes, isOperatorHasty: seed % 5 < 2).run()

@@ -14,7 +14,7 @@ package struct PowerFailureRun {
     /// Executes the run.
     package init(seed: UInt64, trace: ((UInt64, String, String, String) -> Void)? = nil) {
         do {
-            let nodes = try BareCluster(seed: seed, founders: 3, trace: trace)
+            let nodes = try BareCluster(seed: seed, initialVoters: 3, trace: trace)
             defer { nodes.stopAll() }
             guard try Self.interrupt(nodes, losesPower: false) else {
                 throw ViolationError("I17: two nodes elect no leader after kill -9")

@@ -7,7 +7,7 @@ extension Simulation {
     func open(_ client: String, to machine: Int) -> ClientSocket {
         let socket = ClientSocket(number: sockets.count, machine: machines[machine], client: client, simulation: self)
         sockets.append(socket)
-        if machines[machine].isSilent {
+        if machines[machine].isUnreachable {
             socket.endSession(isNoticed: false)
         } else if !machines[machine].isUp {
             schedule(.closed(connection: socket.number), after: 500)

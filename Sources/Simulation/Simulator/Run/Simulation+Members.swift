@@ -7,18 +7,18 @@ import HoldfastSimulatedIO
 extension Simulation {
     var members: [Machine] { machines.filter { clusterOperator.membership.contains($0.id.rawValue) } }
 
-    /// Formats a data directory. If `founders` has no voters, the node joins an existing cluster.
-    func format(_ machine: Machine, founders: Membership) {
+    /// Formats a data directory. If `initialVoters` has no voters, the node joins an existing cluster.
+    func format(_ machine: Machine, initialVoters: Membership) {
         do {
-            try machine.format(cluster, founders: founders, plan.settings.log)
+            try machine.format(cluster, initialVoters: initialVoters, plan.settings.log)
         } catch {
             fail("node \(machine.id) cannot be formatted: \(error)")
         }
     }
 
-    /// Adds the machines that are not founders, before any client starts. The nemesis copies disks meanwhile.
+    /// Adds the machines that are not initial voters, before any client starts. The nemesis copies disks meanwhile.
     func grow() {
-        for machine in machines[plan.founders..<plan.machines] {
+        for machine in machines[plan.initialVoters..<plan.machines] {
             guard wait(for: { self.machines.contains(where: \.isLeader) ? nil : "I17: no node leads" }) else { return }
             nemesis.keepCopies(in: self)
             clusterOperator.begin(.memberAdded, machine, [.format, .add, .promote])
@@ -35,14 +35,15 @@ extension Simulation {
         start(machine)
     }
 
-    /// Formats a new disk for joining, and starts the node. With `asFounder`, wrongly formats it as a founder's disk.
-    func reformat(_ machine: Machine, asFounder: Bool = false) {
+    /// Formats a new disk for joining, and starts the node. With `asInitialVoter`, wrongly formats it as an initial
+    /// voter's disk.
+    func reformat(_ machine: Machine, asInitialVoter: Bool = false) {
         crash(machine, .killed)
         let isFirst = machine.data == .none
-        replaceDisk(of: machine, asFounder ? .falseFounder : .own)
-        let founders = Membership(voters: machines.prefix(plan.machines).map(\.id.rawValue))
-        format(machine, founders: asFounder ? founders : Membership(voters: []))
-        logEvent("node \(machine.id)", "formatted", asFounder ? "as a founder" : "to join")
+        replaceDisk(of: machine, asInitialVoter ? .falseInitialVoter : .own)
+        let initialVoters = Membership(voters: machines.prefix(plan.machines).map(\.id.rawValue))
+        format(machine, initialVoters: asInitialVoter ? initialVoters : Membership(voters: []))
+        logEvent("node \(machine.id)", "formatted", asInitialVoter ? "as an initial voter" : "to join")
         start(machine)
         guard isFirst else { return }
         for other in machines where other !== machine && other.data != .none {
@@ -62,7 +63,7 @@ extension Simulation {
         machine.health.hasRefused = true
     }
 
-    /// Ends the process of a removed member after a short delay, as the server does.
+    /// Terminates the process of a removed member after a short delay, as the server does.
     func leave(_ machine: Machine) {
         guard !machine.isLeaving else { return }
         guard clusterOperator.mayLeave(machine) else { return fail("node \(machine.id) has stopped, but is a member") }

@@ -67,7 +67,7 @@ package final class Simulation {
                 Machine(
                     id: NodeID(UInt32(number + 1)), disk: SimulatedDisk(seed: seed), time: time,
                     entropy: SeededEntropy(seed: seed ^ 0x5851_f42d_4c95_7f2d),
-                    data: number < plan.founders ? .own : .none))
+                    data: number < plan.initialVoters ? .own : .none))
         }
         self.machines = machines
         clientBlocks = Array(repeating: 0, count: count)
@@ -161,7 +161,7 @@ package final class Simulation {
     }
 
     /// Returns the machine if its process `incarnation` is running (nil: any process). Returns nil if the process has
-    /// ended, or is paused; a paused process gets `event` when it resumes.
+    /// exited, or is paused; a paused process gets `event` when it resumes.
     func process(_ number: Int, _ incarnation: Int?, _ event: SimulationEvent) -> Machine? {
         let machine = machines[number]
         guard machine.isUp, incarnation == nil || machine.incarnation == incarnation else { return nil }
@@ -195,9 +195,9 @@ package final class Simulation {
         let budget = plan.settings.replication.stepsPerTurn
         if let wrong = MessageLedger.checkTurn(steps: work.steps, budget: budget) { fail(wrong) }
         if work.isCutShort { takeAnotherTurn(machine) }
-        if machine.isLeader, machine.node?.replica.diskShares.isExceeded == true { coverage[.shareExceeded] += 1 }
+        if machine.isLeader, machine.node?.replica.diskQuotas.isExceeded == true { coverage[.diskQuotaExceeded] += 1 }
         if machine.disk.isWithoutPower { return crash(machine, .power) }
-        if let fault = machine.node?.replica.fault { return processEnded(machine, fault) }
+        if let fault = machine.node?.replica.fault { return processExited(machine, fault) }
         if machine.node?.replica.membership.removedAt != nil { leave(machine) }
         if let reason = observer.check(at: machine) { fail(reason) }
         if let reason = checkLogTime(at: machine) { fail(reason) }
@@ -217,13 +217,13 @@ package final class Simulation {
 
     func boot() {
         for machine in machines where machine.data == .own {
-            format(machine, founders: clusterOperator.membership)
+            format(machine, initialVoters: clusterOperator.membership)
             start(machine)
         }
         for pair in pairs.indices where [pairs[pair].low, pairs[pair].high].allSatisfy({ machines[$0].data == .own }) {
             schedule(.connect(pair: pair), after: 1000)
         }
-        if plan.founders < plan.machines { grow() }
+        if plan.initialVoters < plan.machines { grow() }
         workload.begin()
         backup?.begin()
     }
@@ -232,7 +232,7 @@ package final class Simulation {
         guard !machine.health.isKeptDown, machine.data != .none else { return }
         machine.incarnation += 1
         machine.isLeaving = false
-        machine.isSilent = false
+        machine.isUnreachable = false
         machine.foreignPeers = []
         machine.isThreadBusy = Array(repeating: false, count: DiskThread.allCases.count)
         machine.disk.hasFailedPartialWrite = false
@@ -310,8 +310,8 @@ package final class Simulation {
             self.workload.queues?.countCoverage(of: event)
             self.logEvent("node \(machine.id)", "event", "\(event)")
         }
-        node.replica.queueEnvironment.onNotice = { [unowned self, unowned machine] notice in
-            self.logEvent("node \(machine.id)", "event", "queues(\(notice))")
+        node.replica.queueEnvironment.onLogEvent = { [unowned self, unowned machine] event in
+            self.logEvent("node \(machine.id)", "event", "queues(\(event))")
         }
         observer.started(machine)
         majorityCheck.watch(node)
@@ -335,11 +335,11 @@ package final class Simulation {
         machine.health.isKeptDown = true
     }
 
-    private func processEnded(_ machine: Machine, _ fault: NodeError) {
+    private func processExited(_ machine: Machine, _ fault: NodeError) {
         logEvent("node \(machine.id)", "stopped", "\(fault)")
         crash(machine, .killed)
-        if machine.data == .falseFounder, case .wrongDataDirectory = fault {
-            return refused(machine, .lostDiskAsFounder)
+        if machine.data == .falseInitialVoter, case .wrongDataDirectory = fault {
+            return refused(machine, .lostDiskAsInitialVoter)
         }
         // A removed node may correctly stop because all the members it knew now have new data directories.
         if case .wrongDataDirectory = fault, clusterOperator.hasRemoved(machine) { return }
@@ -371,7 +371,7 @@ package final class Simulation {
         for socket in sockets where socket.machine == machine.number { socket.onProcessEnding() }
         nemesis.recordPowerLoss(machine.crash(losesPower: how == .power), in: self)
         breakLinks(machine, isSilent: how == .power)
-        breakSockets(machine, isSilent: how == .power || machine.isSilent)
+        breakSockets(machine, isSilent: how == .power || machine.isUnreachable)
         if wasWithoutPower { schedule(.start(machine: machine.number), after: nemesis.restartDelay()) }
     }
 

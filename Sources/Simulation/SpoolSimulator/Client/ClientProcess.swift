@@ -40,7 +40,7 @@ class ClientProcess {
     /// Closes the machines that are not services of the engine.
     func abort() {}
 
-    /// Ends the process. The nodes hear nothing more from it, but each call must still get its result.
+    /// Terminates the process. The nodes hear nothing more from it, but each call must still get its result.
     final func kill() {
         hasEnded = true
         network.close(isSilent: run.happens(.silentEnd))

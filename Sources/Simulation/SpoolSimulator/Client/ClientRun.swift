@@ -195,7 +195,7 @@ package final class ClientRun: BlockingClient {
         return try result.get()
     }
 
-    /// Repeats a request until none of the response's `codes` is an error.
+    /// Retries a request until none of the response's `codes` is an error.
     private func send<Response: KafkaResponseBody>(
         _ target: KafkaClient.Target, _ request: any KafkaRequestBody, codes: @escaping (Response) -> [KafkaErrorCode],
         completion: @escaping Completion<Response>

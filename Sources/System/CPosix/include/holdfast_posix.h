@@ -24,7 +24,7 @@ int holdfast_posix_connect(struct holdfast_posix_address address);
 /// Result of connecting: 0 or -errno.
 int holdfast_posix_connect_result(int socket);
 /// Whether the other machine has answered no packet for 4 s, although it has got at least three. Only Linux can tell.
-bool holdfast_posix_is_silent(int socket);
+bool holdfast_posix_is_unreachable(int socket);
 /// Returns the number of bytes sent. Never raises SIGPIPE.
 long holdfast_posix_send(int socket, const void *bytes, size_t count);
 long holdfast_posix_read(int descriptor, void *bytes, size_t capacity);

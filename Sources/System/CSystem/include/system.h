@@ -6,7 +6,7 @@
 #include <sys/types.h>
 
 // Every function below that can fail returns a value >= 0, or the negated errno. The caller thus gets the errno of this
-// call, even if a later call changes the variable. Calls interrupted by a signal are repeated unless a comment says
+// call, even if a later call changes the variable. Calls interrupted by a signal are retried unless a comment says
 // otherwise.
 
 /// One of several buffers that are written with one call. It has the same layout as struct iovec.
@@ -88,7 +88,7 @@ int holdfast_set_unsent_limit(int fd, int bytes);
 int holdfast_unsent_bytes(int fd);
 /// Makes a close discard the unsent bytes, and reset the connection.
 int holdfast_reset_on_close(int fd);
-/// Makes the kernel repeat a lost packet after `microseconds` instead of 200 ms, and without backoff while few packets
+/// Makes the kernel resend a lost packet after `microseconds` instead of 200 ms, and without backoff while few packets
 /// are in flight. Linux before 6.15 does only the latter, and the result is then -ENOPROTOOPT.
 int holdfast_set_fast_retransmission(int fd, int microseconds);
 /// Selects the congestion control CUBIC, or Reno if this process may not use CUBIC.

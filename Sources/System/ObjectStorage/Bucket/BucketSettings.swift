@@ -12,10 +12,10 @@ package struct BucketSettings: Sendable, CustomStringConvertible {
     package static let options: [(name: String, placeholder: String, help: String)] = [
         ("object-store-endpoint", "URL", "address of the S3 server, such as https://s3.example.com (default: AWS)"),
         ("object-store-region", "NAME", "region of the bucket (default: AWS_REGION, or us-east-1)"),
-        ("object-store-path-style", "true|false", "the bucket's name goes into the path (default: with an endpoint)"),
-        ("object-store-ca-file", "FILE", "authorities of the S3 server's certificate, PEM (default: the system's)"),
-        ("object-store-key-file", "FILE", "access key, as in ~/.aws/credentials (default: the AWS_ variables)"),
-        ("object-store-encryption", "AES256|aws:kms", "asks the store to encrypt each object"),
+        ("object-store-path-style", "true|false", "use path-style URLs (default: true with a custom endpoint)"),
+        ("object-store-ca-file", "FILE", "CAs for the S3 server, PEM (default: the system's trust store)"),
+        ("object-store-key-file", "FILE", "credentials in ~/.aws/credentials format (default: the AWS_ variables)"),
+        ("object-store-encryption", "AES256|aws:kms", "server-side encryption for each object"),
     ]
 
     package static let processVariables: Variables = { name in

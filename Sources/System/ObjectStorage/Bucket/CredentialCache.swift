@@ -15,7 +15,7 @@ final class CredentialCache {
     /// The temporary key, with the times from which it is renewed, and from which it is not used.
     private var held: (key: Credentials, renewMs: Int64, endMs: Int64)?
     private var isFetching = false
-    private var waiting: [Completion] = []
+    private var pending: [Completion] = []
 
     init(
         _ settings: BucketSettings, now: @escaping () -> Int64,
@@ -28,7 +28,7 @@ final class CredentialCache {
 
     func withCredentials(_ use: @escaping Completion) {
         guard let held, now() < held.endMs else {
-            waiting.append(use)
+            pending.append(use)
             return fetch()
         }
         use(.success(held.key))
@@ -59,7 +59,7 @@ final class CredentialCache {
     private func key(in answer: HTTPAnswer, isSTS: Bool) throws(ObjectStoreError) -> Credentials {
         let key = try CredentialSource.credentials(in: answer, isSTS: isSTS)
         guard key.expiresMs ?? .max > now() else {
-            throw ObjectStoreError(.refused, "new credentials have expired already; correct the clock, with NTP")
+            throw ObjectStoreError(.refused, "new credentials have already expired; correct the clock with NTP")
         }
         return key
     }
@@ -74,8 +74,8 @@ final class CredentialCache {
         } else {
             held?.renewMs = time + Self.pause.wholeMilliseconds
         }
-        let served = waiting
-        waiting = []
+        let served = pending
+        pending = []
         for use in served { use(result) }
     }
 }

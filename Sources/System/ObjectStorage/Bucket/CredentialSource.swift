@@ -100,9 +100,10 @@ enum CredentialSource {
             let advice = isSTS ? "AWS_ROLE_ARN and the role's trust policy" : "the role of the pod"
             throw ObjectStoreError(
                 answer.isTemporary ? .unreachable : .refused,
-                "\(service) gives no credentials; check \(advice) (\(answer.summary))")
+                "\(service) returned no credentials; check \(advice) (\(answer.summary))")
         }
-        let invalid = ObjectStoreError(.unreachable, "the answer of \(service) has no credentials; check its address")
+        let invalid = ObjectStoreError(
+            .unreachable, "the response from \(service) has no credentials; check its address")
         var field = XMLText(answer.body).text(of:)
         if !isSTS {
             do {

@@ -63,6 +63,6 @@ final class HTTPClient: @unchecked Sendable {
 
     private func check(_ code: CURLMcode) throws(ObjectStoreError) {
         guard code != CURLM_OK else { return }
-        throw ObjectStoreError(.unreachable, "libcurl has failed: " + String(cString: curl_multi_strerror(code)))
+        throw ObjectStoreError(.unreachable, "libcurl failed: " + String(cString: curl_multi_strerror(code)))
     }
 }

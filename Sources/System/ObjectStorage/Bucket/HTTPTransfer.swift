@@ -12,7 +12,7 @@ final class HTTPTransfer {
     /// Maximum memory that is reserved for an answer before its bytes arrive.
     private static let maximumReserve = 64 << 20
     /// Limit of a socket's unsent bytes. libcurl sees no progress while the kernel sends the end of an upload.
-    /// With the kernel's own limit of 4 MiB, an upload on a thin link would count as stalled, and be sent again.
+    /// With the kernel's own limit of 4 MiB, an upload on a slow link would count as stalled, and be sent again.
     private static let maximumUnsent: Int32 = 256 << 10
 
     let handle: UnsafeMutableRawPointer
@@ -26,7 +26,7 @@ final class HTTPTransfer {
     private var isTooLarge = false
 
     init(_ call: HTTPCall, authorityFile: String?, stallTime: Duration) throws(ObjectStoreError) {
-        guard let handle = curl_easy_init() else { throw ObjectStoreError(.unreachable, "libcurl has no memory") }
+        guard let handle = curl_easy_init() else { throw ObjectStoreError(.unreachable, "libcurl is out of memory") }
         self.handle = handle
         self.call = call
         unsent = call.body[...]
@@ -37,7 +37,7 @@ final class HTTPTransfer {
         let results = setRequest(authorityFile: authorityFile) + setLimits(stallTime: stallTime) + setCallbacks()
         if let failed = results.first(where: { $0 != CURLE_OK }) {
             throw ObjectStoreError(
-                .refused, "libcurl refuses an option (\(failed.text)); install version 7.88 or later")
+                .refused, "libcurl refused an option (\(failed.text)); install version 7.88 or later")
         }
     }
 
@@ -176,11 +176,11 @@ final class HTTPTransfer {
             return .success(HTTPAnswer(status: status, headers: headers, body: body.finish()))
         }
         if isTooLarge {
-            return .failure(ObjectStoreError(.unreachable, "the answer of \(call.origin) is larger than requested"))
+            return .failure(ObjectStoreError(.unreachable, "the response from \(call.origin) is larger than requested"))
         }
         switch code {
         case CURLE_PEER_FAILED_VERIFICATION:
-            let advice = "check its name and this machine's clock, or give its authority in \(call.authoritySetting)"
+            let advice = "check its name and this machine's clock, or give its CA in \(call.authoritySetting)"
             return .failure(ObjectStoreError(.refused, "the certificate of \(call.origin) is not trusted; \(advice)"))
         case CURLE_SSL_CACERT_BADFILE:
             return .failure(ObjectStoreError(.refused, "set \(call.authoritySetting) to a readable file in PEM format"))

@@ -77,11 +77,11 @@ struct S3Exchange {
             guard answer.headers["etag"] != nil else { throw unexpected("has no ETag") }
             if let kind = settings.encryption, answer.headers[ByteString(Self.encryptionHeader)] != ByteString(kind) {
                 throw ObjectStoreError(
-                    .refused, "the store has not encrypted the object; turn that on, or remove object-store-encryption")
+                    .refused, "the store did not encrypt the object; turn that on, or remove object-store-encryption")
             }
             return .finished(.done)
         case .get(_, let offset, let count):
-            guard Self.hasRange(answer, offset: offset, count: count) else { throw unexpected("has other bytes") }
+            guard Self.hasRange(answer, offset: offset, count: count) else { throw unexpected("has different bytes") }
             return .finished(.bytes(answer.body))
         case .list(let prefix, let after): return try page(XMLText(answer.body), prefix: prefix, after: after)
         case .delete: return .finished(.done)
@@ -136,7 +136,7 @@ struct S3Exchange {
     }
 
     private func unexpected(_ fault: String) -> ObjectStoreError {
-        ObjectStoreError(.unreachable, "the answer of \(settings.origin) \(fault); check that this is an S3 server")
+        ObjectStoreError(.unreachable, "the response from \(settings.origin) \(fault); check that this is an S3 server")
     }
 
     private func refusal(_ answer: HTTPAnswer) -> ObjectStoreError {
@@ -155,13 +155,13 @@ struct S3Exchange {
         case "ExpiredToken", "InvalidToken", "TokenRefreshRequired":
             advice = "the session token has expired or is invalid; renew the credentials"
         case "RequestTimeTooSkewed", "RequestExpired":
-            advice = "the clocks of this machine and of the store differ too much; correct the clock, with NTP"
+            advice = "the clocks of this machine and of the store differ too much; correct the clock with NTP"
         case "BadDigest", "InvalidDigest", "IncompleteBody", "RequestTimeout":
             kind = .unreachable
-            advice = "the object was damaged on its way, and is not stored; check the network"
+            advice = "the object was damaged in transit, and was not stored; check the network"
         case _ where answer.isTemporary:
             kind = .unreachable
-            advice = "\(settings.origin) is busy or has failed; check the store if this lasts"
+            advice = "\(settings.origin) is busy or has failed; check the store if this persists"
         case let code where code == "AuthorizationHeaderMalformed" || 300..<400 ~= answer.status:
             let known = region.flatMap { $0.utf8.count <= 40 && $0.isPlain(or: "-") ? $0 : nil }
             advice = "the bucket is not in \(settings.region); set object-store-region to \(known ?? "its region")"
@@ -171,7 +171,7 @@ struct S3Exchange {
                 + "s3:DeleteObject and s3:ListBucket"
         default:
             advice =
-                "\(settings.origin) refuses the request; check object-store-endpoint, object-store-path-style and "
+                "\(settings.origin) refused the request; check object-store-endpoint, object-store-path-style and "
                 + "object-store-encryption"
         }
         return ObjectStoreError(kind, "\(advice) (\(answer.summary))", isBusy: answer.isTemporary)

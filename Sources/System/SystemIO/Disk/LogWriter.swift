@@ -9,7 +9,7 @@ import Synchronization
 final class LogWriter {
     /// Pause before each attempt to rewrite missing files, in microseconds. A running `rm -r` should finish first.
     var rewritePause: UInt32 = 500_000
-    /// Gets the result of each such attempt. Returns whether a failed one should be repeated.
+    /// Gets the result of each such attempt. Returns whether a failed one should be retried.
     var onRewritten: ([String], DiskError?) -> Bool = { _, _ in false }
 
     private let disk: SystemDisk

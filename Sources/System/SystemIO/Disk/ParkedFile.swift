@@ -63,7 +63,7 @@ final class ParkedFile: Sendable {
         return file
     }
 
-    /// Copies through a pipe, so that an unreadable page gives an error. A direct access would end the process.
+    /// Copies through a pipe, so that an unreadable page gives an error. A direct access would terminate the process.
     func read(offset: UInt64, count: Int) throws(DiskError) -> ByteSlice {
         let start = Int(min(offset, UInt64(size)))
         let storage = ByteStorage(capacity: min(max(count, 0), size - start))

@@ -129,8 +129,8 @@ extension SystemDisk: RewritableDisk {
     package func requireNotAbandoned() throws(DiskError) {
         guard exists(Self.abandonedMark) else { return }
         let reason = """
-            it was moved or unmounted while the node ran. The newer data is at the former path, or under the mount \
-            point. Use that, or remove '\(Self.abandonedMark)' here to give it up
+            it was moved or unmounted while the node was running. The newer data is at the former path, or under the \
+            mount point. Use that, or remove '\(Self.abandonedMark)' here to discard it
             """
         throw DiskError(operation: "opening", path: root, errno: ESTALE, reason: reason)
     }

@@ -61,7 +61,7 @@ extension HTTPRequest {
         let mayHaveBody = (isExtended ? ["POST", "PUT", "DELETE"] : ["POST"]).contains(method)
         guard mayHaveBody || ["GET", "HEAD"].contains(method) else {
             let served = isExtended ? "GET, PUT, DELETE" : "GET"
-            throw HTTPRequestError(status: 405, reason: "only \(served) and POST are served")
+            throw HTTPRequestError(status: 405, reason: "only \(served) and POST are supported")
         }
         let framing = headers.filter { $0.name == "transfer-encoding" || $0.name == "content-length" }
         isChunked =
@@ -73,7 +73,7 @@ extension HTTPRequest {
 
     private static func bodyLength(_ headers: [(name: ByteString, value: ByteString)]) throws(HTTPRequestError) -> Int {
         if headers.contains(where: { $0.name == "transfer-encoding" }) {
-            throw HTTPRequestError(status: 413, reason: "a body of unknown length is not served")
+            throw HTTPRequestError(status: 413, reason: "a body of unknown length is not supported")
         }
         let lengths = headers.filter { $0.name == "content-length" }
         guard let first = lengths.first else { return 0 }

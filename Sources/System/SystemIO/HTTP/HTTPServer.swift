@@ -45,7 +45,7 @@ final class UnreadResponses {
         while total > limit, !responses.isEmpty {
             let oldest = responses.removeFirst()
             total -= oldest.bytes
-            oldest.connection.close(.closedLocally("too many answers are unread"))
+            oldest.connection.close(.closedLocally("too many responses are unread"))
         }
         responses.append((connection, bytes))
     }
@@ -53,26 +53,26 @@ final class UnreadResponses {
 
 /// Open connections of an `HTTPServer`, in the order of their last requests.
 final class HTTPConnections {
-    private var shares: FairConnectionLimiter<Connection>
+    private var limiter: FairConnectionLimiter<Connection>
     private var activities: [UInt64: UInt64] = [:]
     private var lastActivity: UInt64 = 0
     /// Number of connections that were closed because of the connection limit.
     private(set) var evicted: UInt64 = 0
 
-    init(limit: Int) { shares = FairConnectionLimiter(limit: limit) }
+    init(limit: Int) { limiter = FairConnectionLimiter(limit: limit) }
 
     /// Called when a connection is new, and for each of its requests.
     func recordActivity(of connection: Connection) {
         remove(connection)
         lastActivity += 1
         activities[connection.id] = lastActivity
-        guard let victim = shares.add(connection, id: lastActivity, host: withoutPort(connection.peer)) else { return }
+        guard let victim = limiter.add(connection, id: lastActivity, host: withoutPort(connection.peer)) else { return }
         evicted += 1
         victim.close(.closedLocally("too many connections"))
     }
 
     func remove(_ connection: Connection) {
-        if let activity = activities.removeValue(forKey: connection.id) { shares.remove(activity) }
+        if let activity = activities.removeValue(forKey: connection.id) { limiter.remove(activity) }
     }
 }
 

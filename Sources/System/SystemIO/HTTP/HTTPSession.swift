@@ -45,7 +45,7 @@ final class HTTPSession: ConnectionHandler {
         cancelDeadline()
         deadline = loop.schedule(after: timeout) { [weak self] in
             self?.deadline = nil
-            self?.connection.close(.closedLocally("no request in time"))
+            self?.connection.close(.closedLocally("timed out waiting for a request"))
         }
     }
 
@@ -173,7 +173,7 @@ final class HTTPSession: ConnectionHandler {
         unread.add(bytes: response.body.count, for: connection)
         let keepsAlive = served.keepsAlive && !hasUnreadBody && (served.isVersion11 || !isStreaming)
         if isStreaming {
-            guard response.status == 200 else { return connection.close(.closedLocally("the response has failed")) }
+            guard response.status == 200 else { return connection.close(.closedLocally("the response failed")) }
             isStreaming = false
             for chunk in [response.body, .empty] { sendChunk(chunk, for: served) }
         } else {

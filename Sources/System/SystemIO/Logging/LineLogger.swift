@@ -59,11 +59,11 @@ package final class LineLogger: Sendable {
     /// Logs how many lines were suppressed, if the rate limiter's period has ended at `now`. Call it regularly.
     package func reportSuppressed(now: Instant = SystemClock.now) {
         for (event, count) in budget.withLock({ $0.advance(to: now) }) {
-            write(max(level, .warning), "lines were left out", ["of": event, "count": count] as LogFields)
+            write(max(level, .warning), "lines were omitted", ["of": event, "count": count] as LogFields)
         }
     }
 
-    /// Logs how many lines were suppressed so far. Call it before the process ends.
+    /// Logs how many lines were suppressed so far. Call it before the process exits.
     package func finish() { reportSuppressed(now: SystemClock.now + LogRateLimiter.period) }
 
     private func write(

@@ -29,7 +29,7 @@ enum PeerHandshake: Equatable {
 
         var description: String {
             switch self {
-            case .notOurProtocol: "the other side does not speak the protocol between nodes"
+            case .notOurProtocol: "the other side does not speak the peer protocol"
             case .version(let version):
                 "builds of Holdfast with the protocol versions \(version) and \(PeerHandshake.version) cannot form a "
                     + "cluster; run the same build on all nodes"
@@ -39,7 +39,7 @@ enum PeerHandshake: Equatable {
     }
 
     /// Version of the handshake alone. A new cluster level keeps it, so that nodes of both builds can connect.
-    static let version: UInt16 = 12
+    static let version: UInt16 = 13
     static let magic: UInt32 = 0x4846_504c
     static let clusterIDSize = 16
     static let nonceSize = 32
@@ -50,8 +50,8 @@ enum PeerHandshake: Equatable {
     static let maximumFrame = 1024
     private static let maximumText = 512
 
-    /// Refusal text of an empty node. It is expected during a first start.
-    static let notFormatted = "the node is empty, and waits to found or join a cluster"
+    /// Refusal text of an empty node. It is expected during a bootstrap.
+    static let notFormatted = "the node is empty, and is waiting to bootstrap or join a cluster"
 
     /// Refusal text for a second connection between two nodes. The receiver recognises this text as harmless.
     static func duplicate(openedBy node: NodeID) -> String {

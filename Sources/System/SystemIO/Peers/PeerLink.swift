@@ -35,7 +35,7 @@ final class PeerLink {
 
     var leadsToClone: Bool { cloneID != nil && session?.authentication.processID == cloneID }
 
-    /// Sets `cloneID` if the session has been heard after the refusal. A peer that has just rebooted is no clone.
+    /// Sets `cloneID` if the session has received data after the refusal. A peer that has just rebooted is no clone.
     func detectClone() {
         guard let secondProcess, let session, session.connection.bytesReceived > secondProcess.receivedBytes else {
             return

@@ -6,7 +6,7 @@ import HoldfastPorts
 /// TCP connections (links) to the other nodes of a cluster, on a separate port. For the event-loop thread only.
 ///
 /// In each pair of nodes, the node with the lower id connects. The node with the higher id connects only after a long
-/// time without a link, and once after the loss of a link, to learn whether the peer's process has ended. A new link
+/// time without a link, and once after the loss of a link, to learn whether the peer's process has exited. A new link
 /// replaces an older link, unless that leads to another process which still answers. A connection becomes a link only
 /// after both sides have proved that they know the cluster key; until then it delivers and replaces nothing.
 ///
@@ -136,7 +136,7 @@ package final class PeerLinks: Transport {
 
 extension PeerLinks {
     /// Whether this node has received something from `peer` in the last two seconds, over a link that is not cut.
-    package func hears(_ peer: NodeID) -> Bool { links[peer]?.session?.isHeard == true && !cuts.contains(peer) }
+    package func canReach(_ peer: NodeID) -> Bool { links[peer]?.session?.isReachable == true && !cuts.contains(peer) }
 
     /// Drops all frames of `peers` from now on, and of no others. The senders notice nothing.
     package func setCuts(_ peers: Set<NodeID>) {
@@ -168,20 +168,20 @@ extension PeerLinks {
 extension PeerLinks {
     package var keys: KeyRing? { settings.keys }
 
-    /// Peers that have proved only a key that this node no longer accepts. Each needs a call of `renew`.
+    /// Peers that have proved only a key that this node no longer accepts. Each needs a call of `confirmRotation`.
     package var peersWithRemovedKey: [NodeID] {
         links.values.filter { $0.session?.authentication.isKeyRemoved == true }.map(\.id)
     }
 
-    /// Proof of the current key, for the call of `renew` on `peer`; nil without a link.
-    package func proof(for peer: NodeID) -> String? { links[peer]?.session?.authentication.renewal }
+    /// Proof of the current key, for the call of `confirmRotation` on `peer`; nil without a link.
+    package func proof(for peer: NodeID) -> String? { links[peer]?.session?.authentication.rotationProof }
 
     /// Closes a link that was opened with a removed key, unless `proof` shows that the peer has an accepted one.
-    package func renew(_ peer: NodeID, proof: String) {
+    package func confirmRotation(_ peer: NodeID, proof: String) {
         guard let session = links[peer]?.session else { return }
-        session.authentication.renew(peer, proof: proof)
+        session.authentication.confirmRotation(peer, proof: proof)
         guard session.authentication.isKeyRemoved else { return }
-        session.connection.close(.closedLocally("node \(peer) has not proved the new cluster key"))
+        session.connection.close(.closedLocally("node \(peer) has not proved that it has the new cluster key"))
     }
 }
 
@@ -238,7 +238,7 @@ extension PeerLinks {
         selectCongestionControl(descriptor)
         guard let tls else { return open(nil) }
         let deadline = loop.schedule(after: settings.handshakeTimeout) {
-            tls.cancel(id, "no handshake in time")
+            tls.cancel(id, "handshake timed out")
         }
         tls.begin(id, descriptor, isDialled: peer != nil) { [loop] outcome in
             loop.cancel(deadline)
@@ -327,7 +327,8 @@ extension PeerLinks {
     }
 
     func logMissingOption(_ name: String, errno: Int32) {
-        logger?.debug("the kernel lacks a socket option", ["option": name, "reason": systemErrorText(errno)])
+        logger?.debug(
+            "the kernel does not support a socket option", ["option": name, "reason": systemErrorText(errno)])
     }
 
     private func dialFailed(_ link: PeerLink, _ error: SystemError) {
@@ -377,11 +378,11 @@ extension PeerLinks {
         link.retryTimer = nil
         link.dialer?.cancel()
         link.dialer = nil
-        link.handshake?.connection.close(.closedLocally("not a peer any more"))
+        link.handshake?.connection.close(.closedLocally("no longer a peer"))
         link.handshake = nil
         guard let session = link.session else { return }
         link.session = nil
-        session.connection.close(.closedLocally("not a peer any more"))
+        session.connection.close(.closedLocally("no longer a peer"))
         deliver?(.disconnected(link.id))
     }
 }
@@ -392,7 +393,7 @@ extension PeerLinks {
     /// Time for which a refused process is reported. It dials again several times within that.
     private static let secondProcessMemory = Duration.seconds(15)
     private static let probation = Duration.seconds(5)
-    private static let secondProcessPrefix = "another process runs as node"
+    private static let secondProcessPrefix = "another process is running as node"
     private static let yieldReason = "this process may be a clone: a third node has a link to another one with its id"
 
     /// Whether this new process leaves `peer` to the process that another peer prefers. If each of the two had a link,
@@ -405,7 +406,7 @@ extension PeerLinks {
     /// Peers whose identity a second process has recently claimed, each with the host of that process; ascending.
     package var secondProcesses: [(node: NodeID, host: String)] {
         links.values.sorted { $0.id < $1.id }.compactMap { link in
-            guard let second = link.secondProcess, link.session?.isHeard == true else { return nil }
+            guard let second = link.secondProcess, link.session?.isReachable == true else { return nil }
             return loop.now - second.refusedAt < Self.secondProcessMemory ? (link.id, second.host) : nil
         }
     }
@@ -414,7 +415,7 @@ extension PeerLinks {
     /// as soon as its old link has been silent for two seconds.
     func refuseSecondProcess(_ session: PeerSession, as peer: NodeID) -> String? {
         if yieldsLink(to: peer) { return Self.yieldReason }
-        guard let link = links[peer], let first = link.session, first.isHeard, !link.leadsToClone,
+        guard let link = links[peer], let first = link.session, first.isReachable, !link.leadsToClone,
             first.authentication.processID != session.authentication.processID
         else { return nil }
         link.detectClone()
@@ -472,7 +473,9 @@ extension PeerLinks {
         case .dialled(let peer):
             if let link = links[peer], link.handshake === session {
                 link.handshake = nil
-                let mismatch = reason.unexpectedProtocol.map { "\($0.name(of: "server")) answers at the peer address" }
+                let mismatch = reason.unexpectedProtocol.map {
+                    "\($0.name(of: "server")) responded at the peer address"
+                }
                 dialFailed(link, mismatch ?? "\(reason)")
             }
         case .up(let peer):

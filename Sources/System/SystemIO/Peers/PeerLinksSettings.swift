@@ -44,7 +44,7 @@ package struct PeerLinksSettings: Sendable {
     package var maximumNonMembers = 32
     /// If sent data is not acknowledged for this time, the link is closed (TCP_USER_TIMEOUT).
     package var unacknowledgedMilliseconds: Int32 = 5_000
-    /// Minimum time after which the kernel repeats a packet (TCP_RTO_MIN_US). Linux delays acknowledgements by 40 ms.
+    /// Minimum time after which the kernel resends a packet (TCP_RTO_MIN_US). Linux delays acknowledgements by 40 ms.
     package var retransmissionTime = Duration.milliseconds(50)
     /// Idle time before the kernel probes the other side of a link. After three lost probes, the link is closed.
     package var keepaliveSeconds: Int32 = 2

@@ -52,7 +52,7 @@ final class PeerSession: ConnectionHandler {
     private func startDeadline(_ links: PeerLinks) {
         deadline = links.loop.schedule(after: links.settings.handshakeTimeout) { [weak self] in
             self?.deadline = nil
-            self?.fail("no handshake in time")
+            self?.fail("handshake timed out")
         }
     }
 
@@ -133,7 +133,7 @@ final class PeerSession: ConnectionHandler {
     // MARK: Activity
 
     /// Whether bytes have arrived recently.
-    var isHeard: Bool { activity.isHeard(received: connection.bytesReceived) }
+    var isReachable: Bool { activity.isReachable(received: connection.bytesReceived) }
 
     /// Sends a keepalive frame if the link is idle. Call it every `LinkActivity.checkInterval`.
     func checkActivity() {

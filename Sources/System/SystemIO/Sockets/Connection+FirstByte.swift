@@ -32,9 +32,9 @@ extension Connection {
         guard tls == nil, state == .open else { fatalError("connection \(id) cannot begin TLS") }
         state = .closed
         loop.unregister(descriptor)
-        if let silenceTimer { loop.cancel(silenceTimer) }
+        if let reachabilityTimer { loop.cancel(reachabilityTimer) }
         handler = nil
-        receiveShare = nil
+        receiveQuota = nil
         onReleased.take()?(self)
         listener.adopt(descriptor, peer: peer)
     }

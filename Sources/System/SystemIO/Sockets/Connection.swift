@@ -18,7 +18,7 @@ package final class Connection {
     package var receiveMemory: ReceiveMemory?
     /// Further limit for the connection's large frames; nil if it has none. It is released with the handler: a weak
     /// reference would make each use of its target slower.
-    package var receiveShare: (any ReceiveShare)?
+    package var receiveQuota: (any ReceiveQuota)?
 
     let loop: EventLoop
     let descriptor: Int32
@@ -41,7 +41,7 @@ package final class Connection {
     var isFlushQueued = false
     var isBlocked = false
     var readerOwnsSocket = false
-    var silenceTimer: TimerID?
+    var reachabilityTimer: TimerID?
     /// Last result of `transmittedBytes`; nil without `limitUnsent`.
     private var transmitted: Int?
     /// Value of `bytesReceived` up to which the handler gets input after `closeAfterFlush`; nil if it gets none.
@@ -184,7 +184,7 @@ extension Connection {
         if state != .lingering, !readerOwnsSocket { tls?.sendCloseNotify() }
         state = .closed
         if let timer = closing.timer { loop.cancel(timer) }
-        if let silenceTimer { loop.cancel(silenceTimer) }
+        if let reachabilityTimer { loop.cancel(reachabilityTimer) }
         output.removeAll()
         endLargeFrame()
         loop.unregister(descriptor)
@@ -197,7 +197,7 @@ extension Connection {
         }
         loop.soon {
             self.handler?.connectionClosed(self, reason: reason)
-            self.receiveShare = nil
+            self.receiveQuota = nil
             self.handler = nil
             self.onReleased?(self)
             self.onReleased = nil

@@ -97,6 +97,6 @@ package final class Listener {
             return
         }
         connection.handler = handler
-        connection.watchSilence()
+        connection.watchReachability()
     }
 }

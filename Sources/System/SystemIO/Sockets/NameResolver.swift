@@ -6,7 +6,7 @@ final class NameResolver {
     }
 
     private let resolutions: Mailbox<Resolution>
-    private let waiting = PendingLookups()
+    private let pending = PendingLookups()
 
     private final class PendingLookups {
         var callbacks: [UInt64: (Result<SocketAddress, SystemError>) -> Void] = [:]
@@ -14,9 +14,9 @@ final class NameResolver {
     }
 
     init(loop: EventLoop) {
-        let waiting = waiting
+        let pending = pending
         resolutions = loop.makeMailbox { (resolutions: [Resolution]) in
-            for resolution in resolutions { waiting.callbacks.removeValue(forKey: resolution.id)?(resolution.result) }
+            for resolution in resolutions { pending.callbacks.removeValue(forKey: resolution.id)?(resolution.result) }
         }
     }
 
@@ -25,15 +25,15 @@ final class NameResolver {
         host: String, port: UInt16, _ done: @escaping (Result<SocketAddress, SystemError>) -> Void
     ) {
         if let literal = SocketAddress.literal(host, port) { return done(.success(literal)) }
-        let id = waiting.nextID
+        let id = pending.nextID
         let resolutions = resolutions
-        waiting.nextID += 1
-        waiting.callbacks[id] = done
+        pending.nextID += 1
+        pending.callbacks[id] = done
         do throws(SystemError) {
             // No `join` is needed: the thread ends by itself and does not refer to the event loop.
             _ = try WorkerThread("resolver") { resolutions.post(Resolution(id: id, result: Self.lookUp(host, port))) }
         } catch {
-            waiting.callbacks[id] = nil
+            pending.callbacks[id] = nil
             done(.failure(error))
         }
     }

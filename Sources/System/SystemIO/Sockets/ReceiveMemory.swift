@@ -1,7 +1,7 @@
 import HoldfastBytes
 
 /// The part of a `ReceiveMemory` that a connection may use, together with the other connections of its user.
-package protocol ReceiveShare: AnyObject {
+package protocol ReceiveQuota: AnyObject {
     /// Whether a frame of `bytes` may begin. Call `ReceiveMemory.proceed` when this may have become true.
     func hasRoom(for bytes: Int) -> Bool
     /// Reports the size of the frame that is arriving; 0 when it has ended.
@@ -30,7 +30,7 @@ package final class ReceiveMemory {
         /// Time at which the memory was granted.
         var since = Instant.zero
 
-        var isWithinShare: Bool { connection.receiveShare?.hasRoom(for: bytes) ?? true }
+        var isWithinQuota: Bool { connection.receiveQuota?.hasRoom(for: bytes) ?? true }
     }
 
     /// Creates a budget of `limit` bytes. A larger frame is received only while no other frame is arriving. While
@@ -44,9 +44,9 @@ package final class ReceiveMemory {
 
     package var waitingCount: Int { waiting.count }
 
-    /// Grants memory to waiting frames, in order, while there is enough. A frame that exceeds its share is passed over.
+    /// Grants memory to pending frames, in order, while there is enough. A frame above its quota is passed over.
     package func proceed() {
-        while let index = waiting.firstIndex(where: \.isWithinShare), hasCapacity(waiting[index].bytes) {
+        while let index = waiting.firstIndex(where: \.isWithinQuota), hasCapacity(waiting[index].bytes) {
             let next = waiting.remove(at: index)
             grant(next)
             next.connection.memoryArrived()
@@ -56,7 +56,7 @@ package final class ReceiveMemory {
     /// Claims memory for a frame. If it returns false, the connection must wait for `memoryArrived`.
     func claim(_ bytes: Int, for connection: Connection) -> Bool {
         let claim = Claim(connection: connection, bytes: bytes)
-        if claim.isWithinShare, hasCapacity(bytes), !waiting.contains(where: \.isWithinShare) {
+        if claim.isWithinQuota, hasCapacity(bytes), !waiting.contains(where: \.isWithinQuota) {
             grant(claim)
             return true
         }
@@ -69,7 +69,7 @@ package final class ReceiveMemory {
     func release(_ connection: Connection) {
         if let claim = arriving.removeValue(forKey: connection.id) {
             usedBytes -= claim.bytes
-            connection.receiveShare?.setArriving(0)
+            connection.receiveQuota?.setArriving(0)
         } else {
             waiting.removeAll { $0.connection === connection }
         }
@@ -82,7 +82,7 @@ package final class ReceiveMemory {
 
     private func grant(_ claim: Claim) {
         usedBytes += claim.bytes
-        claim.connection.receiveShare?.setArriving(claim.bytes)
+        claim.connection.receiveQuota?.setArriving(claim.bytes)
         arriving[claim.connection.id] = Claim(
             connection: claim.connection, bytes: claim.bytes, since: loop.now)
     }
@@ -102,14 +102,14 @@ package final class ReceiveMemory {
     /// Closes connections whose frames take too long, oldest first, as long as others wait.
     private func closeOverdue() {
         let now = loop.now
-        // Closing a connection does not help while the node is overloaded: waiting frames would not get its memory.
+        // Closing a connection does not help while the node is overloaded: pending frames would not get its memory.
         while !waiting.isEmpty, !isOverloaded(), let oldest = arriving.values.min(by: { $0.since < $1.since }),
             oldest.since + frameTimeout <= now
         {
             let seconds = (now - oldest.since).wholeSeconds
             oldest.connection.close(
                 .closedLocally(
-                    "\(oldest.bytes) bytes had not arrived after \(seconds) s, while others waited for memory"))
+                    "\(oldest.bytes) bytes had not arrived after \(seconds) s, while others were waiting for memory"))
         }
     }
 }

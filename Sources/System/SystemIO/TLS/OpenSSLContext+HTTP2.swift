@@ -21,7 +21,9 @@ extension OpenSSLContext {
             X509_time_adj_ex(X509_getm_notAfter(certificate), 3650, 0, nil) != nil,
             X509_set_pubkey(certificate, key) == 1, X509_sign(certificate, key, EVP_sha256()) > 0,
             SSL_CTX_use_certificate(context, certificate) == 1, SSL_CTX_use_PrivateKey(context, key) == 1
-        else { throw TLSSetupError(description: "OpenSSL cannot make a certificate: set tls-certificate and tls-key") }
+        else {
+            throw TLSSetupError(description: "OpenSSL cannot create a certificate: set tls-certificate and tls-key")
+        }
     }
 
     /// Chooses `h2` if the client offers it by ALPN (RFC 7301). Other clients get no choice, and may go on.

@@ -21,7 +21,7 @@ package final class PeerTLS {
     /// Common name that the certificate of `node` must have.
     static func name(of node: NodeID) -> String { "node-\(node)" }
 
-    /// Reads the files and starts a thread, which runs until the process ends.
+    /// Reads the files and starts a thread, which runs until the process exits.
     package init(loop: EventLoop, files: TLSFiles, node: NodeID) throws(TLSSetupError) {
         let context = try TLSContext(peer: files, name: Self.name(of: node))
         let outcomes = loop.makeMailbox { [self] (outcomes: [(UInt64, Outcome)]) in

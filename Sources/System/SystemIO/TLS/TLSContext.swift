@@ -35,7 +35,7 @@ package struct TLSSetupError: Error, CustomStringConvertible {
         }
         let problem =
             Self.accessError(to: file)
-            ?? "holds no usable \(content) in PEM format (OpenSSL: \(reason ?? "unknown reason"))"
+            ?? "contains no usable \(content) in PEM format (OpenSSL: \(reason ?? "unknown reason"))"
         description = "\(setting): \(file) \(problem)"
     }
 
@@ -147,7 +147,7 @@ package final class TLSContext: Sendable {
                 throw TLSSetupError(description: warning)
             }
             if old.trustsItself, !new.trustsItself {
-                throw TLSSetupError(description: "peer-tls-ca lacks a valid authority for peer-tls-certificate")
+                throw TLSSetupError(description: "peer-tls-ca has no valid CA for peer-tls-certificate")
             }
             loaded.withLock { $0 = new }
         }

@@ -16,7 +16,7 @@ package final class TLSListener {
     private let sockets: Mailbox<(descriptor: Int32, peer: String)>
     private let clients: TLSClients
 
-    /// Opens the port and starts a thread, which runs until the process ends. `onArrival` is called on that thread.
+    /// Opens the port and starts a thread, which runs until the process exits. `onArrival` is called on that thread.
     /// Without `port`, the listener serves only sockets from `adopt`. Without `files`, it makes a certificate.
     package init(
         host: String, port: UInt16?, files: TLSFiles?, offersHTTP2: Bool = false, isHTTPS: Bool = false,

@@ -37,11 +37,13 @@ extension ClusterKey {
             let found = count > Self.size ? "more" : "\(count)"
             throw KeyFileError(
                 path,
-                "a cluster key has \(Self.size) bytes, and this file has \(found); \(advice). "
+                "a cluster key is \(Self.size) bytes, and this file is \(found); \(advice). "
                     + "A key as text is one word of 32 to 1024 ASCII characters")
         }
         // Reject a key of all zeros: a damaged file often reads as zeros, and anybody could guess that key.
-        guard content.contains(where: { $0 != 0 }) else { throw KeyFileError(path, "it holds only zeros; \(advice)") }
+        guard content.contains(where: { $0 != 0 }) else {
+            throw KeyFileError(path, "it contains only zeros; \(advice)")
+        }
         self.init(bytes: ByteSlice(content.prefix(count)))
     }
 

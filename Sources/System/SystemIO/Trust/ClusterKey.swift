@@ -14,7 +14,7 @@ package struct ClusterKey: Sendable, Equatable {
     enum Purpose: String {
         case dialler = "holdfast peer that connects"
         case listener = "holdfast peer that accepts"
-        case renewal = "holdfast peer that keeps its link"
+        case rotation = "holdfast peer that keeps its link"
         case fingerprint = "holdfast key fingerprint"
         case token = "holdfast admin token"
         case mockSalts = "holdfast salts of unknown users"

@@ -123,18 +123,18 @@ struct PeerAuthentication {
     var isKeyRemoved: Bool { proven.map { !keys.contains($0.key) } ?? false }
 
     /// Proof that this node has its current key. It is valid only for this connection and this direction.
-    var renewal: String { renewal(by: settings.localID, keys[0]) }
+    var rotationProof: String { rotationProof(by: settings.localID, keys[0]) }
 
-    /// Checks the other side's `renewal`. If it is right, `isKeyRemoved` becomes false.
-    mutating func renew(_ peer: NodeID, proof: String) {
+    /// Checks the other side's `rotationProof`. If it is right, `isKeyRemoved` becomes false.
+    mutating func confirmRotation(_ peer: NodeID, proof: String) {
         let proof = ByteSlice(utf8: proof)
-        for key in keys where proof.isEqualInConstantTime(to: ByteSlice(utf8: renewal(by: peer, key))) {
+        for key in keys where proof.isEqualInConstantTime(to: ByteSlice(utf8: rotationProof(by: peer, key))) {
             proven?.key = key
         }
     }
 
-    private func renewal(by node: NodeID, _ key: ClusterKey) -> String {
-        key.hexadecimalSignature(ByteSlice(Array("\(node) ".utf8) + (proven?.transcript.array ?? [])), as: .renewal)
+    private func rotationProof(by node: NodeID, _ key: ClusterKey) -> String {
+        key.hexadecimalSignature(ByteSlice(Array("\(node) ".utf8) + (proven?.transcript.array ?? [])), as: .rotation)
     }
 
     private func problem(with identity: PeerHandshake.PeerIdentity) -> String? {
@@ -162,6 +162,6 @@ struct PeerAuthentication {
         let advice = "all nodes need the same file \(ClusterKey.fileName)"
         if isKeyless { return "node \(peer) has no cluster key; \(advice)" }
         if settings.keys == nil { return "node \(settings.localID) has no cluster key; \(advice)" }
-        return "node \(peer) has not proved the cluster key of node \(settings.localID); \(advice)"
+        return "node \(peer) has not proved that it has the cluster key of node \(settings.localID); \(advice)"
     }
 }

@@ -7,7 +7,7 @@ package final class Reloader {
     private let keys: KeyRing?
     private let requests: Mailbox<Void>
 
-    /// Starts a thread, which runs until the process ends.
+    /// Starts a thread, which runs until the process exits.
     package init(keys: KeyRing?, logger: LineLogger) throws(SystemError) {
         self.keys = keys
         let check: @Sendable (Bool) -> Void = { isForced in

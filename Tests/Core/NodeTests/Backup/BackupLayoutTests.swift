@@ -7,7 +7,7 @@ import Testing
 @testable import HoldfastNode
 
 @Suite struct BackupLayoutTests {
-    private let id = HistoryID(0xAB)
+    private let id = TimelineID(0xAB)
     private let writer = WriterID(index: 1_000, token: .max)
 
     private func part(_ entries: ClosedRange<UInt64>, by writer: WriterID? = nil, counter: UInt64 = 1) -> BackupObject {
@@ -17,8 +17,8 @@ import Testing
                 first: first, last: last, timeMs: 7, stored: 2..<2, writer: writer ?? self.writer, counter: counter))
     }
 
-    private func base(_ first: UInt64, _ last: UInt64) -> BackupBase {
-        BackupBase(first: first, last: last, timeMs: 5, stateLength: 10, writer: writer, counter: 2)
+    private func base(_ first: UInt64, _ last: UInt64) -> BaseBackup {
+        BaseBackup(first: first, last: last, timeMs: 5, stateLength: 10, writer: writer, counter: 2)
     }
 
     /// Each object has 10 bytes.
@@ -53,12 +53,13 @@ import Testing
         #expect(BackupSweep(listing, keeping: [], from: 100, mark: 100, writer: writer).garbage == [])
     }
 
-    @Test func aSweepKeepsWhatTheKeptBasesNeed() {
+    @Test func aSweepKeepsWhatTheKeptBaseBackupsNeed() {
         let (expired, old, new) = (base(2, 4), base(6, 9), base(31, 34))
-        let bases = [expired, old, new].flatMap { [BackupObject.manifest($0), .state($0, offset: 0)] }
+        let baseBackups = [expired, old, new].flatMap { [BackupObject.manifest($0), .state($0, offset: 0)] }
         let parts = [2...5, 6...9, 10...12, 20...30, 31...40, 41...42].map { part($0) }
         let sweep = BackupSweep(
-            listing(bases + parts), keeping: [KeptBase(old, end: 12), KeptBase(new)], from: 31, mark: 40, writer: writer
+            listing(baseBackups + parts), keeping: [KeptBaseBackup(old, end: 12), KeptBaseBackup(new)], from: 31,
+            mark: 40, writer: writer
         )
         #expect(sweep.manifests == [.manifest(expired)] && sweep.damage == nil)
         #expect(sweep.garbage == [.state(expired, offset: 0), part(2...5), part(20...30)])
@@ -74,12 +75,12 @@ import Testing
         #expect(sweep.garbage == [part(2...5), part(2...3)])
     }
 
-    @Test func aStateWhoseManifestMayStillArriveStaysUntilTheNextBase() {
+    @Test func aStateWhoseManifestMayStillArriveStaysUntilTheNextBaseBackup() {
         let (old, unfinished, new) = (base(5, 4), base(5, 6), base(5, 8))
         let found = listing([.state(unfinished, offset: 0)])
         let next = WriterID(index: 2_000, token: 1)
-        func garbage(_ kept: BackupBase) -> [BackupObject] {
-            BackupSweep(found, keeping: [KeptBase(kept)], from: 5, mark: 8, writer: next).garbage
+        func garbage(_ kept: BaseBackup) -> [BackupObject] {
+            BackupSweep(found, keeping: [KeptBaseBackup(kept)], from: 5, mark: 8, writer: next).garbage
         }
         #expect(garbage(old) == [])
         #expect(garbage(new) == [.state(unfinished, offset: 0)])
@@ -88,7 +89,7 @@ import Testing
     @Test func aMissingPieceOfAStateIsNamed() {
         let kept = base(5, 4)
         let found = listing([.manifest(kept)])
-        let sweep = BackupSweep(found, keeping: [KeptBase(kept)], from: 5, mark: 4, writer: writer)
+        let sweep = BackupSweep(found, keeping: [KeptBaseBackup(kept)], from: 5, mark: 4, writer: writer)
         #expect(sweep.isNewestDamaged && sweep.damage?.hasSuffix("/state-00000000000000000000") == true)
         #expect(BackupCatalog(found).ranges == [])
     }

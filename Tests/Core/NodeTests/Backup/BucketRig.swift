@@ -9,14 +9,15 @@ import Testing
 @testable import HoldfastBackup
 @testable import HoldfastNode
 
-/// Three nodes with a bucket, small segments and short intervals. The first base is stored, and the topic is empty.
+/// Three nodes with a bucket, small segments and short intervals. The first base backup is stored, and the topic is
+/// empty.
 struct BucketRig {
     let cluster: SimulatedCluster
     let bucket: SimulatedBucket
     let writer: Writer
 
     init(
-        baseInterval: Duration = .hours(1), sweepObjects: Int = .max, minimumFreeBytes: UInt64 = 1 << 20,
+        baseBackupInterval: Duration = .hours(1), sweepObjects: Int = .max, minimumFreeBytes: UInt64 = 1 << 20,
         followerLag: UInt64 = NodeSettings().maximumFollowerLagEntries
     ) throws {
         var settings = NodeSettings()
@@ -27,8 +28,8 @@ struct BucketRig {
         settings.minimumFreeBytes = minimumFreeBytes
         settings.backup.uploadInterval = .milliseconds(100)
         settings.backup.listLag = .milliseconds(300)
-        settings.backup.baseInterval = baseInterval
-        settings.backup.keepTime = baseInterval * 2
+        settings.backup.baseBackupInterval = baseBackupInterval
+        settings.backup.keepTime = baseBackupInterval * 2
         settings.backup.alarmAge = .seconds(1)
         settings.backup.partBytes = 8 * 1024
         settings.backup.sweepObjects = sweepObjects
@@ -36,7 +37,7 @@ struct BucketRig {
         bucket = try #require(cluster.bucket)
         writer = try Writer(cluster)
         cluster.run(milliseconds: 500)
-        try #require(try history().bases.count == 1)
+        try #require(try timeline().baseBackups.count == 1)
     }
 
     var replicas: [Replica] { cluster.members.compactMap { $0.node?.replica } }
@@ -47,8 +48,8 @@ struct BucketRig {
         return try #require(cluster.leader?.node?.replica)
     }
 
-    func history(of other: SimulatedCluster? = nil) throws -> BackupHistory {
-        try #require(try leader(of: other).broker.backups.history)
+    func timeline(of other: SimulatedCluster? = nil) throws -> BackupTimeline {
+        try #require(try leader(of: other).broker.backups.timeline)
     }
 
     func produce(_ count: Int, bytes: Int = 2_000) throws {
@@ -63,19 +64,19 @@ struct BucketRig {
         clone.run(milliseconds: 1_000)
     }
 
-    func catalog(_ history: HistoryID, branch: WriterID? = nil) -> BackupCatalog {
-        let objects = (cluster.bucket ?? bucket).names.filter { $0.hasPrefix(history.prefix) }.map {
+    func catalog(_ timeline: TimelineID, branch: WriterID? = nil) -> BackupCatalog {
+        let objects = (cluster.bucket ?? bucket).names.filter { $0.hasPrefix(timeline.prefix) }.map {
             StoredObject(name: $0, size: UInt64(cluster.bucket?.contents($0)?.count ?? 0), modifiedMs: 0)
         }
-        return BackupCatalog(BackupListing(history, objects), branch: branch)
+        return BackupCatalog(BackupListing(timeline, objects), branch: branch)
     }
 
-    func catalog() throws -> BackupCatalog { catalog(try history().id) }
+    func catalog() throws -> BackupCatalog { catalog(try timeline().id) }
 
     /// End offset of each topic in the state that the bucket has at `entry`; by default, at its last entry.
     func restoredOffsets(_ catalog: BackupCatalog, at entry: UInt64? = nil) throws -> [Int64] {
         func read(_ object: BackupObject) throws -> ByteSlice {
-            try #require(cluster.bucket?.contents(object.name(in: catalog.history)))
+            try #require(cluster.bucket?.contents(object.name(in: catalog.timeline)))
         }
         let last = try #require(entry ?? catalog.ranges.last?.entries.upperBound)
         let base = try #require(catalog.base(forEntry: last))
@@ -103,7 +104,7 @@ struct BucketRig {
 }
 
 extension SimulatedBucket.Request {
-    var object: BackupObject? { HistoryID(ofObject: name).flatMap { BackupObject(name: name, in: $0) } }
+    var object: BackupObject? { TimelineID(ofObject: name).flatMap { BackupObject(name: name, in: $0) } }
     var isProbe: Bool { if case .probe = object { true } else { false } }
 
     /// The part that the request stores; nil for all other requests.

@@ -14,7 +14,7 @@ import Testing
 
 @Suite struct ContinuousBackupTests {
     @Test(.slow) func anIdleClusterIsRestorableAndUploadsNothing() throws {
-        let rig = try BucketRig(baseInterval: .seconds(1))
+        let rig = try BucketRig(baseBackupInterval: .seconds(1))
         try rig.produce(12)
         rig.cluster.run(milliseconds: 6_000)
         let last = try rig.leader().appliedIndex
@@ -30,8 +30,8 @@ import Testing
     }
 
     @Test(.slow) func lateRequestsOfDeposedLeadersDoNoHarm() throws {
-        let rig = try BucketRig(baseInterval: .seconds(1))
-        let id = try rig.history().id
+        let rig = try BucketRig(baseBackupInterval: .seconds(1))
+        let id = try rig.timeline().id
         var firstPuts: [String: SimulatedBucket.Request] = [:]
         var lateCount = 0
         rig.bucket.faults.timeout = 50
@@ -54,7 +54,7 @@ import Testing
         rig.bucket.faults.latePerMille = 0
         rig.cluster.run(milliseconds: 8_000)
         #expect(lateCount > 0 && rig.bucket.isIdle)
-        #expect(try rig.history().id == id)
+        #expect(try rig.timeline().id == id)
         #expect(try rig.catalog().branches.count <= 1)
         #expect(try rig.restoredOffsets() == [30])
     }
@@ -84,11 +84,11 @@ import Testing
 
     @Test func theMarkWaitsForAMissingPart() throws {
         let rig = try BucketRig()
-        let mark = try rig.history().mark
+        let mark = try rig.timeline().mark
         rig.bucket.aim = { $0.storedPart?.first == mark + 1 ? .failed : nil }
         try rig.produce(20)
         rig.cluster.run(milliseconds: 500)
-        #expect(try rig.history().mark == mark)
+        #expect(try rig.timeline().mark == mark)
         #expect(try rig.catalog().holes.map(\.kind) == [.unfinished])
         #expect(try rig.catalog().ranges.map(\.entries.upperBound) == [mark])
         rig.bucket.aim = nil
@@ -108,7 +108,7 @@ import Testing
 
     @Test(.slow) func allNodesKeepTheLogDuringAnOutage() throws {
         let rig = try BucketRig()
-        let mark = try rig.history().mark
+        let mark = try rig.timeline().mark
         rig.bucket.faults.isSilent = true
         try rig.produce(60)
         let beforeDeletion = try rig.leader().appliedIndex
@@ -131,7 +131,7 @@ import Testing
         #expect(try rig.leader().continuousBackup?.failure == nil)
         let removals = try catalog.removals.flatMap {
             try RemovalList.decode(
-                rig.bucket.contents(BackupObject.removals($0.name).name(in: catalog.history)) ?? .empty)
+                rig.bucket.contents(BackupObject.removals($0.name).name(in: catalog.timeline)) ?? .empty)
         }
         #expect(removals.map(\.entry) == [beforeDeletion + 1])
         #expect(removals.map(\.name) == ["t"] && removals.map(\.kind) == [.topicDeleted])
@@ -149,7 +149,7 @@ import Testing
         let beforeDeletion = try rig.leader().appliedIndex
         try rig.writer.recreateTopic()
         rig.cluster.run(milliseconds: 3_000)
-        try #require(try rig.leader().log.firstIndex > 30 && rig.history().mark < beforeDeletion - 30)
+        try #require(try rig.leader().log.firstIndex > 30 && rig.timeline().mark < beforeDeletion - 30)
         try rig.cluster.start(late)
         rig.cluster.run(milliseconds: 5_000)
         try #require(late.node?.replica.replication.snapshotTransfers.count ?? 0 > 0)
@@ -157,7 +157,7 @@ import Testing
         try #require(rig.cluster.run(until: { rig.cluster.leader?.id == late.id }))
         rig.bucket.faults.outage = nil
         rig.cluster.run(milliseconds: 4_000)
-        #expect(try rig.history().lastBreak == nil && rig.catalog().holes.isEmpty)
+        #expect(try rig.timeline().lastBreak == nil && rig.catalog().holes.isEmpty)
         #expect(try rig.restoredOffsets(rig.catalog(), at: beforeDeletion) == [40])
     }
 
@@ -168,7 +168,7 @@ import Testing
         try rig.produce(60)
         try rig.writer.recreateTopic()
         rig.cluster.run(milliseconds: 2_000)
-        #expect(try rig.history().lastBreak == .gap)
+        #expect(try rig.timeline().lastBreak == .gap)
         #expect(try !rig.leader().diskSpace.areWritesBlocked)
         #expect(try #require(try rig.leader().continuousBackup?.age) >= .seconds(2))
 
@@ -183,7 +183,7 @@ import Testing
 
     @Test(.slow) func aLargeHoldEndsLongBeforeTheDiskIsLow() throws {
         let rig = try BucketRig(minimumFreeBytes: 16 << 10)
-        let mark = try rig.history().mark
+        let mark = try rig.timeline().mark
         rig.bucket.faults.outage = .unreachable
         try rig.produce(1_800)
         try rig.writer.recreateTopic()
@@ -193,12 +193,12 @@ import Testing
         try #require(rig.replicas.allSatisfy { 2 * $0.diskSpace.watermark < 160 << 10 })
         rig.cluster.run(milliseconds: 3_000)
         #expect(rig.replicas.allSatisfy { $0.log.firstIndex > mark + 1 })
-        #expect(try rig.history().lastBreak == .gap)
+        #expect(try rig.timeline().lastBreak == .gap)
     }
 
-    @Test(.slow) func aFullShareEndsNoHoldAndTheHoldShrinksNoShare() throws {
+    @Test(.slow) func aFullQuotaEndsNoHoldAndTheHoldShrinksNoQuota() throws {
         let rig = try BucketRig(minimumFreeBytes: 16 << 10)
-        let mark = try rig.history().mark
+        let mark = try rig.timeline().mark
         for replica in rig.replicas { replica.ledger.limits.areRulesEnforced = true }
         rig.bucket.faults.outage = .unreachable
         // This record keeps the deleted ones after it on the disk, until it moves.
@@ -211,18 +211,18 @@ import Testing
         try #require(leader.diskSpace.bytesForBucket < 50_000)
         for member in rig.cluster.members { member.disk.reportedFreeBytes = usage }
         rig.cluster.run(milliseconds: 500)
-        // The owner has 95 % of its share: at first without the held segments, and then only with them.
+        // The owner has 95 % of its quota: at first without the held segments, and then only with them.
         for _ in 0..<2 {
-            let reclaimable = leader.diskSpace.bytesForBucket + UInt64(leader.diskShares.deadBytes)
+            let reclaimable = leader.diskSpace.bytesForBucket + UInt64(leader.diskQuotas.deadBytes)
             let free = usage / 4 * 21 / 20 + leader.diskSpace.watermark - reclaimable
             for member in rig.cluster.members { member.disk.reportedFreeBytes = free }
             rig.cluster.run(milliseconds: 5_000)
             #expect(rig.replicas.allSatisfy { $0.log.firstIndex <= mark + 1 && $0.diskSpace.bytesForBucket > 150_000 })
         }
-        #expect(leader.diskShares.isShareUsedUp && !leader.diskShares.isExceeded)
+        #expect(leader.diskQuotas.isQuotaUsedUp && !leader.diskQuotas.isExceeded)
         rig.bucket.faults.outage = nil
         rig.cluster.run(milliseconds: 5_000)
-        #expect(try rig.history().lastBreak == nil && rig.history().mark > mark)
+        #expect(try rig.timeline().lastBreak == nil && rig.timeline().mark > mark)
         #expect(rig.replicas.allSatisfy { $0.diskSpace.bytesForBucket == 0 })
     }
 
@@ -263,40 +263,40 @@ import Testing
         }
     }
 
-    @Test(.slow) func aRestoredOrEmptyClusterHasItsOwnHistory() throws {
-        let rig = try BucketRig(baseInterval: .seconds(1))
-        let id = try rig.history().id
+    @Test(.slow) func aRestoredOrEmptyClusterHasItsOwnTimeline() throws {
+        let rig = try BucketRig(baseBackupInterval: .seconds(1))
+        let id = try rig.timeline().id
         var restored = try rig.leader().broker
         restored.restartLifetimes()
-        #expect(restored.backups.history == nil)
+        #expect(restored.backups.timeline == nil)
 
         for member in rig.cluster.members { rig.cluster.crash(member, losesPower: false) }
         let before = rig.bucket.names
         for member in rig.cluster.members {
-            try rig.cluster.replaceDisk(of: member, founders: Membership(voters: [1, 2, 3]))
+            try rig.cluster.replaceDisk(of: member, initialVoters: Membership(voters: [1, 2, 3]))
             try rig.cluster.start(member)
         }
         rig.cluster.run(milliseconds: 5_000)
-        #expect(try rig.history().id != id && !rig.history().bases.isEmpty)
+        #expect(try rig.timeline().id != id && !rig.timeline().baseBackups.isEmpty)
         #expect(rig.bucket.names.filter { $0.hasPrefix(id.prefix) } == before)
     }
 
-    @Test func aLateCloneLeavesTheHistoryAlone() throws {
+    @Test func aLateCloneLeavesTheTimelineAlone() throws {
         let rig = try BucketRig()
-        let id = try rig.history().id
+        let id = try rig.timeline().id
         let clone = SimulatedCluster(copying: rig.cluster, seed: 9)
         try rig.produce(20)
         rig.cluster.run(milliseconds: 300)
         let before = rig.bucket.names
         try rig.start(clone)
-        #expect(try rig.history(of: clone).lastBreak == .clone)
+        #expect(try rig.timeline(of: clone).lastBreak == .clone)
         #expect(rig.bucket.names.filter { $0.hasPrefix(id.prefix) } == before)
-        #expect(try rig.restoredOffsets(rig.catalog(try rig.history(of: clone).id)) == [0])
+        #expect(try rig.restoredOffsets(rig.catalog(try rig.timeline(of: clone).id)) == [0])
     }
 
     @Test(.slow) func anEarlyCloneMakesAForkThatTheOriginalLeaves() throws {
-        let rig = try BucketRig(baseInterval: .seconds(10))
-        let id = try rig.history().id
+        let rig = try BucketRig(baseBackupInterval: .seconds(10))
+        let id = try rig.timeline().id
         try rig.produce(5)
         rig.cluster.run(milliseconds: 300)
         let clone = SimulatedCluster(copying: rig.cluster, seed: 9)
@@ -311,14 +311,14 @@ import Testing
 
         let before = rig.bucket.names
         rig.cluster.run(milliseconds: 11_000)
-        #expect(try rig.history().lastBreak == .clone)
+        #expect(try rig.timeline().lastBreak == .clone)
         #expect(Set(rig.bucket.names).isSuperset(of: before))
         #expect(try rig.restoredOffsets() == [25])
     }
 
     @Test(.slow) func theBucketStopsGrowingAndNoDeletionBreaksARestore() throws {
-        let rig = try BucketRig(baseInterval: .seconds(1))
-        let id = try rig.history().id
+        let rig = try BucketRig(baseBackupInterval: .seconds(1))
+        let id = try rig.timeline().id
         var deletions = 0
         var hasMerged = false
         rig.bucket.pageSize = 7
@@ -327,7 +327,9 @@ import Testing
             guard request.operation == .delete else { return }
             deletions += 1
             let catalog = rig.catalog(id)
-            #expect(catalog.holes == [] && catalog.ranges.count == 1 && catalog.bases.allSatisfy { $0.missing == nil })
+            #expect(
+                catalog.holes == [] && catalog.ranges.count == 1 && catalog.baseBackups.allSatisfy { $0.missing == nil }
+            )
         }
         defer { rig.bucket.onEffect = nil }
         var sizes: [Int] = []
@@ -349,15 +351,15 @@ import Testing
         rig.cluster.run(milliseconds: 200)
         #expect(deletions > 50 && hasMerged)
         #expect(try #require(sizes[20...].max()) <= (try #require(sizes[10..<20].max())) * 3 / 2)
-        #expect(try rig.history().id == id && rig.history().bases.count <= 5)
+        #expect(try rig.timeline().id == id && rig.timeline().baseBackups.count <= 5)
         #expect(try rig.restoredOffsets() == [5])
     }
 
     @Test(.slow) func aStateOfEntriesThatAPowerFailureTookBackIsNoClone() throws {
-        let rig = try BucketRig(baseInterval: .seconds(1))
-        let before = try rig.history()
+        let rig = try BucketRig(baseBackupInterval: .seconds(1))
+        let before = try rig.timeline()
         let last = try rig.leader().appliedIndex + 10
-        let lost = BackupBase(first: last, last: last, timeMs: 1, stateLength: 9, writer: before.writer, counter: 999)
+        let lost = BaseBackup(first: last, last: last, timeMs: 1, stateLength: 9, writer: before.writer, counter: 999)
         for member in rig.cluster.members { rig.cluster.crash(member, losesPower: true) }
         let name = BackupObject.state(lost, offset: 0).name(in: before.id)
         rig.bucket.write(name, BackupObject.placeholder)
@@ -365,28 +367,28 @@ import Testing
         rig.cluster.run(milliseconds: 3_000)
         try rig.produce(12)
         rig.cluster.run(milliseconds: 3_000)
-        #expect(try rig.history().id == before.id)
+        #expect(try rig.timeline().id == before.id)
         #expect(rig.bucket.contents(name) == nil)
     }
 
-    @Test(.slow) func aBaseWithATimeInTheFutureExpires() throws {
-        let rig = try BucketRig(baseInterval: .seconds(1))
-        let first = try #require(try rig.history().bases.last)
-        let wrong = KeptBase(first.base, madeAtMs: first.madeAtMs + 1_000_000_000, format: first.format)
-        _ = try rig.leader().leader?.propose(.backups(.history(.addBase(wrong))), waiter: rig.writer, ticket: 1)
+    @Test(.slow) func aBaseBackupWithATimeInTheFutureExpires() throws {
+        let rig = try BucketRig(baseBackupInterval: .seconds(1))
+        let first = try #require(try rig.timeline().baseBackups.last)
+        let wrong = KeptBaseBackup(first.base, madeAtMs: first.madeAtMs + 1_000_000_000, format: first.format)
+        _ = try rig.leader().leader?.propose(.backups(.timeline(.addBaseBackup(wrong))), waiter: rig.writer, ticket: 1)
         rig.cluster.run(milliseconds: 50)
-        try #require(try rig.history().bases.contains(wrong))
+        try #require(try rig.timeline().baseBackups.contains(wrong))
         for _ in 0..<8 {
             try rig.produce(1)
             rig.cluster.run(milliseconds: 1_000)
         }
-        #expect(try !rig.history().bases.contains(wrong))
+        #expect(try !rig.timeline().baseBackups.contains(wrong))
         #expect(try rig.restoredOffsets() == [8])
     }
 
-    @Test(.slow) func aHistoryWithTooManyObjectsShrinksAgain() throws {
-        let rig = try BucketRig(baseInterval: .seconds(1), sweepObjects: 45)
-        let id = try rig.history().id
+    @Test(.slow) func aTimelineWithTooManyObjectsShrinksAgain() throws {
+        let rig = try BucketRig(baseBackupInterval: .seconds(1), sweepObjects: 45)
+        let id = try rig.timeline().id
         rig.bucket.pageSize = 5
         try rig.produce(300)
         rig.cluster.run(milliseconds: 1_500)
@@ -397,26 +399,26 @@ import Testing
             rig.cluster.run(milliseconds: 1_000)
         }
         #expect(rig.bucket.names.count < 45)
-        #expect(try rig.leader().continuousBackup?.sweepFailure == nil && rig.history().id == id)
+        #expect(try rig.leader().continuousBackup?.sweepFailure == nil && rig.timeline().id == id)
         #expect(try rig.restoredOffsets() == [8])
     }
 
-    @Test func aBaseBeginsNoEarlierThanTheFloor() throws {
+    @Test func aBaseBackupBeginsNoEarlierThanTheThreshold() throws {
         let rig = try BucketRig()
         try rig.produce(3)
         let replica = try rig.leader()
-        let floor = try #require(replica.broker.lowestLiveIndex) + 1
+        let threshold = try #require(replica.broker.lowestLiveIndex) + 1
         var first: UInt64?
-        _ = replica.backups.encodeBase(of: ClusterID(high: 1, low: 2), floor: floor) {
+        _ = replica.backups.encodeBaseBackup(of: ClusterID(high: 1, low: 2), threshold: threshold) {
             first = $0.value?.manifest.first
         }
         rig.cluster.settle()
-        #expect(first == floor)
+        #expect(first == threshold)
     }
 
-    @Test(.slow) func aLostObjectIsNamedAndEndsTheHistory() throws {
-        let rig = try BucketRig(baseInterval: .seconds(3))
-        let id = try rig.history().id
+    @Test(.slow) func aLostObjectIsNamedAndEndsTheTimeline() throws {
+        let rig = try BucketRig(baseBackupInterval: .seconds(3))
+        let id = try rig.timeline().id
         try rig.produce(30)
         rig.cluster.run(milliseconds: 300)
         let live = try #require(try rig.leader().broker.lowestLiveIndex)
@@ -427,7 +429,7 @@ import Testing
         try rig.leader().brokerCallbacks.onEvent = { if case .backup(.missing(let text)) = $0 { missing.append(text) } }
         rig.cluster.run(milliseconds: 4_000)
         #expect(missing.count == 1 && missing.allSatisfy { $0.hasSuffix("to \(lost.last)") })
-        #expect(try rig.history().id != id && rig.history().lastBreak == .damage)
+        #expect(try rig.timeline().id != id && rig.timeline().lastBreak == .damage)
         #expect(try rig.restoredOffsets() == [30])
     }
 
@@ -437,7 +439,7 @@ import Testing
         rig.cluster.run(milliseconds: 1_000)
         rig.bucket.names.forEach(rig.bucket.remove)
         rig.cluster.run(milliseconds: 61_000)
-        #expect(try rig.history().lastBreak == .damage)
+        #expect(try rig.timeline().lastBreak == .damage)
         #expect(try rig.restoredOffsets() == [4])
     }
 
@@ -448,20 +450,20 @@ import Testing
         for member in rig.cluster.members { rig.cluster.crash(member, losesPower: false) }
         for member in rig.cluster.members { try rig.cluster.start(member) }
         rig.cluster.run(milliseconds: 3_000)
-        let id = try rig.history().id
+        let id = try rig.timeline().id
         #expect(rig.cluster.bucket?.names.allSatisfy { $0.hasPrefix(id.prefix) } == true)
         #expect(try rig.restoredOffsets() == [4])
     }
 
-    @Test(.slow) func aBucketThatRefusesDeletionsGetsBasesAndEachNodeTellsIt() throws {
-        let rig = try BucketRig(baseInterval: .seconds(1))
+    @Test(.slow) func aBucketThatRefusesDeletionsGetsBaseBackupsAndEachNodeTellsIt() throws {
+        let rig = try BucketRig(baseBackupInterval: .seconds(1))
         rig.bucket.aim = { $0.operation == .delete ? .failed : nil }
         for _ in 0..<8 {
             try rig.produce(1)
             rig.cluster.run(milliseconds: 1_000)
         }
         #expect(rig.replicas.allSatisfy { $0.continuousBackup?.lastingFailure != nil })
-        let newest = try #require(try rig.history().bases.last)
+        let newest = try #require(try rig.timeline().baseBackups.last)
         #expect(newest.madeAtMs > rig.cluster.clock.wallMilliseconds - 3_000)
         rig.bucket.aim = nil
         rig.cluster.run(milliseconds: 2_000)

@@ -10,11 +10,11 @@ import Testing
 @testable import HoldfastSimulator
 
 @Suite struct RecoveredBucketTests {
-    @Test func aRecoveredClusterBeginsItsOwnHistoryAndLeavesTheOldOneAlone() throws {
+    @Test func aRecoveredClusterBeginsItsOwnTimelineAndLeavesTheOldOneAlone() throws {
         let rig = try BucketRig()
         try rig.produce(3)
         rig.cluster.run(milliseconds: 500)
-        let old = try rig.history().id
+        let old = try rig.timeline().id
         let before = rig.bucket.names.filter { $0.hasPrefix(old.prefix) }
         let settings = rig.cluster.settings
         let recovered = SimulatedCluster(empty: 3, seed: 2, settings: settings, clock: rig.cluster.clock)
@@ -27,7 +27,7 @@ import Testing
                 .install(on: member.disk, as: identity, settings: settings.log, entropy: entropy)
         }
         try rig.start(recovered)
-        let new = try rig.history(of: recovered).id
+        let new = try rig.timeline(of: recovered).id
         #expect(new != old && rig.bucket.names.filter { $0.hasPrefix(old.prefix) } == before)
         #expect(try rig.restoredOffsets(rig.catalog(new)) == [3])
     }

@@ -13,7 +13,7 @@ import Testing
 @Suite struct RestorableBackupTests {
     private let rig: BucketRig
 
-    init() throws { rig = try BucketRig(baseInterval: .seconds(1)) }
+    init() throws { rig = try BucketRig(baseBackupInterval: .seconds(1)) }
 
     /// Writes one record every 100 ms.
     private func work(records: Int) throws {
@@ -30,11 +30,11 @@ import Testing
     }
 
     @Test(.slow) func aLaggingListIsNoDamage() throws {
-        let id = try rig.history().id
+        let id = try rig.timeline().id
         rig.bucket.listLag = .milliseconds(250)
         try work(records: 20)
         rig.cluster.run(milliseconds: 200)
-        #expect(try rig.history().id == id && rig.restoredOffsets() == [20])
+        #expect(try rig.timeline().id == id && rig.restoredOffsets() == [20])
         #expect(rig.replicas.allSatisfy { $0.continuousBackup?.lastingFailure == nil })
     }
 
@@ -49,7 +49,7 @@ import Testing
         try work(records: 1)
         if restarts { try restart(rig.cluster.members) }
         rig.cluster.run(milliseconds: 5_000)
-        #expect(try rig.history().lastBreak == nil && rig.restoredOffsets() == [13])
+        #expect(try rig.timeline().lastBreak == nil && rig.restoredOffsets() == [13])
     }
 
     @Test(.slow) func aBackupThatCannotBeReadIsAnAlarm() throws {
@@ -72,16 +72,16 @@ import Testing
         bytes[bytes.count - 1] ^= 1
         rig.bucket.write(name, isEmptied ? .empty : ByteSlice(bytes))
         rig.cluster.run(milliseconds: 1_500)
-        #expect(try rig.history().lastBreak == .damage && rig.restoredOffsets() == [3])
+        #expect(try rig.timeline().lastBreak == .damage && rig.restoredOffsets() == [3])
     }
 
     @Test func aTruncatedPartEndsTheRestorableRange() throws {
         try work(records: 3)
-        let listing = try BackupStore(WaitingBucket(rig.bucket)).histories[0]
+        let listing = try BackupStore(BlockingBucket(rig.bucket)).timelines[0]
         let part = try #require(listing.parts.last).name
-        let name = BackupObject.part(part).name(in: listing.history)
+        let name = BackupObject.part(part).name(in: listing.timeline)
         rig.bucket.write(name, try #require(rig.bucket.contents(name)).slice(0, 10))
-        let reader = try BackupStore(WaitingBucket(rig.bucket)).reader()
+        let reader = try BackupStore(BlockingBucket(rig.bucket)).reader()
         reader.excludeTruncatedParts()
         #expect(reader.catalog.ranges.last?.entries.upperBound == part.first - 1)
         #expect(reader.problems == ["damaged: the object \(name)"])
@@ -119,11 +119,11 @@ import Testing
     }
 
     @Test(.slow) func theSettingsOfOneNodeDoNotShortenTheBackup() throws {
-        let first = try rig.history().bases.first
+        let first = try rig.timeline().baseBackups.first
         rig.cluster.settings.backup.keepTime = .hours(1)
         for member in rig.cluster.members where member !== rig.cluster.leader { try restart([member]) }
         try work(records: 45)
-        #expect(try rig.leader().settings.backup.keepTime == .seconds(2) && rig.history().bases.first == first)
+        #expect(try rig.leader().settings.backup.keepTime == .seconds(2) && rig.timeline().baseBackups.first == first)
     }
 
     @Test func aNodeWithoutABucketKnowsThatItsPeersHaveOne() throws {
@@ -135,7 +135,7 @@ import Testing
     }
 
     @Test(.slow, arguments: [false, true]) func anOrderlyStopUploadsTheLastEntries(isDeposed: Bool) throws {
-        let (member, id) = (try #require(rig.cluster.leader), try rig.history().id)
+        let (member, id) = (try #require(rig.cluster.leader), try rig.timeline().id)
         let upload = try #require(member.node?.replica.continuousBackup?.finalUpload)
         rig.bucket.faults.outage = .unreachable
         try rig.produce(10)

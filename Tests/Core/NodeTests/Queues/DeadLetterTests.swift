@@ -56,8 +56,8 @@ struct DeadLetterTests {
 
     @Test(.slow) func limitsHoldForDeadLettersAndEachDropIsCounted() throws {
         let rig = try QueueRig()
-        var notices: [QueueNotice] = []
-        try rig.replica.queueEnvironment.onNotice = { notices.append($0) }
+        var events: [QueueLogEvent] = []
+        try rig.replica.queueEnvironment.onLogEvent = { events.append($0) }
         try rig.declare("readings", ["x-max-length": .int32(1), "x-dead-letter-exchange": .text("amq.fanout")])
         try rig.declare("dead", Self.holdsTwo)
         try rig.declare("offers", .deadLetters(to: "dead", ["x-message-ttl": .int32(10)]))
@@ -65,21 +65,21 @@ struct DeadLetterTests {
         rig.cluster.run(milliseconds: 6_000)
         #expect(try rig.report("readings").losses.dropped == [.noRoute: 4] && !rig.exists("dlq.readings"))
         #expect(try rig.report("offers").losses.dropped == [.targetFull: 3] && rig.report("dead").ready == 2)
-        #expect(notices.map(\.kind) == [.dropped(.noRoute), .dropped(.targetFull)] && notices.map(\.count) == [4, 3])
+        #expect(events.map(\.kind) == [.dropped(.noRoute), .dropped(.targetFull)] && events.map(\.count) == [4, 3])
         _ = try rig.ask { $0.purge(queue: rig.name("dead"), by: 0, $1) }
         _ = try rig.ask { $0.delete(queue: rig.name("readings"), ifUnused: false, ifEmpty: false, by: 0, $1) }
         #expect(try rig.manager.totals.losses.dropped == [.noRoute: 4, .targetFull: 3, .purged: 2, .deleted: 1])
     }
 
     @Test func theLogGetsFewLinesHoweverManyQueuesDropMessages() {
-        var notices = QueueNotices()
+        var events = QueueLogEvents()
         for number in 0..<1_000 {
-            notices.add(.dropped(.expired), of: QueueName(host: "/", name: ByteString("\(number)")), count: 2)
+            events.add(.dropped(.expired), of: QueueName(host: "/", name: ByteString("\(number)")), count: 2)
         }
-        let lines = notices.take(now: .zero + .nanoseconds(1))
+        let lines = events.take(now: .zero + .nanoseconds(1))
         #expect(lines.count == 11 && lines.reduce(0) { $0 + $1.count } == 2_000)
-        notices.add(.dropped(.expired), of: QueueName(host: "/", name: "q"), count: 1)
-        #expect(notices.take(now: .zero + .nanoseconds(2)).isEmpty)
+        events.add(.dropped(.expired), of: QueueName(host: "/", name: "q"), count: 1)
+        #expect(events.take(now: .zero + .nanoseconds(2)).isEmpty)
     }
 
     @Test(.slow) func withAtLeastOnceDeadLettersWaitInOrderAndRaiseAnAlarm() throws {
@@ -88,7 +88,7 @@ struct DeadLetterTests {
         try rig.declare("q", .deadLetters(to: "dead", Self.atLeastOnce))
         try rig.publish(["a", "b", "c", "d"], to: "q")
         rig.cluster.run(milliseconds: 12_000)
-        #expect(try rig.report("dead").waitingForRoom == 2 && rig.report("dead").alarm == .lacksRoom)
+        #expect(try rig.report("dead").pending == 2 && rig.report("dead").alarm == .lacksRoom)
         let taker = try rig.consume("q")
         try rig.publish(["fresh"], to: "q")
         #expect(try taker.bodies == ["fresh"] && rig.drain("dead") == ["a", "b", "c", "d"])

@@ -8,7 +8,7 @@ import Testing
 @testable import HoldfastNode
 @testable import HoldfastQueues
 
-/// Policies, virtual hosts and incidents over time, and across a change of leader.
+/// Policies, virtual hosts and notices over time, and across a failover.
 struct PolicyTests {
     private let rig: QueueRig
 
@@ -55,7 +55,7 @@ struct PolicyTests {
         #expect(try rig.drain("q") == ["new"])
     }
 
-    @Test func aByteLimitCountsTheWaitingMessages() throws {
+    @Test func aByteLimitCountsTheBacklog() throws {
         try rig.declare("q")
         for _ in 0..<10 { try rig.publish([String(repeating: "x", count: 1_000)], to: "q") }
         #expect(try set(["max-length-bytes": .int32(3_900)]).dropped == 7)
@@ -105,7 +105,7 @@ struct PolicyTests {
         #expect(broker.queueCount == 0 && broker.virtualHosts.all.isEmpty && broker.usage(of: .routing).total == 0)
     }
 
-    @Test(.slow) func aQueueThatGrowsWithoutADeliveryIsAnIncident() throws {
+    @Test(.slow) func aQueueThatGrowsWithoutADeliveryIsANotice() throws {
         for name in ["grows", "rests"] as [ByteString] { try rig.declare(name) }
         try rig.publish(["first"], to: "rests")
         func grow(steps: Int) throws {
@@ -115,14 +115,14 @@ struct PolicyTests {
             }
         }
         try grow(steps: 4)
-        #expect(try rig.manager.incidents(limit: 5).isEmpty)
+        #expect(try rig.manager.notices(limit: 5).isEmpty)
         try grow(steps: 5)
-        #expect(try rig.manager.incidents(limit: 5) == [.growingQueue(QueueName(host: "/", name: "grows"), count: 9)])
+        #expect(try rig.manager.notices(limit: 5) == [.growingQueue(QueueName(host: "/", name: "grows"), count: 9)])
         try rig.settle([try rig.get("grows")], .ack)
-        #expect(try rig.manager.incidents(limit: 5) == [.slowConsumers(QueueName(host: "/", name: "grows"), count: 8)])
+        #expect(try rig.manager.notices(limit: 5) == [.slowConsumers(QueueName(host: "/", name: "grows"), count: 8)])
     }
 
-    @Test func oneHungConsumerAmongBusyOnesIsAnIncident() throws {
+    @Test func oneHungConsumerAmongBusyOnesIsANotice() throws {
         try rig.declare("q")
         try rig.publish((0..<20).map { "\($0)" }, to: "q")
         func work() throws {
@@ -134,10 +134,10 @@ struct PolicyTests {
         }
         try work()
         let held = try rig.get("q")
-        #expect(try rig.manager.incidents(limit: 5).isEmpty)
+        #expect(try rig.manager.notices(limit: 5).isEmpty)
         try work()
-        #expect(try rig.manager.incidents(limit: 5).count == 1)
+        #expect(try rig.manager.notices(limit: 5).count == 1)
         try rig.settle([held], .ack)
-        #expect(try rig.manager.incidents(limit: 5).isEmpty)
+        #expect(try rig.manager.notices(limit: 5).isEmpty)
     }
 }

@@ -79,7 +79,7 @@ final class QueueDedupTests: CommitWaiter {
         try publish("a", "b")
         rig.cluster.run(milliseconds: 3_200)
         try publish("a")
-        #expect(try rig.drain("q") == ["b", "a"] && rig.replica.broker.dedup.repeatCount == 2)
+        #expect(try rig.drain("q") == ["b", "a"] && rig.replica.broker.dedup.duplicateCount == 2)
     }
 
     /// Fixed intervals of 10 seconds would take 12 entries.
@@ -98,7 +98,7 @@ final class QueueDedupTests: CommitWaiter {
         #expect(try single.replica.broker.dedup.idCount == 1)
     }
 
-    @Test func aFullQueueTakesRepeatsAndForgetsWhatItRefuses() throws {
+    @Test func aFullQueueTakesDuplicatesAndForgetsWhatItRefuses() throws {
         try declare(["x-max-length": .int32(2), "x-overflow": .text("reject-publish")])
         #expect(try publish("a", "b", "c", "a") == [true, true, false, true])
         #expect(throws: QueueError.full(rig.name("q"))) { try self.rig.manager.commit([try self.message("d")], []) }
@@ -113,7 +113,7 @@ final class QueueDedupTests: CommitWaiter {
             _ = try leader.admit(ids: Array(repeating: "a", count: 10_000), to: 0)
             rig.cluster.settle()
         }
-        #expect(try rig.replica.broker.dedup.repeatCount == 279_999 && rig.drain("q") == ["a"])
+        #expect(try rig.replica.broker.dedup.duplicateCount == 279_999 && rig.drain("q") == ["a"])
     }
 
     @Test func gapsAreNoMessages() throws {
@@ -132,7 +132,7 @@ final class QueueDedupTests: CommitWaiter {
         #expect(taker.bodies == ["a", "b"])
     }
 
-    @Test func aDeadLetterIsNoRepeat() throws {
+    @Test func aDeadLetterIsNotADuplicate() throws {
         try declare(.deadLetters(to: "q"))
         try publish("a")
         try rig.settle([try rig.get("q")], .reject)
@@ -154,10 +154,10 @@ final class QueueDedupTests: CommitWaiter {
         try declare()
         let producer = try transactionalProducer()
         try produce("b", "a", in: producer)
-        let (manager, repeated) = (try rig.manager, try message("a"))
-        #expect(try manager.awaitsTransaction(repeated) && !manager.awaitsTransaction(try message("c")))
+        let (manager, duplicate) = (try rig.manager, try message("a"))
+        #expect(try manager.awaitsTransaction(duplicate) && !manager.awaitsTransaction(try message("c")))
         #expect(try publish("a") == [false])
-        #expect(throws: QueueError.broker(.originalInTransaction)) { try manager.commit([repeated], []) }
+        #expect(throws: QueueError.broker(.originalInTransaction)) { try manager.commit([duplicate], []) }
         #expect(try end(producer, commits: commits) && publish("a") == [true])
         #expect(try rig.drain("q") == (commits ? ["b", "a"] : ["a"]))
     }

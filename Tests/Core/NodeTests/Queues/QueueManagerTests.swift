@@ -112,7 +112,7 @@ import Testing
         #expect(try rig.drain("q") == ["poison"] && rig.drain("dlq.q") == ["stranger"])
     }
 
-    @Test(.slow) func aWaitingQueueReturnsMessagesAfterAChangeOfLeader() throws {
+    @Test(.slow) func aWaitingQueueReturnsMessagesAfterAFailover() throws {
         let rig = try QueueRig()
         try rig.declare("work", .deadLetters(to: "wait"))
         try rig.declare("wait", .deadLetters(to: "work", ["x-message-ttl": .int32(5_000)]))
@@ -177,7 +177,7 @@ import Testing
             arguments: [:], owner: "")
         try rig.ask { $0.declare(exchange, $1) }
         try rig.manager.countDrop(.unroutable, at: exchange.name)
-        #expect(try rig.manager.incidents(limit: 5).count == (name == "orders" ? 1 : 0))
+        #expect(try rig.manager.notices(limit: 5).count == (name == "orders" ? 1 : 0))
     }
 
     @Test func aTransactionIsOneEntryOrNothing() throws {
@@ -198,7 +198,7 @@ import Testing
         #expect(try rig.drain("in").isEmpty && rig.drain("out") == ["a", "b", "c"])
     }
 
-    @Test(.slow) func unusedQueuesGoButConsumersGetAMinuteAfterAChangeOfLeader() throws {
+    @Test(.slow) func unusedQueuesGoButConsumersGetAMinuteAfterAFailover() throws {
         let rig = try QueueRig()
         for name in ["left", "interrupted", "never"] as [ByteString] { try rig.declare(name, autoDelete: true) }
         try rig.declare("expires", ["x-expires": .int32(200)])

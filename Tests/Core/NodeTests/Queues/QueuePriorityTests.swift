@@ -43,7 +43,7 @@ struct QueuePriorityTests {
         #expect(try rig.drain("q") == ["4", "5", "3", "1", "2", "6", "0"])
     }
 
-    @Test(.slow) func theOrderIsExactThroughReturnsAndChangesOfLeader() throws {
+    @Test(.slow) func theOrderIsExactThroughReturnsAndFailovers() throws {
         let rig = try QueueRig { ($0.stepsPerTurn, $0.snapshotIntervalBytes) = (2_000, 64 << 10) }
         try rig.declare("q", Self.ranked)
         var (random, priorities, settled) = (SplitMix64(seed: 3), [UInt8](), Set<Int>())

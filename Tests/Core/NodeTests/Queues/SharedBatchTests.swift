@@ -88,7 +88,7 @@ struct SharedBatchTests {
         for name in names { #expect(try rig.drain(name) == (0..<4).map { body($0) }) }
     }
 
-    @Test func eachQueueHasItsOwnRepeatsAndPriorities() throws {
+    @Test func eachQueueHasItsOwnDuplicatesAndPriorities() throws {
         let rig = try fanOut(["x-dedup-window-ms": .int32(60_000), "x-max-priority": .int32(2)])
         for (number, exchange) in [(1, ""), (0, "amq.fanout"), (1, "amq.fanout"), (2, "amq.fanout"), (2, "")] {
             var properties = MessageProperties()

@@ -30,7 +30,7 @@ struct WholeImportTests {
     }
 
     @Test func aPermissionFindsItsNewVirtualHost() throws {
-        let permission = Permission(user: "u", host: "shop", configure: ".*", write: ".*", read: ".*")
+        let permission = VirtualHostPermission(user: "u", host: "shop", configure: ".*", write: ".*", read: ".*")
         _ = try plan.add(host: "shop", nil)
         _ = plan.add(.set(user: "u", tags: [], salt: ByteSlice(Array(1...24)), hash: nil))
         _ = plan.add(.setPermission(permission))

@@ -94,7 +94,7 @@ import Testing
     }
 
     /// Two restores of one backup have the same cluster id. The other log is shorter than the stored one, or longer.
-    @Test(arguments: [0, 2]) func anotherLogWithTheSameClusterIDGetsItsOwnHistory(extra: Int) throws {
+    @Test(arguments: [0, 2]) func anotherLogWithTheSameClusterIDGetsItsOwnTimeline(extra: Int) throws {
         try writer.produce(["own"])
         try rig.backUp()
         let before = rig.bucket.names
@@ -104,14 +104,14 @@ import Testing
         var files = try BackupWriter(rig.store, token: 8)
         let rounds = try (0...extra / 2).map { _ in try other.copy(try other.begin(), with: &files, keeping: 1) }
         #expect(rounds == (extra == 0 ? [true] : [false, true]))
-        let histories = try BackupStore(rig.store).histories.map(\.history)
-        try #require(histories.count == 2)
-        #expect(rig.bucket.names.filter { $0.hasPrefix(histories[0].prefix) } == before)
-        let point = try RestorePoint(.newest, from: try BackupStore(rig.store, only: histories[1]).reader())
+        let timelines = try BackupStore(rig.store).timelines.map(\.timeline)
+        try #require(timelines.count == 2)
+        #expect(rig.bucket.names.filter { $0.hasPrefix(timelines[0].prefix) } == before)
+        let point = try RestorePoint(.newest, from: try BackupStore(rig.store, only: timelines[1]).reader())
         #expect(try other.restoreAndRead(point).first == other.values[0])
     }
 
-    @Test func anEntryOfAnotherHistoryIsFoundAtEachPlace() throws {
+    @Test func anEntryOfAnotherTimelineIsFoundAtEachPlace() throws {
         let manifest = try rig.backUp()
         for index in manifest.first...manifest.last.index {
             let name = try rig.name(ofPart: index)
@@ -120,7 +120,7 @@ import Testing
                 after: try #require(replica.chain(at: index - 1)), index: index, term: manifest.last.term, kind: .noop,
                 timestamp: 0, payload: [])
             rig.bucket.write(name, BackupPart.encode([entry]))
-            #expect(try rig.problems().map { $0.contains("another history") } == [true])
+            #expect(try rig.problems().map { $0.contains("another timeline") } == [true])
             #expect(throws: ForeignEntryError.self) { try rig.point() }
             rig.bucket.write(name, intact)
         }
@@ -171,7 +171,7 @@ import Testing
             }
             #expect(try rig.startAndRead(copy) == values, "after \(calls) calls")
             let node = try #require(copy.member(1).node)
-            let isNew = node.identity.cluster == rig.founder.cluster
+            let isNew = node.identity.cluster == rig.initialVoter.cluster
             #expect(isNew == (node.replica.log.firstIndex > 1), "identity and log belong together")
             outcomes.insert(isNew ? "new" : "old")
             if isComplete { break }

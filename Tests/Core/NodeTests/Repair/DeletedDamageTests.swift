@@ -123,7 +123,7 @@ import Testing
     }
 
     /// Runs until `member` is whole again. Returns how often its log was made to begin elsewhere.
-    private func mend(_ member: SimulatedCluster.Member, _ scene: Scene) throws -> Int {
+    private func completeRepair(_ member: SimulatedCluster.Member, _ scene: Scene) throws -> Int {
         var begun = 0
         let isWhole = scene.cluster.run(
             until: {
@@ -188,7 +188,7 @@ import Testing
         try crash(member, losingHeadersOf: [12, snapshot], scene)
         try cluster.start(member)
         #expect(member.node?.replica.log.damagedRanges.map(\.last) == [12, snapshot])
-        #expect(try mend(member, scene) == 1)
+        #expect(try completeRepair(member, scene) == 1)
         #expect(member.node?.replica.log.newestSnapshot?.index == snapshot)
     }
 
@@ -210,7 +210,7 @@ import Testing
             #expect(cluster.run(until: { member.node?.replica.replication.repair.recovery.awaited != nil }))
             #expect(leader.log.newestSnapshot?.index == snapshot)
         }
-        #expect(try mend(member, scene) == 1)
+        #expect(try completeRepair(member, scene) == 1)
         #expect(member.node?.replica.log.lossCount == 0)
         try scene.produce(3)
         cluster.run(milliseconds: 200)
@@ -242,7 +242,7 @@ import Testing
         try crash(member, losingHeadersOf: [12], scene)
         cluster.network.setLink(other.id, member.id, up: true)
         try cluster.start(member)
-        #expect(try mend(member, scene) == 1)
+        #expect(try completeRepair(member, scene) == 1)
         #expect(cluster.leader?.id == member.id && member.node?.replica.log.lossCount == 0)
         try scene.produce(3)
         cluster.run(milliseconds: 200)
@@ -312,7 +312,7 @@ import Testing
         } else {
             try scene.start(member, reachesOffsetLimit: true)
         }
-        let begun = try mend(member, scene)
+        let begun = try completeRepair(member, scene)
         #expect(begun == 1 && member.node?.replica.log.firstIndex == first)
         cluster.crash(member, losesPower: true)
         try scene.start(member, reachesOffsetLimit: true)
@@ -344,7 +344,7 @@ import Testing
         } else {
             try damage(member, 12)
         }
-        #expect(try mend(member, scene) == 1)
+        #expect(try completeRepair(member, scene) == 1)
         #expect(member.node?.replica.log.firstIndex == first)
         try scene.produce(3)
         cluster.run(milliseconds: 200)
@@ -369,7 +369,7 @@ import Testing
         try scene.start(member, reachesOffsetLimit: true)
         let range = try #require(member.node?.replica.log.damagedRanges.first)
         #expect(range.first == first - 1 && range.last == needed - 1 + live)
-        let begun = try mend(member, scene)
+        let begun = try completeRepair(member, scene)
         #expect(begun == 1)
         #expect(member.node?.replica.log.firstIndex == first)
         #expect(member.node?.replica.log.lossCount == 1)

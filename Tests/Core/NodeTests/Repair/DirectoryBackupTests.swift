@@ -23,7 +23,7 @@ extension SimulatedDisk: ObjectDisk {
 }
 
 /// The store of `holdfast backup --to DIR`, on a simulated disk.
-private final class DirectoryStore: WaitingStore {
+private final class DirectoryStore: BlockingStore {
     private var directory: ObjectDirectory
     /// Names of the objects whose put has returned.
     private(set) var stored: [String] = []

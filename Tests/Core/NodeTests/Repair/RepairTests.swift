@@ -514,7 +514,7 @@ import Testing
         try converge(cluster, writer, "with a block lost at the leader")
     }
 
-    /// An only voter has no peer with copies, whoever founded the cluster with it. It does not start without its
+    /// An only voter has no peer with copies, whoever bootstrapped the cluster with it. It does not start without its
     /// entries.
     @Test(.slow, arguments: [true, false]) func theEndOfALogIsGivenUpOnlyWithPeers(_ isAlone: Bool) throws {
         let (cluster, writer) = try begin(seed: 22)

@@ -16,7 +16,7 @@ import Testing
 @testable import HoldfastReplication
 
 /// A node without peers has damage, and becomes a new cluster.
-@Suite struct MendedLogTests {
+@Suite struct RepairedLogTests {
     /// Place of the damaged byte in an entry with one record.
     enum Place: CaseIterable {
         case header, table, batchLength, value
@@ -231,50 +231,51 @@ import Testing
         #expect(try read() == values[gone...] + ["new"])
     }
 
-    @Test func intactPacksBeforeLostRecordsAreCounted() throws {
-        _ = propose(.backups(.history(.begin(HistoryID(5), token: 1, first: replica.log.lastIndex, reason: nil))))
+    @Test func intactRemoteSegmentsBeforeLostRecordsAreCounted() throws {
+        _ = propose(.backups(.timeline(.begin(TimelineID(5), token: 1, first: replica.log.lastIndex, reason: nil))))
         let enabling = ConfigChange(name: "remote.storage.enable", value: "true")
         _ = propose(.topics(.configure(topic: 0, changes: [enabling], replacesAll: false)))
-        var builder = PackBuilder(key, from: 0)
+        var builder = RemoteSegmentBuilder(key, from: 0)
         try builder.add([.batch([values[0]], timestamp: 1)])
-        let id = PackID(history: HistoryID(5), writer: try #require(replica.broker.backups.history).writer, counter: 1)
-        let pack = try #require(builder.finish(as: id, storedIndex: indexes[0])).pack
-        _ = propose(.records(.addPack(key, pack, generation: 0)))
-        try #require(replica.broker.remoteUsage.packs == 1)
+        let id = RemoteSegmentID(
+            timeline: TimelineID(5), writer: try #require(replica.broker.backups.timeline).writer, counter: 1)
+        let segment = try #require(builder.finish(as: id, storedIndex: indexes[0])).segment
+        _ = propose(.records(.addRemoteSegment(key, segment, generation: 0)))
+        try #require(replica.broker.remoteUsage.remoteSegments == 1)
         let deletion = propose(.records(.delete(key, before: 20)))
         replica.snapshots.deleteObsoleteSegments()
         try writer.produce(["new"])
         try #require(replica.log.firstIndex > indexes[1])
         let (path, location) = try cluster.member(1).place(of: deletion)
         cluster.member(1).disk.flip(path, byte: Int(location.payloadOffset) + 2, mask: 1)
-        #expect(try recover().droppedPacks == 1)
+        #expect(try recover().droppedRemoteSegments == 1)
     }
 
-    /// Moves the first 25 values to three packs, and deletes their files. Returns the entries with the history's
-    /// beginning, the topic's setting, the writer and the packs.
-    private func writePacks(to bucket: SimulatedBucket) throws -> [UInt64] {
+    /// Moves the first 25 values to three remote segments, and deletes their files. Returns the entries with the
+    /// timeline's beginning, the topic's setting, the writer and the segments.
+    private func writeRemoteSegments(to bucket: SimulatedBucket) throws -> [UInt64] {
         let enabling = ConfigChange(name: "remote.storage.enable", value: "true")
         var entries = [
-            propose(.backups(.history(.begin(HistoryID(5), token: 1, first: replica.log.lastIndex, reason: nil)))),
+            propose(.backups(.timeline(.begin(TimelineID(5), token: 1, first: replica.log.lastIndex, reason: nil)))),
             propose(.topics(.configure(topic: 0, changes: [enabling], replacesAll: false))),
-            propose(.backups(.history(.addWriter(token: 2)))),
+            propose(.backups(.timeline(.addWriter(token: 2)))),
         ]
-        let packer = try #require(replica.broker.backups.history).writer
+        let uploader = try #require(replica.broker.backups.timeline).writer
         for (counter, offsets) in [0..<5, 5..<10, 10..<25].enumerated() {
-            var builder = PackBuilder(key, from: Int64(offsets.lowerBound))
+            var builder = RemoteSegmentBuilder(key, from: Int64(offsets.lowerBound))
             for offset in offsets {
                 let batch = ByteSlice.batch([values[offset]], timestamp: 1)
                 RecordBatch.assign(baseOffset: Int64(offset), in: batch)
                 try builder.add([batch])
             }
-            let id = PackID(history: HistoryID(5), writer: packer, counter: UInt64(counter + 1))
+            let id = RemoteSegmentID(timeline: TimelineID(5), writer: uploader, counter: UInt64(counter + 1))
             let built = try #require(builder.finish(as: id, storedIndex: indexes[offsets.upperBound - 1]))
             bucket.write(id.name, .joined(built.pieces))
-            entries.append(propose(.records(.addPack(key, built.pack, generation: 0))))
+            entries.append(propose(.records(.addRemoteSegment(key, built.segment, generation: 0))))
         }
         replica.snapshots.deleteObsoleteSegments()
         try writer.produce(["new"])
-        try #require(replica.broker.remoteUsage.packs == 3 && replica.log.firstIndex > indexes[10])
+        try #require(replica.broker.remoteUsage.remoteSegments == 3 && replica.log.firstIndex > indexes[10])
         return entries
     }
 
@@ -285,38 +286,40 @@ import Testing
         cluster.settle()
         return try SurvivingNode(
             cluster.member(1).disk.duplicate(seed: 1), settings: cluster.settings.log, entropy: SeededEntropy(seed: 4),
-            bucket: bucket.map(WaitingBucket.init)
+            bucket: bucket.map(BlockingBucket.init)
         ).image
     }
 
-    /// Only the pack of a lost `addPack` needs the bucket.
-    @Test(.slow, arguments: 0..<6) func aLostEntryCostsNoPack(lost: Int) throws {
+    /// Only the remote segment of a lost `addRemoteSegment` needs the bucket.
+    @Test(.slow, arguments: 0..<6) func aLostEntryCostsNoRemoteSegment(lost: Int) throws {
         let bucket = SimulatedBucket(seed: 1, clock: cluster.clock)
-        let image = try image(losing: writePacks(to: bucket)[lost], bucket: lost < 3 ? nil : bucket)
+        let image = try image(losing: writeRemoteSegments(to: bucket)[lost], bucket: lost < 3 ? nil : bucket)
         #expect(!image.damage.unknown.isEmpty && image.damage.losses == [] && !image.damage.needsBucket)
-        let packs = Array(image.state.packsByPartition.joined())
-        #expect(packs.map(\.endOffset) == [5, 10, 25] && image.state.partition(key)?.logStartOffset == 0)
-        for pack in packs {
-            _ = try PackIndex(decoding: try #require(bucket.contents(pack.id.name)).dropFirst(pack.byteCount), of: pack)
+        let segments = Array(image.state.remoteSegmentsByPartition.joined())
+        #expect(segments.map(\.endOffset) == [5, 10, 25] && image.state.partition(key)?.logStartOffset == 0)
+        for segment in segments {
+            _ = try RemoteSegmentIndex(
+                decoding: try #require(bucket.contents(segment.id.name)).dropFirst(segment.byteCount), of: segment)
         }
     }
 
-    @Test(arguments: [false, true]) func thePacksAfterAPackThatIsNotFoundStay(hasBucket: Bool) throws {
+    @Test(arguments: [false, true]) func theRemoteSegmentsAfterARemoteSegmentThatIsNotFoundStay(hasBucket: Bool) throws
+    {
         let bucket = SimulatedBucket(seed: 1, clock: cluster.clock)
-        let entries = try writePacks(to: bucket)
+        let entries = try writeRemoteSegments(to: bucket)
         let name = bucket.names[1]
         var bytes = try #require(bucket.contents(name)).array
         bytes[100] ^= 1
         bucket.write(name, ByteSlice(bytes))
         let image = try image(losing: entries[4], bucket: hasBucket ? bucket : nil)
         #expect(image.damage.losses == ["lost: offsets 0 to 9 of topic t, partition 0"])
-        #expect(image.damage.droppedPacks == 1 && image.damage.needsBucket == !hasBucket)
-        #expect(image.state.packsByPartition.joined().map(\.baseOffset) == [10])
+        #expect(image.damage.droppedRemoteSegments == 1 && image.damage.needsBucket == !hasBucket)
+        #expect(image.state.remoteSegmentsByPartition.joined().map(\.baseOffset) == [10])
     }
 }
 
 /// Damage in a queue, whose batches may be acknowledged or moved.
-@Suite struct MendedQueueTests {
+@Suite struct RepairedQueueTests {
     private let rig: QueueRig
 
     init() throws {

@@ -11,7 +11,7 @@ import Testing
 @testable import HoldfastBackup
 @testable import HoldfastNode
 
-/// The store has two bases. Four records lie between them, each in a part of its own.
+/// The store has two base backups. Four records lie between them, each in a part of its own.
 @Suite struct RestorePointTests {
     private let rig: BackedUpCluster
     private let early: UInt64
@@ -27,11 +27,11 @@ import Testing
         try #require(late == early + 4)
     }
 
-    private var lateBase: [String] {
+    private var lateBaseBackup: [String] {
         rig.bucket.names.filter { $0.contains("/bases/") }.suffix(2)
     }
 
-    private func removeLateBase() { lateBase.forEach(rig.bucket.remove) }
+    private func removeLateBaseBackup() { lateBaseBackup.forEach(rig.bucket.remove) }
 
     /// Stores all entries again as one part, as the sweep does. Returns its name.
     private func merge() throws -> String {
@@ -45,14 +45,14 @@ import Testing
         return name
     }
 
-    /// Stores the late base under a name with another first entry. Its manifest agrees only if `isConsistent`.
-    private func moveFirstEntryOfLateBase(to first: UInt64, isConsistent: Bool) throws {
+    /// Stores the late base backup under a name with another first entry. Its manifest agrees only if `isConsistent`.
+    private func moveFirstEntryOfLateBaseBackup(to first: UInt64, isConsistent: Bool) throws {
         let reader = try rig.reader()
-        let base = try #require(reader.catalog.bases.last)
+        let base = try #require(reader.catalog.baseBackups.last)
         let old = try #require(try reader.read(base)).manifest
-        let state = try #require(rig.bucket.contents(lateBase[1]))
-        removeLateBase()
-        let name = BackupBase(
+        let state = try #require(rig.bucket.contents(lateBaseBackup[1]))
+        removeLateBaseBackup()
+        let name = BaseBackup(
             first: first, last: late, timeMs: base.name.timeMs, stateLength: old.stateLength, writer: base.name.writer,
             counter: 99)
         let manifest = BackupManifest(
@@ -64,27 +64,27 @@ import Testing
 
     @Test func restoresWhoseLogsBeginAtDifferentEntriesGetDifferentClusterIDs() throws {
         let before = try rig.point()
-        try moveFirstEntryOfLateBase(to: late, isConsistent: true)
+        try moveFirstEntryOfLateBaseBackup(to: late, isConsistent: true)
         let after = try rig.point()
         try #require(after.last == before.last && after.image.first > before.image.first)
         #expect(after.newCluster(inputs: "") != before.newCluster(inputs: ""))
     }
 
-    @Test func aBaseWhoseNameLeavesOutLiveEntriesIsDamaged() throws {
-        try moveFirstEntryOfLateBase(to: late, isConsistent: false)
+    @Test func aBaseBackupWhoseNameLeavesOutLiveEntriesIsDamaged() throws {
+        try moveFirstEntryOfLateBaseBackup(to: late, isConsistent: false)
         let reader = try rig.reader()
         #expect(try rig.restoreAndRead(try RestorePoint(.newest, from: reader)) == all)
-        #expect(reader.problems.map { $0.hasSuffix("describes another base") } == [true])
+        #expect(reader.problems.map { $0.hasSuffix("describes another base backup") } == [true])
     }
 
     @Test func theMarkOfALaterLeaderShowsThatTheNewestPartsAreLost() throws {
-        removeLateBase()
+        removeLateBaseBackup()
         let writer = BackupObject.writer(WriterID(index: late + 1, token: 1), after: late)
         rig.bucket.write(try rig.name(writer), BackupObject.placeholder)
         #expect(try rig.point().shortfall == nil && rig.problems() == [])
         rig.bucket.remove(try rig.name(ofPart: late))
         #expect(try rig.problems().map { $0.contains("the entries \(late) to \(late) ") } == [true])
-        #expect(try rig.point().shortfall?.contains("had entries up to \(late) ") == true)
+        #expect(try rig.point().shortfall?.contains("had entries up to at least \(late)") == true)
         #expect(try rig.point(.entry(late - 1)).shortfall == nil)
     }
 
@@ -98,15 +98,15 @@ import Testing
         #expect(size == limit + 1 && counts == [limit, limit, limit, .max])
     }
 
-    @Test func filesOfOthersBelongToNoHistory() throws {
+    @Test func filesOfOthersBelongToNoTimeline() throws {
         let own = rig.bucket.names
-        let history = try BackupStore(rig.store).histories[0].history
-        for name in ["0123456789abcdef/photo", history.prefix + "notes", "other/" + lateBase[0]] {
+        let timeline = try BackupStore(rig.store).timelines[0].timeline
+        for name in ["0123456789abcdef/photo", timeline.prefix + "notes", "other/" + lateBaseBackup[0]] {
             rig.bucket.write(name, BackupObject.placeholder)
         }
         let backups = try BackupStore(rig.store)
-        #expect(backups.histories.map(\.history) == [history])
-        #expect(backups.names(in: history).sorted() == own.sorted())
+        #expect(backups.timelines.map(\.timeline) == [timeline])
+        #expect(backups.names(in: timeline).sorted() == own.sorted())
     }
 
     @Test(.slow, arguments: 0...4) func eachEntryAndEachTimeIsRestored(step: Int) throws {
@@ -128,12 +128,12 @@ import Testing
     @Test func restoresAtDifferentEntriesGetDifferentClusterIDs() throws {
         let ids = try (early...late).map { "\(try rig.point(.entry($0)).newCluster(inputs: ""))" }
         #expect(Set(ids).count == 5)
-        removeLateBase()
-        #expect("\(try rig.point().newCluster(inputs: ""))" == ids[4], "the base that is used does not matter")
+        removeLateBaseBackup()
+        #expect("\(try rig.point().newCluster(inputs: ""))" == ids[4], "the base backup that is used does not matter")
     }
 
     @Test func aPartThatHasNotArrivedEndsTheRestore() throws {
-        removeLateBase()
+        removeLateBaseBackup()
         rig.bucket.remove(try rig.name(ofPart: late - 1))
         let point = try rig.point()
         #expect(point.shortfall?.contains("ends at entry \(late - 2)") == true && point.image.damage.isEmpty)
@@ -142,7 +142,7 @@ import Testing
     }
 
     @Test func aHoleBelowALaterMarkIsDamage() throws {
-        removeLateBase()
+        removeLateBaseBackup()
         let parts = try rig.parts()
         let last = parts[parts.count - 1]
         let marked = PartName(
@@ -160,9 +160,13 @@ import Testing
 
     @Test(arguments: [false, true]) func theNewestPointLiesBeyondADamagedManifestOrAHole(isHole: Bool) throws {
         let cluster = try rig.point().cluster
-        if isHole { rig.bucket.remove(try rig.name(ofPart: late - 1)) } else { try rig.flip(lateBase[0], byte: 20) }
+        if isHole {
+            rig.bucket.remove(try rig.name(ofPart: late - 1))
+        } else {
+            try rig.flip(lateBaseBackup[0], byte: 20)
+        }
         #expect(try BackupStore(rig.store).newestPoint(of: cluster)?.last.index == late)
-        #expect(try BackupStore(rig.store).newestPoint(of: rig.founder.cluster) == nil)
+        #expect(try BackupStore(rig.store).newestPoint(of: rig.initialVoter.cluster) == nil)
     }
 
     @Test func aForeignManifestDoesNotHideTheBackup() throws {
@@ -191,7 +195,7 @@ import Testing
     }
 
     @Test(arguments: ["part", "manifest", "state"]) func aDamagedObjectWithASecondCopyIsOnlyNamed(kind: String) throws {
-        let name = kind == "part" ? try merge() : lateBase[kind == "manifest" ? 0 : 1]
+        let name = kind == "part" ? try merge() : lateBaseBackup[kind == "manifest" ? 0 : 1]
         try rig.flip(name, byte: 60)
         let reader = try rig.reader()
         #expect(try rig.restoreAndRead(try RestorePoint(.newest, from: reader)) == all)
@@ -206,15 +210,15 @@ import Testing
         #expect(try rig.problems() == ["damaged: the object \(name)"])
     }
 
-    @Test func anotherHistoryOrBranchMustBeChosen() throws {
+    @Test func anotherTimelineOrBranchMustBeChosen() throws {
         let parts = try rig.parts()
-        let own = try BackupStore(rig.store).histories[0].history
+        let own = try BackupStore(rig.store).timelines[0].timeline
         let clone = PartName(
             first: late, last: late, timeMs: 0, stored: 0..<0, writer: WriterID(index: late, token: 1), counter: 1)
         rig.bucket.write(try rig.name(.part(clone)), ByteSlice(utf8: "of a clone"))
         #expect(#expect(throws: BackupError.self) { try rig.reader() }?.description.contains("--branch") == true)
         try rig.backUp(try rig.begin(id: 2))
-        #expect(#expect(throws: BackupError.self) { try rig.reader() }?.description.contains("--history") == true)
+        #expect(#expect(throws: BackupError.self) { try rig.reader() }?.description.contains("--timeline") == true)
         let reader = try BackupStore(rig.store, only: own).reader(branch: parts[parts.count - 1].writer)
         #expect(try rig.restoreAndRead(try RestorePoint(.newest, from: reader)) == all)
     }

@@ -184,9 +184,9 @@ import Testing
         return .queues(.declare(queue, id: TopicID(high: 77, low: 77)))
     }
 
-    @Test func theWaitingListOfAPlaceholderKeepsItsNumber() throws {
+    @Test func thePendingListOfAPlaceholderKeepsItsNumber() throws {
         let creation = try entry { try propose(declaration()) }
-        let list = try entry { try propose(.queues(.declareInternal(WaitingLists.name(for: 1)))) }
+        let list = try entry { try propose(.queues(.declareInternal(PendingLists.name(for: 1)))) }
         _ = try Writer(cluster, topic: "later")
         #expect(refusal(of: creation).hasSuffix("--entry \(creation.text),\(list.text)"))
         let number = try image(without: [creation, list]).state.topicNumber(named: "later")

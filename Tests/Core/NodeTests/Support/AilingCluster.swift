@@ -24,7 +24,7 @@ final class AilingCluster {
 
     let cluster: SimulatedCluster
     let leader: Member
-    /// The other founders, ascending by id.
+    /// The other initial voters, ascending by id.
     let followers: [Member]
     var isProducing = true
     /// Node whose disk completes no write, while its event loop answers.
@@ -152,7 +152,7 @@ final class AilingCluster {
         return member
     }
 
-    /// Repeats the promotion until it is accepted, as `holdfast cluster add` does.
+    /// Retries the promotion until it is accepted, as `holdfast cluster add` does.
     func promote(_ member: Member, limit: Int) throws -> Bool {
         try run(limit: limit) { try refusal(of: .promote(member.id.rawValue)) == nil }
     }

@@ -16,8 +16,8 @@ struct BackedUpCluster {
     let writer: Writer
     let replica: Replica
     let values: [String]
-    var store: WaitingBucket
-    let founder = NodeIdentity(
+    var store: BlockingBucket
+    let initialVoter = NodeIdentity(
         cluster: ClusterID(high: 8, low: 9), node: NodeID(1), membership: Membership(voters: [1]))
 
     var bucket: SimulatedBucket { store.bucket }
@@ -38,7 +38,7 @@ struct BackedUpCluster {
         try #require(isConfirmed)
         try writer.produce(values)
         self.replica = replica
-        store = WaitingBucket(SimulatedBucket(seed: 2, clock: cluster.clock))
+        store = BlockingBucket(SimulatedBucket(seed: 2, clock: cluster.clock))
     }
 
     func answer<Value>(_ ask: (@escaping (Result<Value, BackupError>) -> Void) -> Void) throws -> Value {
@@ -85,9 +85,9 @@ struct BackedUpCluster {
         return reader.problems
     }
 
-    func parts() throws -> [PartName] { try BackupStore(store).histories[0].parts.map(\.name) }
+    func parts() throws -> [PartName] { try BackupStore(store).timelines[0].parts.map(\.name) }
 
-    func name(_ object: BackupObject) throws -> String { object.name(in: try BackupStore(store).histories[0].history) }
+    func name(_ object: BackupObject) throws -> String { object.name(in: try BackupStore(store).timelines[0].timeline) }
 
     func name(ofPart index: UInt64) throws -> String {
         let part = try parts().first { $0.first == index }
@@ -105,7 +105,7 @@ struct BackedUpCluster {
 
     func install(_ image: ClusterImage, on disk: SimulatedDisk, draft: (any DraftDisk)? = nil) throws {
         try image.install(
-            on: disk, as: founder, settings: cluster.settings.log, entropy: SeededEntropy(seed: 5), draft: draft)
+            on: disk, as: initialVoter, settings: cluster.settings.log, entropy: SeededEntropy(seed: 5), draft: draft)
     }
 
     func startAndRead(_ cluster: SimulatedCluster) throws -> [String] {

@@ -66,7 +66,7 @@ final class MembershipStory {
         return try #require(outcome)
     }
 
-    /// Repeats the change while the refusal is temporary.
+    /// Retries the change while the refusal is temporary.
     func make(_ change: MembershipChange) throws {
         for _ in 0..<200 {
             switch try ask(change) {

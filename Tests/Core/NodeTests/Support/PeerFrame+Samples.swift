@@ -26,7 +26,11 @@ extension PeerFrame {
         bootEpochs.add(tag: 1)
         bootEpochs.remember(bootEpochs, of: 8)
         return [
-            .space(SpaceReport(space: DiskSpace(free: 1 << 30, total: 1 << 40), bytesForBucket: 1 << 20, isLow: true)),
+            .space(
+                SpaceReport(
+                    space: DiskSpace(free: 1 << 30, total: 1 << 40), bytesForBucket: 1 << 20, isLow: true,
+                    firstIndex: 7, committed: Position(index: 9, term: 2)
+                )),
             .raft(.preVoteRequest(VoteRequest(term: 3, last: position, isTransfer: false)), entries: []),
             .raft(.voteReply(VoteReply(term: 3, isGranted: true)), entries: []),
             .raft(.append(append), entries: [command, change]),
@@ -42,7 +46,7 @@ extension PeerFrame {
             .raft(.timeoutNow(TimeoutNow(term: 3)), entries: []),
             .hello(
                 Hello(
-                    incarnation: 7, isFounder: true,
+                    incarnation: 7, isInitialVoter: true,
                     advertisement: Advertisement(
                         rack: "r",
                         listeners: [

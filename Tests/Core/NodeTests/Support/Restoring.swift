@@ -14,7 +14,7 @@ extension SimulatedCluster {
         try SurvivingNode(member(id).disk.duplicate(seed: 1), settings: settings.log, entropy: SeededEntropy(seed: 4))
     }
 
-    /// Stops all nodes, and makes them founders of a new cluster with `image`. `seed` decides their incarnations.
+    /// Stops all nodes, and makes them initial voters of a new cluster with `image`. `seed` decides their incarnations.
     func restore(_ image: ClusterImage, seed: UInt64 = 1) throws {
         let entropy = SeededEntropy(seed: seed)
         for member in members {

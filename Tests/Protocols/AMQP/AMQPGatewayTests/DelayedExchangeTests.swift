@@ -114,10 +114,10 @@ struct DelayedExchangeTests {
         try client.call(Self.publish("a"), Self.publish("a"), Self.publish("b", to: "", isMandatory: false))
         cluster.nodes.run(milliseconds: 2500)
         #expect(try client.drain() == ["a", "a"] && client.drain("once") == ["a"])
-        #expect(replica.report(ofQueue: QueueName(host: "/", name: "one"))?.waitingForRoom == 1)
+        #expect(replica.report(ofQueue: QueueName(host: "/", name: "one"))?.pending == 1)
         #expect(try client.drain("one") == ["a", "a"] && client.drain() == [])
         #expect(
-            replica.broker.losses.queues.dropped == [.unroutable: 1] && cluster.gateway.hub.waitingCounts.delayed == 0)
+            replica.broker.losses.queues.dropped == [.unroutable: 1] && cluster.gateway.hub.pendingCounts.delayed == 0)
     }
 
     @Test(.slow) func aMandatoryMessageWaitsForARouteUnderEachLeader() throws {
@@ -143,7 +143,7 @@ struct DelayedExchangeTests {
         cluster.nodes.run(milliseconds: 4_000)
         try client.call(Self.declare("q"))
         cluster.nodes.run(milliseconds: 1_000)
-        #expect(try client.drain() == ["waits"] && cluster.nodes.leader?.gateways?.waitingCounts.delayed == 0)
+        #expect(try client.drain() == ["waits"] && cluster.nodes.leader?.gateways?.pendingCounts.delayed == 0)
     }
 
     @Test func lowDisksWithoutReserveKeepMessagesUntilTheirExchangeIsDeleted() throws {
@@ -152,25 +152,25 @@ struct DelayedExchangeTests {
         try client.call(Self.declare("q"), Self.publish("a", after: .int32(2000)))
         cluster.leader.disk.reportedFreeBytes = 30 << 10
         cluster.nodes.run(milliseconds: 3000)
-        #expect(hub.waitingCounts.delayed == 1)
+        #expect(hub.pendingCounts.delayed == 1)
         try client.call(.methods(.exchangeDelete(name: "e", ifUnused: false)))
-        #expect(hub.replica.broker.losses.queues.dropped == [.unroutable: 1] && hub.waitingCounts.delayed == 0)
+        #expect(hub.replica.broker.losses.queues.dropped == [.unroutable: 1] && hub.pendingCounts.delayed == 0)
     }
 
-    @Test(.slow) func thePublishersRightsAndQuotaApply() throws {
+    @Test(.slow) func thePublishersPermissionsAndQuotaApply() throws {
         let cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.allowsWithoutACL) = (true, true) })
         let rule = AclRule(principal: .user("bank"), host: "*", operation: .all, isDenial: false)
         cluster.apply(.access(.add([.init(resource: .init(type: .topic, name: "pay", isPrefix: false), rule: rule)])))
-        let change = QuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
-        cluster.apply(.quotas(.set(QuotaEntity(user: .named("slow"), client: nil), changes: [change])))
+        let change = RateQuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
+        cluster.apply(.rateQuotas(.set(RateQuotaEntity(user: .named("slow"), client: nil), changes: [change])))
         let bank = try cluster.connect(declaring: "pay", "a", "b", "c", "d", user: "bank")
         try bank.call(Self.declare("a", "b", "c", "d", with: ["alternate-exchange": .text("")]))
         try bank.call(Self.publish("ok", to: "pay"))
         let large = Self.publish(String(repeating: "x", count: 4000))
         try cluster.connect(user: "slow").call(Self.publish("forged", to: "pay", isMandatory: false), large, large)
         cluster.nodes.run(milliseconds: 6000)
-        #expect(try bank.drain("pay") == ["ok"] && cluster.gateway.hub.waitingCounts.delayed > 0)
-        // The quota allows the second message after about 21 seconds. Its next regular try would be after 32.
+        #expect(try bank.drain("pay") == ["ok"] && cluster.gateway.hub.pendingCounts.delayed > 0)
+        // The rate quota allows the second message after about 21 seconds. Its next regular try would be after 32.
         cluster.nodes.run(milliseconds: 20_000)
         #expect(try bank.drain("a").count == 2)
     }

@@ -41,7 +41,7 @@ struct DenialDuringWaitTests {
             return .publish("copied", to: "side") { $0.headers = [header: .array([.text("q")])] }
         }
 
-        /// The resource on which the request loses its right.
+        /// The resource on which the request loses its permission.
         var denied: (kind: String, name: ByteString) {
             switch self {
             case .declareQueue: ("queue", "new")

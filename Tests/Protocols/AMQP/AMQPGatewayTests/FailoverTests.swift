@@ -190,7 +190,7 @@ struct FailoverTests {
     }
 
     /// Schedule 14.
-    @Test(arguments: [false, true]) func aRemovalIsNotRepeated(isPurge: Bool) throws {
+    @Test(arguments: [false, true]) func aRemovalIsNotRetried(isPurge: Bool) throws {
         let rig = try Rig()
         try rig.client.call(.publish("old"))
         let delete = AMQPMethod.queueDelete(name: "q", ifUnused: false, ifEmpty: false, noWait: false)

@@ -9,10 +9,10 @@ import HoldfastTestTiers
 import Testing
 
 /// Each method with another user's ids. The switch has a case for each method, so a new method needs an entry.
-/// `RightsTests` sends each method without the right, and after a denial.
+/// `PermissionTests` sends each method without the permission, and after a denial.
 struct ForeignIDTests {
     private enum Entry {
-        /// The method carries no id, or only the names on which it needs a right.
+        /// The method carries no id, or only the names on which it needs a permission.
         case noID
         /// Inputs, each with the way in which its replies must end.
         case attacks([(input: ByteSlice, ending: String)])
@@ -104,11 +104,12 @@ struct ForeignIDTests {
         }
     }
 
-    /// With `hasAllNames`, the attacker has rights on the victim's names, too. Only the ids protect the victim then.
+    /// With `hasAllNames`, the attacker has permissions on the victim's names, too. Only the ids protect the victim
+    /// then.
     @Test(.slow, arguments: [false, true]) func noMethodReachesAnotherUserByItsIDs(hasAllNames: Bool) throws {
         if hasAllNames { Self.allow("eve", AclResource(type: .topic, name: "*"), in: cluster) }
         var count = 0
-        for method in RightsTests.allMethods {
+        for method in PermissionTests.allMethods {
             guard case .attacks(let attacks) = entry(method, locked: hasAllNames ? "channel 405" : "channel 403") else {
                 continue
             }

@@ -39,14 +39,15 @@ struct HandshakeTests {
             (AMQPFrame.protocolHeader, "ann", "connection 504"), (.login("ANONYMOUS", ""), nil, "connection 403"),
         ]
         for (number, (login, certificate, ending)) in cases.enumerated() {
-            let client = cluster.dial(from: "10.0.0.9", needsLogin: true, user: certificate.map { ByteString($0) })
+            let client = cluster.dial(
+                from: "10.0.0.9", needsAuthentication: true, user: certificate.map { ByteString($0) })
             let message = ByteSlice.publish("x") { $0.userID = "ann" }
             #expect(try client.ending(after: login, .opening(), message) == ending, "\(number)")
         }
     }
 
     @Test func aClientThatAsksForNoReasonLosesOnlyItsSocket() throws {
-        let client = try clusterWithUser().dial(needsLogin: true)
+        let client = try clusterWithUser().dial(needsAuthentication: true)
         let start = AMQPMethod.connectionStartOk(properties: [:], mechanism: "PLAIN", response: "\0ann\0no", locale: "")
         try client.call(AMQPFrame.protocolHeader)
         #expect(try client.call(.methods(start, on: 0)).isEmpty && client.socket.closeReason != nil)
@@ -54,7 +55,9 @@ struct HandshakeTests {
 
     @Test func deletingAUserEndsItsLoginsByPasswordOnly() throws {
         let cluster = try clusterWithUser()
-        let (first, second) = (cluster.dial(needsLogin: true), cluster.dial(needsLogin: true, user: "ann"))
+        let (first, second) = (
+            cluster.dial(needsAuthentication: true), cluster.dial(needsAuthentication: true, user: "ann")
+        )
         try first.call(amqplain("secret"), .opening())
         try second.call(.login("EXTERNAL", ""), .opening())
         cluster.apply(.access(.setCredential(user: "ann", .sha256, nil)))
@@ -63,7 +66,7 @@ struct HandshakeTests {
 
     @Test func aUsersLoginsOutliveWritesOfTheUserUntilTheyAreEnded() throws {
         let cluster = try clusterWithUser()
-        let client = cluster.dial(needsLogin: true)
+        let client = cluster.dial(needsAuthentication: true)
         try client.call(amqplain("secret"), .opening())
         let other = ScramCredential(.sha256, salt: ByteSlice([1]), iterations: 4096, saltedPassword: ByteSlice([2]))
         let hash = PasswordHash(.sha256, bytes: ByteSlice([3]))
@@ -78,7 +81,7 @@ struct HandshakeTests {
 
     @Test func aNewUserWithTheSameNameInheritsNoLogin() throws {
         let cluster = try clusterWithUser()
-        let client = cluster.dial(needsLogin: true)
+        let client = cluster.dial(needsAuthentication: true)
         try client.call(amqplain("secret"), .opening())
         cluster.propose(.accounts(.delete(user: "ann")))
         cluster.apply(.accounts(.set(user: "ann", tags: [], salt: ByteSlice([1]), hash: nil)))
@@ -153,11 +156,11 @@ struct HandshakeTests {
         var refusedBefore: UInt64?
         for number in 0..<30 {
             let name = strangersHost == "10.0.0.9" ? "user\(number)" : "bob"
-            cluster.dial(from: ByteString(strangersHost), needsLogin: true).send(
+            cluster.dial(from: ByteString(strangersHost), needsAuthentication: true).send(
                 .login("PLAIN", ByteString("\0\(name)\0guess")))
         }
-        let link = try #require(cluster.dial(from: "10.0.0.1", needsLogin: true).socket.link)
-        link.logIn(("ann", ByteSlice(utf8: "secret"))) { _ in refusedBefore = link.hub.metrics.refusedLogins }
+        let link = try #require(cluster.dial(from: "10.0.0.1", needsAuthentication: true).socket.link)
+        link.logIn(("ann", ByteSlice(utf8: "secret"))) { _ in refusedBefore = link.hub.metrics.failedAuthentications }
         cluster.settle()
         #expect(refusedBefore == 2 && link.client.user == "ann")
     }
@@ -165,10 +168,10 @@ struct HandshakeTests {
     @Test func theHostWithTheMostWaitingLoginsLosesItsOldest() throws {
         let cluster = try clusterWithUser()
         cluster.gateway.hub.maximumWaitingLogins = 4
-        let known = cluster.dial(from: "10.0.0.9", needsLogin: true)
+        let known = cluster.dial(from: "10.0.0.9", needsAuthentication: true)
         try known.call(amqplain("secret"), .opening())
-        let slow = cluster.dial(from: "10.0.0.1", needsLogin: true)
-        let strangers = (0..<10).map { _ in cluster.dial(from: "10.0.0.9", needsLogin: true) }
+        let slow = cluster.dial(from: "10.0.0.1", needsAuthentication: true)
+        let strangers = (0..<10).map { _ in cluster.dial(from: "10.0.0.9", needsAuthentication: true) }
         #expect(strangers.map { $0.socket.closeReason != nil } == (0..<10).map { $0 < 7 })
         #expect(try slow.call(amqplain("secret"), .opening()).last?.method == .channelOpenOk)
         #expect(known.socket.closeReason == nil && cluster.gateway.hub.metrics.closedBeforeLogin == 7)

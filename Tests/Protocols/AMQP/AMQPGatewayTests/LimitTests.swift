@@ -14,11 +14,11 @@ import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
-/// Rights, quotas, and the bounds on memory, log and disk.
+/// Permissions, rate quotas, and the bounds on memory, log and disk.
 struct LimitTests {
     private static func text(_ count: Int) -> String { String(repeating: "x", count: count) }
 
-    @Test func eachMethodNeedsItsRights() throws {
+    @Test func eachMethodNeedsItsPermissions() throws {
         let cluster = try AMQPCluster(clients: { ($0.access.isEnforced, $0.access.superUsers) = (true, [.user("a")]) })
         let admin = try cluster.connect(declaring: "q", "r", user: "a")
         try admin.call(.methods(.exchangeDeclare(name: "e", type: "direct")))
@@ -41,29 +41,29 @@ struct LimitTests {
             (.methods(.queueDelete(name: "d", ifUnused: false, ifEmpty: false)), [(.delete, "d")]),
             (.methods(.exchangeDelete(name: "f", ifUnused: false)), [(.delete, "f")]),
         ]
-        for (number, (input, rights)) in cases.enumerated() {
-            // Each right is left out once. The last user has them all.
-            for missing in 0...rights.count {
+        for (number, (input, permissions)) in cases.enumerated() {
+            // Each permission is left out once. The last user has them all.
+            for missing in 0...permissions.count {
                 let user = "user-\(number)-\(missing)"
-                let bindings = rights.enumerated().filter { $0.offset != missing }.map { _, right in
+                let bindings = permissions.enumerated().filter { $0.offset != missing }.map { _, permission in
                     AclBinding(
-                        resource: AclResource(type: .topic, name: ByteString(right.1)),
+                        resource: AclResource(type: .topic, name: ByteString(permission.1)),
                         rule: AclRule(
-                            principal: .user(ByteString(user)), host: "*", operation: right.0, isDenial: false))
+                            principal: .user(ByteString(user)), host: "*", operation: permission.0, isDenial: false))
                 }
                 if !bindings.isEmpty { cluster.apply(.access(.add(bindings))) }
                 let ending = try cluster.connect(user: ByteString(user)).ending(after: input)
-                #expect(ending == (missing == rights.count ? "open" : "channel 403"), "\(user)")
+                #expect(ending == (missing == permissions.count ? "open" : "channel 403"), "\(user)")
             }
         }
     }
 
     @Test func byteQuotasPauseAPublisherAndAConsumer() throws {
         let cluster = try AMQPCluster()
-        let changes = [QuotaKind.producerByteRate, .consumerByteRate].map {
-            QuotaChange(kind: $0, bits: 1000.0.bitPattern)
+        let changes = [RateQuotaKind.producerByteRate, .consumerByteRate].map {
+            RateQuotaChange(kind: $0, bits: 1000.0.bitPattern)
         }
-        cluster.apply(.quotas(.set(QuotaEntity(user: .standard, client: nil), changes: changes)))
+        cluster.apply(.rateQuotas(.set(RateQuotaEntity(user: .standard, client: nil), changes: changes)))
         let (publisher, consumer) = (try cluster.connect(declaring: "q", user: "a"), try cluster.connect(user: "b"))
         #expect(try consumer.call(.consume("q", .noAck)).count == 1)
         try publisher.call(.publish(Self.text(11_000), "throttled"))
@@ -171,8 +171,8 @@ struct LimitTests {
 
     @Test(.slow) func aNewConnectionWaitsForItsUsersQuota() throws {
         let cluster = try AMQPCluster()
-        let change = QuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
-        cluster.apply(.quotas(.set(QuotaEntity(user: .standard, client: nil), changes: [change])))
+        let change = RateQuotaChange(kind: .producerByteRate, bits: 1000.0.bitPattern)
+        cluster.apply(.rateQuotas(.set(RateQuotaEntity(user: .standard, client: nil), changes: [change])))
         let (first, second) = (try cluster.connect(declaring: "q", user: "a"), try cluster.connect(user: "a"))
         try first.call(.publish(Self.text(100_000)))
         try second.call(.publish("throttled"))
@@ -195,7 +195,7 @@ struct LimitTests {
         #expect(try caller.replies().delivered == ["real"])
     }
 
-    @Test func aUserWithoutRightsDoesNotLearnItsReplyKey() throws {
+    @Test func aUserWithoutPermissionsDoesNotLearnItsReplyKey() throws {
         let client = try AMQPCluster(clients: { $0.access.isEnforced = true }).connect(user: "a")
         let replies: ByteString = "amq.rabbitmq.reply-to"
         try client.call(.consume(replies, .noAck))

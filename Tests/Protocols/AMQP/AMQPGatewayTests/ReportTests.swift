@@ -30,7 +30,7 @@ struct ReportTests {
         }
     }
 
-    @Test(.slow) func reportsThatAreDueTogetherAreNoRepeats() throws {
+    @Test(.slow) func reportsThatAreDueTogetherAreNotDuplicates() throws {
         for (body, delay) in [("a", 7_000), ("b", 4_000), ("c", 1_000)] as [(String, Int32)] {
             try client.call(report(body, delay: delay), report(body, delay: delay))
             cluster.nodes.run(milliseconds: 3_000)

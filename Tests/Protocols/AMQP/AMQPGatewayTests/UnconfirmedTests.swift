@@ -71,7 +71,7 @@ struct UnconfirmedTests {
         #expect(try rig.heal() == ["sent", "blocked", "crossing"] && rig.hub.metrics.discardedUnconfirmed == 0)
     }
 
-    @Test func aLostSessionDropsWhatItsClientRepeats() throws {
+    @Test func aLostSessionDropsWhatItsClientRetries() throws {
         let rig = try Rig()
         try rig.client.call(.methods(.channelOpen, .txSelect, on: 2))
         rig.cluster.setLinks(of: rig.node, up: false)

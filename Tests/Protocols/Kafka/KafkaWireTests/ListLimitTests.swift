@@ -58,7 +58,7 @@ struct ListLimitTests {
         }
     }
 
-    @Test func repeatsAreRemovedUnlessEachEntryGetsAResult() throws {
+    @Test func duplicatesAreRemovedUnlessEachEntryGetsAResult() throws {
         let groups = try decode(DescribeGroupsRequest(groups: ["b", "a", "b"])).body
         #expect(groups == .describeGroups(DescribeGroupsRequest(groups: ["b", "a"])))
         let topics = try decode(MetadataRequest(topics: [.init(name: "t"), .init(name: "t")])).body

@@ -189,7 +189,7 @@ struct AdminTests {
         #expect(try search(client, "k0", ["topic": "u", "endTimestamp": time]).count == 1)
     }
 
-    @Test func eachRequestNeedsItsRight() throws {
+    @Test func eachRequestNeedsItsPermission() throws {
         let cluster = try RocketMQCluster(count: 1, clients: { $0.access.isEnforced = true })
         let client = try cluster.connect(user: "u")
         let locator = Locator(try cluster.key(), offset: 0).rawValue
@@ -260,7 +260,7 @@ struct AdminTests {
         let commands = try (0..<20_000).map {
             try hub.topics.planCreation("n\($0)", partitions: 1, configs: []).command
         }
-        hub.submit(commands, for: hub.authorizer.nodeRights) { _ in }
+        hub.submit(commands, for: hub.authorizer.nodePermissions) { _ in }
         #expect(cluster.nodes.run(until: { hub.broker.topicCount > 20_000 }))
         let table = try text(cluster.connect(), .getAllTopicConfig)
         #expect(table.utf8.count { $0 == UInt8(ascii: "{") } == 2 + hub.broker.topicCount)

@@ -51,7 +51,7 @@ struct DrainTests {
         cluster.run(milliseconds: 900)
         #expect(clients.allSatisfy { $0.closeReason == nil })
         #expect(try java.code(modern) == (isShared ? .goAway : .success))
-        // The load balancer may choose the same node for the repeated request.
+        // The load balancer may choose the same node for the retried request.
         modern.body = ByteSlice(utf8: "again")
         #expect(try cluster.connect(to: leaving).code(modern) == .success)
         for _ in 0..<3 {

@@ -5,10 +5,10 @@ import HoldfastTestTiers
 import Testing
 
 /// Each request and each call of the user "eve", with the ids of the user "shop". The switches have a case for each, so
-/// a new one needs an entry. `RightsTests` sends each without the right, and after a denial.
+/// a new one needs an entry. `PermissionTests` sends each without the permission, and after a denial.
 struct ForeignIDTests {
     private enum Entry<Request, Code> {
-        /// The request carries no id, or only the names on which it needs a right.
+        /// The request carries no id, or only the names on which it needs a permission.
         case noID
         /// The request carries an id that selects nothing.
         case unusedID(because: String)
@@ -26,7 +26,7 @@ struct ForeignIDTests {
     }
 
     private func entry(_ code: RequestCode) -> Entry<RemotingCommand, ResponseCode> {
-        /// With the attacker's own names, a request passes her rights and gets `own`.
+        /// With the attacker's own names, a request passes her permissions and gets `own`.
         func attack(_ own: ResponseCode, _ make: (_ names: BusyUser) -> RemotingCommand)
             -> Entry<RemotingCommand, ResponseCode>
         {

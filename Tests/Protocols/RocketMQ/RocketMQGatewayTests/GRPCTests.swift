@@ -41,14 +41,14 @@ import Testing
         let cluster = try RocketMQCluster(count: 1)
         var headers = try signedHeaders(cluster)
         headers[.path] = GRPCMethod.sendMessage.path
-        let client = try cluster.connectGRPC(needsLogin: true)
+        let client = try cluster.connectGRPC(needsAuthentication: true)
         client.deliver(CallInput(.login, stream: 1, headers: headers).frame)
         cluster.settle()
-        #expect(try client.link?.account.owner == .user("ann") && client.takeMessages().isEmpty)
+        #expect(try client.link?.quotaUsage.owner == .user("ann") && client.takeMessages().isEmpty)
         #expect(try client.code(.sendMessage, headers: headers) == .ok)
 
         headers[.date] = "20231114T221321Z"
-        let forger = try cluster.connectGRPC(needsLogin: true)
+        let forger = try cluster.connectGRPC(needsAuthentication: true)
         forger.deliver(CallInput(.login, stream: 1, headers: headers).frame)
         cluster.run(milliseconds: 500)
         #expect(try GRPCCode(rawValue: forger.takeMessages().first?.message(1).integer(1) ?? 0) == .unauthorized)
@@ -58,7 +58,8 @@ import Testing
         let cluster = try RocketMQCluster(count: 1)
         let headers = try signedHeaders(cluster)
         let codes = try [RocketMQListener.plain, .tls].map {
-            try cluster.connectGRPC(from: "10.0.0.1", by: $0, needsLogin: true).code(.sendMessage, headers: headers)
+            try cluster.connectGRPC(from: "10.0.0.1", by: $0, needsAuthentication: true).code(
+                .sendMessage, headers: headers)
         }
         #expect(codes == [.unauthorized, .ok])
     }
@@ -70,7 +71,7 @@ import Testing
     func aSignatureCountsOnlyNearTheClockOfSomeTimeZone(date: String, isAccepted: Bool) throws {
         let cluster = try RocketMQCluster(count: 1)
         let headers = try signedHeaders(cluster, date: date)
-        let code = try cluster.connectGRPC(needsLogin: true).code(.sendMessage, headers: headers)
+        let code = try cluster.connectGRPC(needsAuthentication: true).code(.sendMessage, headers: headers)
         #expect(code == (isAccepted ? .ok : .unauthorized))
     }
 
@@ -85,7 +86,7 @@ import Testing
         let cluster = try RocketMQCluster(count: 1)
         // This signature expires one minute after the start.
         let headers = try signedHeaders(cluster, date: "20231114T075920Z")
-        let client = try cluster.connectGRPC(needsLogin: true)
+        let client = try cluster.connectGRPC(needsAuthentication: true)
         var codes = [try client.code(.telemetry, headers: headers)]
         for _ in 0..<4 {
             cluster.run(milliseconds: 20_000)
@@ -93,7 +94,7 @@ import Testing
             cluster.run(milliseconds: 500)
             codes.append(GRPCCode(rawValue: try client.takeMessages().last?.message(1).integer(1) ?? 0))
         }
-        codes.append(try cluster.connectGRPC(needsLogin: true).code(.sendMessage, headers: headers))
+        codes.append(try cluster.connectGRPC(needsAuthentication: true).code(.sendMessage, headers: headers))
         #expect(codes == [.ok, .ok, .ok, .ok, .ok, .unauthorized])
     }
 }

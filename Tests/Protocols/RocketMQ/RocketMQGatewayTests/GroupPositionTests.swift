@@ -31,7 +31,7 @@ struct GroupPositionTests {
     }
 
     private var kind: GroupRecord.Kind? { get throws { try cluster.hub.broker.record(ofGroup: "g").kind } }
-    private var rights: Rights { get throws { try cluster.hub.authorizer.nodeRights } }
+    private var permissions: Permissions { get throws { try cluster.hub.authorizer.nodePermissions } }
 
     private func result<Value>(_ begin: (@escaping (Value) -> Void) throws -> Void) throws -> Value {
         var value: Value?
@@ -121,7 +121,7 @@ struct GroupPositionTests {
 
     private func redrive() throws -> Int {
         let redrives = try cluster.hub.redrives
-        return try result { redrives.redrive(group: "g", limit: 9, for: try rights, completion: $0) }.get().moved
+        return try result { redrives.redrive(group: "g", limit: 9, for: try permissions, completion: $0) }.get().moved
     }
 
     private func recreateTopic(with batch: ByteSlice) throws {
@@ -136,7 +136,7 @@ struct GroupPositionTests {
         try commit(1)
         #expect(try kind == .pull && work(2) == "bc" && kind == .pop)
         #expect(try client.offset(.queryOffset()) == 3)
-        let fetched = try result { try cluster.hub.offsets.fetch(groups: ["g"], for: try rights, completion: $0) }
+        let fetched = try result { try cluster.hub.offsets.fetch(groups: ["g"], for: try permissions, completion: $0) }
         #expect(try fetched.get()[0].map(\.offset) == [3, 0])
         try commit(4)
         #expect(try kind == .pull && work() == "e" && kind == .pop)
@@ -222,7 +222,7 @@ struct GroupPositionTests {
         try commit(5)
         try client.call(.sendBack(Locator(try cluster.key(), offset: 0).rawValue, level: -1))
         let redrives = try cluster.hub.redrives
-        redrives.redrive(group: "g", limit: 9, for: try rights) { _ in }
+        redrives.redrive(group: "g", limit: 9, for: try permissions) { _ in }
         try step { redrives.isStoringRetries(of: "g") }
     }
 
@@ -235,7 +235,7 @@ struct GroupPositionTests {
         try #require(isMet)
     }
 
-    @Test(.slow) func aFailoverRepeatsNoRedrivenMessage() throws {
+    @Test(.slow) func aFailoverDuplicatesNoRedrivenMessage() throws {
         try beginRedrive()
         let (hub, retries) = (try cluster.hub, try cluster.key(".RETRY.g").topic)
         try step { hub.broker.size(ofTopic: retries).records == 1 }
@@ -460,7 +460,7 @@ struct GroupPositionTests {
         case .kafkaShareReset: isDone = try KafkaGroupClient(cluster).resetShareGroup(to: offset)
         case .api:
             let error: OperationError? = try result {
-                operations.reset(offsets, group: "g", for: try rights, completion: $0)
+                operations.reset(offsets, group: "g", for: try permissions, completion: $0)
             }
             isDone = error == nil
         }

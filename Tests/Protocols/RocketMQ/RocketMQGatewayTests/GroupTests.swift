@@ -104,7 +104,7 @@ struct GroupTests {
         }
     }
 
-    @Test(.slow) func offsetsInPullsOnlyRiseAndRepeatsAreNotLogged() throws {
+    @Test(.slow) func offsetsInPullsOnlyRiseAndDuplicatesAreNotLogged() throws {
         let cluster = try RocketMQCluster()
         let client = try cluster.connect()
         let pull = { (offset: Int64) in

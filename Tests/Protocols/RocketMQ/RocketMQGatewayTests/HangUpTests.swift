@@ -44,7 +44,7 @@ struct HangUpTests {
 
     @Test(.slow, arguments: [false, true]) func aWaitForAQuotaCountsOnlyIfTheClientHasHungUp(hangsUp: Bool) throws {
         let link = try #require(client.link)
-        link.holdsForQuota = true
+        link.holdsForRateQuota = true
         link.hold(RemotingCommand.send("held").encoded.dropFirst(4))
         cluster.run(milliseconds: 3_000)
         client.hasClientClosed = hangsUp

@@ -69,7 +69,7 @@ struct LockTests {
     }
 
     @Test func theLargeRequestsOfOthersDoNotFailALock() throws {
-        let cluster = try RocketMQCluster(count: 1, node: { $0.limits[.waitingRequests] = 100_000 })
+        let cluster = try RocketMQCluster(count: 1, node: { $0.limits[.pendingRequests] = 100_000 })
         let (clients, other) = (try (0..<4).map { _ in try cluster.connect() }, try cluster.connect())
         let large = RemotingCommand(.getAllTopicList, body: ByteSlice([UInt8](repeating: 0, count: 17_000)))
         let requests = clients.map { $0.post(large) }

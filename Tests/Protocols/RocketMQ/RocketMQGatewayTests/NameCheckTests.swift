@@ -164,7 +164,8 @@ struct NameCheckTests {
         shards.heldQueries = []
         for user in Array(repeating: "a", count: 5000) + ["b"] as [ByteString] {
             hub.proposer.submitInParts(
-                [change], for: try shards[0].rights(of: user), deadline: nil, willPropose: { _ in begun.append(user) },
+                [change], for: try shards[0].permissions(of: user), deadline: nil,
+                willPropose: { _ in begun.append(user) },
                 completion: { _ in })
         }
         shards.run()
@@ -193,7 +194,7 @@ struct NameCheckTests {
     }
 
     /// The query of shard 0 could arrive between the two changes, and its answer would then show no FIFO.
-    @Test(.slow) func aSettingIsNoRepeatWhileItsRemovalIsNotApplied() throws {
+    @Test(.slow) func aSettingIsNotADuplicateWhileItsRemovalIsNotApplied() throws {
         let shards = try ShardRig()
         let hub = try shards[1].hub
         let name = SubscriptionSettings.messageTypeName
@@ -204,7 +205,7 @@ struct NameCheckTests {
         }
     }
 
-    /// The batch waits for the name "y". Its setting is a repeat at first, and no longer when the answer comes.
+    /// The batch waits for the name "y". Its setting is a duplicate at first, and no longer when the answer comes.
     @Test(.slow) func aSettingIsCheckedIfItsRemovalOvertakesIt() throws {
         let shards = try shardsWithOldStatuses(queryMilliseconds: 50)
         let hub = try shards[1].hub
@@ -337,7 +338,7 @@ struct NameCheckTests {
         shards[1].isolate(shards[1].leader)
         old.shards?.answer(.names(query(["x"]))) { answer = $0 }
         shards.run(milliseconds: 2500)
-        #expect(answer == .failure(.unreachable("no leader answers")))
+        #expect(answer == .failure(.unreachable("no leader is responding")))
     }
 
     @Test(.slow, arguments: [1, 2, 3] as [UInt32]) func aNodeThatHangsDelaysNoCreation(node: UInt32) throws {
@@ -354,7 +355,7 @@ struct NameCheckTests {
         shards.delay = { request, _ in if case .names = request { nil } else { 0 } }
         let first = begin(.byKafkaUse, ["x"], at: hub)
         shards.run(milliseconds: 1600)
-        #expect(first.errors == [.refused(.shardSilent(1, topic: "x"))])
+        #expect(first.errors == [.refused(.shardUnreachable(1, topic: "x"))])
         for kind in Creation.allCases { #expect(begin(kind, ["x"], at: hub).errors == first.errors) }
         shards.run(milliseconds: 3500)
         #expect(hub.shards?.nameChecks.unanswering.map(\.shard) == [1])

@@ -147,7 +147,7 @@ struct PullTests {
     }
 
     @Test(arguments: [AclResourceType.topic, .group])
-    func aConsumerNeedsRightsOnTopicAndGroup(first: AclResourceType) throws {
+    func aConsumerNeedsPermissionsOnTopicAndGroup(first: AclResourceType) throws {
         let cluster = try RocketMQCluster(clients: { $0.access.isEnforced = true })
         try cluster.append(kafka: .batch(["a"]))
         let client = try cluster.connect(user: "ann")

@@ -120,7 +120,7 @@ struct RetryTests {
         #expect(try client.message(at: 0, of: "%RETRY%g").reconsumeTimes == 2)
     }
 
-    @Test func copiesNeedTheRightOnTheirSource() throws {
+    @Test func copiesNeedThePermissionOnTheirSource() throws {
         let cluster = try RocketMQCluster(clients: { $0.access.isEnforced = true })
         try cluster.createTopic("own")
         try cluster.allow("eve", .all, .topic, "own")
@@ -142,8 +142,8 @@ struct RetryTests {
         }
         try eve.call(.send("lock out", to: "own"))
         #expect(try eve.code(.sendBack(try eve.message(at: 0, of: "own").locator, level: -1)) == .noPermission)
-        // Kafka clients and the HTTP ports use the same `Rights`.
-        let (own, foreign) = (try #require(owner.link?.rights), try #require(eve.link?.rights))
+        // Kafka clients and the HTTP ports use the same `Permissions`.
+        let (own, foreign) = (try #require(owner.link?.permissions), try #require(eve.link?.permissions))
         #expect(own.allow(.read, .topic, ".DLQ.g") && !own.allow(.write, .topic, ".RETRY.g"))
         #expect(!foreign.allow(.read, .topic, ".DLQ.g"))
     }
@@ -151,7 +151,7 @@ struct RetryTests {
     private func redrive(_ limit: Int) -> String {
         var outcome = "none"
         guard let gateway = cluster.leader.rocketMQ else { return outcome }
-        gateway.hub.redrives.redrive(group: "g", limit: limit, for: gateway.hub.authorizer.nodeRights) { result in
+        gateway.hub.redrives.redrive(group: "g", limit: limit, for: gateway.hub.authorizer.nodePermissions) { result in
             guard case .success(let (moved, left)) = result else {
                 outcome = "failed"
                 return

@@ -19,7 +19,7 @@ extension RemotingCommand {
 }
 
 struct RewindTests {
-    enum Obstacle: CaseIterable { case noTarget, refusingTarget, noRight, noMemory }
+    enum Obstacle: CaseIterable { case noTarget, refusingTarget, noPermission, noMemory }
 
     private let cluster: RocketMQCluster
 
@@ -63,13 +63,13 @@ struct RewindTests {
         case .refusingTarget:
             try cluster.createTopic(".DLQ.g", ["max.message.bytes": "70"])
             return { try cluster.apply(.topics(.delete(try cluster.key(".DLQ.g").topic))) }
-        case .noRight:
+        case .noPermission:
             let rule = AclRule(principal: .user("ann"), host: "*", operation: .read, isDenial: false)
             let binding = AclBinding(resource: AclResource(type: .group, name: "g"), rule: rule)
             try cluster.apply(.access(.remove([binding])))
             return { try cluster.allow("ann", .read, .group, "g") }
         case .noMemory:
-            let memory = gateway.hub.replica.ledger.charge(1 << 30, of: .waitingRequests, for: .cluster)
+            let memory = gateway.hub.replica.ledger.charge(1 << 30, of: .pendingRequests, for: .cluster)
             return { memory.release() }
         }
     }

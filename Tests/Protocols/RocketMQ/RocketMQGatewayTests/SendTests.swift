@@ -124,7 +124,7 @@ struct SendTests {
         #expect(try consumer.response(to: route).responseCode == .success)
     }
 
-    @Test func aChangeOfLeaderOnlyDelaysSends() throws {
+    @Test func aFailoverOnlyDelaysSends() throws {
         let cluster = try RocketMQCluster()
         let client = try cluster.connect()
         try client.call(.send("a"))

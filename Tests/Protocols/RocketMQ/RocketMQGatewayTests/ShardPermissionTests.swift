@@ -21,8 +21,8 @@ struct ShardPermissionTests {
 
     private func create(_ name: ByteString, _ configs: [ConfigChange] = []) throws -> OperationError? {
         var error: OperationError? = .timedOut
-        let rights = try shards[0].rights(of: "eve")
-        try shards[0].hub.topics.create(name, partitions: 1, configs: configs, for: rights) { error = $0 }
+        let permissions = try shards[0].permissions(of: "eve")
+        try shards[0].hub.topics.create(name, partitions: 1, configs: configs, for: permissions) { error = $0 }
         shards.run()
         return error
     }
@@ -67,9 +67,11 @@ struct ShardPermissionTests {
     @Test(.slow) func aNameThatAStrangerTookFirstIsSpreadOnlyOnRequest() throws {
         let retention = [ConfigChange(name: "retention.ms", value: "1")]
         try shards[1].allow("mallory", .create, .cluster, AclResource.clusterName)
-        let rights = try shards[1].rights(of: "mallory")
+        let permissions = try shards[1].permissions(of: "mallory")
         for name in ["orders", "own"] as [ByteString] {
-            try shards[1].hub.topics.create(name, partitions: 1, configs: retention, for: rights) { #expect($0 == nil) }
+            try shards[1].hub.topics.create(name, partitions: 1, configs: retention, for: permissions) {
+                #expect($0 == nil)
+            }
             shards.run()
             try allowAltering(name)
         }
@@ -97,8 +99,8 @@ struct ShardPermissionTests {
     @Test(.slow) func anUnreachableShardMayHaveAnyName() throws {
         shards.unreachable = [1]
         shards.forgetStatuses(in: 0)
-        let silent = BrokerError.shardSilent(1, topic: "jobs")
-        #expect(try create("jobs") == .refused(silent) && declare(queue("jobs")) == .broker(silent))
+        let unreachable = BrokerError.shardUnreachable(1, topic: "jobs")
+        #expect(try create("jobs") == .refused(unreachable) && declare(queue("jobs")) == .broker(unreachable))
         #expect(try declare(queue("amq.gen-1")) == nil && declare(queue("replies"), isExclusive: true) == nil)
         try allowAltering("jobs")
         #expect(try declare(queue("jobs")) == nil)

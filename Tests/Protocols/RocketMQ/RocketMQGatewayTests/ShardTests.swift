@@ -43,7 +43,7 @@ struct ShardTests {
     /// Submits a command as Kafka's requests and the admin API do. Returns the reason of its refusal.
     private func refusal(of command: Command, at cluster: RocketMQCluster) throws -> String? {
         var reason: String? = "no outcome"
-        try cluster.hub.proposer.submitInParts([command], for: try cluster.rights(of: "u"), deadline: nil) {
+        try cluster.hub.proposer.submitInParts([command], for: try cluster.permissions(of: "u"), deadline: nil) {
             reason = OperationError($0[0]).map { RocketMQError($0).remark.description }
         }
         cluster.settle()
@@ -113,7 +113,7 @@ struct ShardTests {
     }
 
     /// Schedule 6: the cut-off node is the old leader.
-    @Test(.slow) func aCutOffNodeNeitherSilencesItsShardNorStaysInRoutes() throws {
+    @Test(.slow) func aCutOffNodeNeitherMakesItsShardUnreachableNorStaysInRoutes() throws {
         let shards = try ShardRig()
         let old = shards[1].leader
         shards[1].isolate(old)
@@ -193,7 +193,7 @@ struct ShardTests {
     }
 
     /// Schedule 5 with an old status: shard 1 is only cut off, and creates "one" meanwhile.
-    @Test(.slow) func noUseCreatesATopicWhileAShardIsSilent() throws {
+    @Test(.slow) func noUseCreatesATopicWhileAShardIsUnreachable() throws {
         let shards = try ShardRig()
         let topics = try shards[0].hub.topics
         try shards[0].createTopic("plain")
@@ -203,14 +203,14 @@ struct ShardTests {
         shards.run(milliseconds: 5000)
         let client = try shards[0].connect()
         #expect(try client.code(.send("m", to: "one")) == .serviceNotAvailable && client.code(.send("m")) == .success)
-        #expect(try client.call(update("one", isFIFO: true)).remark.hasPrefix("shard 1 does not answer"))
+        #expect(try client.call(update("one", isFIFO: true)).remark.hasPrefix("shard 1 is not responding"))
         let commands: [Command] = [
             .topics(.create(name: "one", id: topics.makeID(), partitionCount: 1, configs: [], isAutomatic: true)),
             .topics(.create(name: "one", id: topics.makeID(), partitionCount: 1, configs: [.notSpread])),
             try topics.planConfigs(of: "plain", [Self.window]),
         ]
         for command in commands {
-            #expect(try refusal(of: command, at: shards[0])?.hasPrefix("shard 1 does not answer") == true)
+            #expect(try refusal(of: command, at: shards[0])?.hasPrefix("shard 1 is not responding") == true)
         }
         for setting in [Self.fifo, Self.window] {
             #expect(try refusal(of: topics.planConfigs(of: "ordered", [setting]), at: shards[0]) == nil)
@@ -283,12 +283,12 @@ struct ShardTests {
 
     /// Shard 1 has had no status from shard 0, as after a restart.
     @Test(.slow, arguments: [[], [.spreadMark]] as [[ConfigEntry]])
-    func noCommandCreatesATopicThatASilentShardMayHaveWithFIFO(configs: [ConfigEntry]) throws {
+    func noCommandCreatesATopicThatAnUnreachableShardMayHaveWithFIFO(configs: [ConfigEntry]) throws {
         let shards = try ShardRig(unreachable: [0])
         try shards[0].createTopic("r", [Self.fifo.name: "fifo"])
         let id = try shards[1].hub.topics.makeID()
         let creation = Command.topics(.create(name: "r", id: id, partitionCount: 1, configs: configs))
-        #expect(try refusal(of: creation, at: shards[1])?.hasPrefix("shard 0 does not answer") == true)
+        #expect(try refusal(of: creation, at: shards[1])?.hasPrefix("shard 0 is not responding") == true)
         #expect(try shards[1].connect().code(update("r")) == .serviceNotAvailable)
         #expect(try shards[1].connect().code(update("t")) == .success)
     }
@@ -386,7 +386,7 @@ struct ShardTests {
     }
 
     /// The last status of shard 1 still lists "t". The topic has got FIFO after its deletion there.
-    @Test(.slow) func theStatusOfASilentShardBeginsNoConflict() throws {
+    @Test(.slow) func theStatusOfAnUnreachableShardBeginsNoConflict() throws {
         let shards = try ShardRig()
         shards.unreachable = [1]
         shards.run(milliseconds: 5000)

@@ -51,7 +51,7 @@ struct SharedGroupTests {
         let token = try cluster.hub.replica.appliedIndex
         var request = TakeRequest(group: "g", sources: [source], token: token, invisibleTime: 3_600_000)
         (request.maximumCount, request.waitMilliseconds) = (9, 300)
-        let grant = try cluster.rights(of: user).grantConsuming(topic: source.topic, group: "g")
+        let grant = try cluster.permissions(of: user).grantConsuming(topic: source.topic, group: "g")
         return try result {
             try cluster.hub.subscriptions.take(request, with: grant, deadline: .distantFuture, completion: $0)
         }
@@ -68,7 +68,7 @@ struct SharedGroupTests {
         let taken = try #require(try take(topic, by: user).first)
         let token = try #require(try cluster.hub.broker.subscriptions[taken.subscription]?[0].attempts[0]?.token)
         let receipt = TakeReceipt(subscription: taken.subscription, partition: 0, offset: 0, token: token)
-        let grant = try cluster.rights(of: user).grantConsuming(topic: taken.key.topic, group: "g")
+        let grant = try cluster.permissions(of: user).grantConsuming(topic: taken.key.topic, group: "g")
         let results: Result<[Bool], OperationError> = try result {
             try cluster.hub.subscriptions.settle(
                 [receipt], topic: taken.key.topic, .reject, with: grant, deadline: .distantFuture,
@@ -119,7 +119,7 @@ struct SharedGroupTests {
         #expect(try cluster.bodies(".DLQ.g") == ["a"])
     }
 
-    @Test func aUserWithoutTheRightOnTheGroupNoLongerCounts() throws {
+    @Test func aUserWithoutThePermissionOnTheGroupNoLongerCounts() throws {
         try ann.call(.commit(1))
         let rule = AclRule(principal: .user("ann"), host: "*", operation: .read, isDenial: false)
         try cluster.apply(.access(.remove([AclBinding(resource: AclResource(type: .group, name: "g"), rule: rule)])))
@@ -131,7 +131,7 @@ struct SharedGroupTests {
         try subscribe("own", by: .user("eve"))
         try ann.call(try sendBack("t"))
         let redrives = try cluster.hub.redrives
-        let bob = try cluster.rights(of: "bob")
+        let bob = try cluster.permissions(of: "bob")
         let refused = try result { redrives.redrive(group: "g", limit: 9, for: bob, completion: $0) }
         #expect(refused.error == .refused(.notAllowed(.group)))
         try cluster.allow("bob", .delete, .group, "g")
@@ -147,7 +147,7 @@ struct SharedGroupTests {
         let rule = AclRule(principal: .user("ann"), host: "*", operation: .read, isDenial: false)
         try cluster.apply(.access(.remove([AclBinding(resource: AclResource(type: .topic, name: "t"), rule: rule)])))
         let redrives = try cluster.hub.redrives
-        let node = try cluster.hub.authorizer.nodeRights
+        let node = try cluster.hub.authorizer.nodePermissions
         let refused = try result { redrives.redrive(group: "g", limit: 9, for: node, completion: $0) }
         #expect(try refused.error != nil && cluster.bodies(".DLQ.g") == ["a"])
         try cluster.allow("eve", .read, .topic, "t")
@@ -161,20 +161,20 @@ struct SharedGroupTests {
         for user in ["ann", "eve"] as [ByteString] { try cluster.allow(user, .read, .group, "*") }
         let (hub, offset) = (try cluster.hub, CommittedOffset(key: try cluster.key("t"), offset: 1))
         _ = try result {
-            hub.offsets.commit([offset], group: "a.b", for: try cluster.rights(of: "ann"), completion: $0)
+            hub.offsets.commit([offset], group: "a.b", for: try cluster.permissions(of: "ann"), completion: $0)
         }
         #expect(try eve.code(.send("m", to: "%DLQ%%a%b", ["RETRY_TOPIC": "own"])) == .noPermission)
         #expect(hub.broker.sources(ofTopic: ".DLQ..a.b").isEmpty)
     }
 
-    @Test func aUserGetsAShareOfTheSourcesAndPaysForThem() throws {
+    @Test func aUserGetsAQuotaOfTheSourcesAndPaysForThem() throws {
         try cluster.createTopic(".DLQ.g")
         let (hub, topic) = (try cluster.hub, try cluster.key(".DLQ.g").topic)
         func add(_ numbers: Range<Int>, by user: ByteString) throws -> OperationError? {
             let names = numbers.map { ByteString("s\(1_000 + $0)") }
             return try result {
                 hub.proxy.addSources(
-                    names, to: topic, for: hub.authorizer.nodeRights, by: .user(user),
+                    names, to: topic, for: hub.authorizer.nodePermissions, by: .user(user),
                     deadline: .distantFuture, completion: $0)
             }
         }
@@ -185,19 +185,19 @@ struct SharedGroupTests {
         #expect(usage[.user("eve")] == 500 * usage[.user("ann")] && usage[.user("ann")] > 0)
     }
 
-    @Test func aWaitingSendBackHoldsBackOnlyTheOffsetsOfItsUser() throws {
-        let rate = QuotaChange(kind: .producerByteRate, bits: 1.0.bitPattern)
-        try cluster.apply(.quotas(.set(QuotaEntity(user: .named("eve"), client: nil), changes: [rate])))
+    @Test func aPendingSendBackHoldsBackOnlyTheOffsetsOfItsUser() throws {
+        let rate = RateQuotaChange(kind: .producerByteRate, bits: 1.0.bitPattern)
+        try cluster.apply(.rateQuotas(.set(RateQuotaEntity(user: .named("eve"), client: nil), changes: [rate])))
         cluster.settle()
-        // The node checks the quota again before it stores the copy.
+        // The node checks the rate quota again before it stores the copy.
         eve.post(try sendBack("own"))
-        _ = eve.gateway.hub.quotas.charge(.producerByteRate, bytes: 1_000_000, to: "eve")
+        _ = eve.gateway.hub.rateQuotas.charge(.producerByteRate, bytes: 1_000_000, to: "eve")
         cluster.settle()
         try #require(eve.gateway.consumers.sendBacks.count == 1)
         #expect(try ann.code(.commit(1)) == .success && eve.gateway.consumers.sendBacks.count == 1)
     }
 
-    @Test(.slow) func anAddedPartitionWaitsForRoomInTheSubscribersShare() throws {
+    @Test(.slow) func anAddedPartitionWaitsForRoomInTheSubscribersQuota() throws {
         try subscribe("t", by: .user("ann"))
         try take("t", by: "ann")
         let ledger = try cluster.hub.replica.ledger

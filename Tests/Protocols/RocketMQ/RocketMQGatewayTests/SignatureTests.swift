@@ -37,7 +37,7 @@ struct SignatureTests {
     }
 
     private func connect(from host: ByteString = "10.0.0.1") throws -> RocketMQClient {
-        try cluster.connect(from: host, needsLogin: true)
+        try cluster.connect(from: host, needsAuthentication: true)
     }
 
     @Test func theLogNamesTheReasonOfARefusal() throws {
@@ -105,9 +105,9 @@ struct SignatureTests {
     }
 
     @Test func theQuotaOfTheUserPausesItsConnection() throws {
-        let entity = QuotaEntity(user: .named("ann"), client: nil)
-        let change = QuotaChange(kind: .producerByteRate, bits: 100.0.bitPattern)
-        try cluster.apply(.quotas(.set(entity, changes: [change])))
+        let entity = RateQuotaEntity(user: .named("ann"), client: nil)
+        let change = RateQuotaChange(kind: .producerByteRate, bits: 100.0.bitPattern)
+        try cluster.apply(.rateQuotas(.set(entity, changes: [change])))
         let client = try connect()
         #expect(try client.code(.send(String(repeating: "x", count: 1100)).signed()) == .success)
         cluster.run(milliseconds: 900)
@@ -116,7 +116,7 @@ struct SignatureTests {
         #expect(client.isReading)
     }
 
-    @Test func aWaitingPullKeepsTheRightsOfItsSigner() throws {
+    @Test func aPendingPullKeepsThePermissionsOfItsSigner() throws {
         let cluster = try RocketMQCluster(count: 1, clients: { $0.access.isEnforced = true })
         try cluster.allow("reader", .read, .topic, "t")
         try cluster.allow("reader", .read, .group, "g")

@@ -62,7 +62,8 @@ struct StallTests {
         cluster.run(milliseconds: milliseconds)
         let (gateway, waiting) = (client.gateway, RocketMQClient(cluster, client.gateway, host: "127.0.0.1"))
         waiting.hasUnreadInput = true
-        waiting.link = gateway.hub.open(waiting, by: RocketMQListener.plain.listener(needsLogin: false), of: gateway)
+        waiting.link = gateway.hub.open(
+            waiting, by: RocketMQListener.plain.listener(needsAuthentication: false), of: gateway)
         #expect(try waiting.code(.send("m")) == (milliseconds == 10 ? .serviceNotAvailable : .success))
     }
 

@@ -61,7 +61,7 @@ struct ToolTests {
         let question = try #require(try questions().first)
         let size = 100_000
         consumer.deliver(question.response(body: ByteSlice([UInt8](repeating: 0, count: size))).encoded.dropFirst(4))
-        let charged = consumer.link?.account[.proxyMemory] ?? 0
+        let charged = consumer.link?.quotaUsage[.proxyMemory] ?? 0
         #expect(charged > size)
         root.queuedBytes = 32 << 20
         #expect(try root.response(to: request).responseCode == .serviceNotAvailable)
@@ -87,7 +87,7 @@ struct ToolTests {
         let requests = (0..<13).map { _ in root.post(state()) }
         #expect(try questions().count == 12)
         #expect(try root.response(to: requests[12]).responseCode == .serviceNotAvailable)
-        #expect(try root.response(to: requests[0], withinMilliseconds: 9000).remark.contains("has not answered"))
+        #expect(try root.response(to: requests[0], withinMilliseconds: 9000).remark.contains("did not respond"))
         cluster.settle()
         let last = root.post(state())
         #expect(try questions().count == 1)
@@ -95,7 +95,7 @@ struct ToolTests {
         #expect(try root.response(to: last).responseCode == .consumerNotOnline)
     }
 
-    @Test func aMessageNeedsTheRightsOfTheToolAndOfTheConsumer() throws {
+    @Test func aMessageNeedsThePermissionsOfTheToolAndOfTheConsumer() throws {
         let eve = try cluster.connect(to: cluster.followers[0], user: "eve")
         try cluster.allow("eve", .describe, .group, "g")
         try cluster.allow("eve", .read, .topic, "t")

@@ -77,8 +77,8 @@ struct TopicTests {
             #expect(try member.code(request) == .noPermission && other.code(request) == .success)
         }
         #expect(try cluster.hub.broker.topic(named: ".DLQ.ns.g")?.settings.retentionMilliseconds == -1)
-        // Kafka and AMQP sessions use the same `Rights`.
-        let (own, foreign) = (try #require(member.link?.rights), try #require(other.link?.rights))
+        // Kafka and AMQP sessions use the same `Permissions`.
+        let (own, foreign) = (try #require(member.link?.permissions), try #require(other.link?.permissions))
         #expect(!AclOperation.allCases.contains { foreign.allow($0, .topic, ".DLQ.ns.g") })
         #expect(!foreign.allowCreating(topic: ".RETRY.h") && !own.allow(.alterConfigs, .topic, ".DLQ.ns.g"))
         try cluster.allow("member", .write, .topic, "newer")
@@ -90,7 +90,8 @@ struct TopicTests {
         let (hub, names) = (try cluster.hub, [".DLQ.g", ".RETRY.g", "TRANS_CHECK_MAX_TIME_TOPIC", "plain"])
         let kafka = try #require(hub.gateways.first { $0.protocolID != .rocketMQ })
         let client = RocketMQClient(cluster, try #require(cluster.leader.rocketMQ), host: "127.0.0.1")
-        client.link = hub.open(client, by: ClientListener(name: "", usesTLS: false, needsLogin: false), of: kafka)
+        client.link = hub.open(
+            client, by: ClientListener(name: "", usesTLS: false, needsAuthentication: false), of: kafka)
         // A Metadata request of version 1, without a client id.
         var request = ByteWriter()
         for value: Int16 in [3, 1, 0, 0, -1, 0, Int16(names.count)] { request.int16(value) }
@@ -118,7 +119,7 @@ struct TopicTests {
         #expect(try guest.code(.route("t")) == (isAllowed ? .success : .noPermission))
         #expect((guest.closeReason == nil) == isAllowed)
         #expect(try cluster.connect(from: "10.0.0.1", user: "certified").code(.route("t")) == .success)
-        #expect(try cluster.connect(needsLogin: true).code(.route("t")) == .noPermission)
+        #expect(try cluster.connect(needsAuthentication: true).code(.route("t")) == .noPermission)
     }
 
     @Test func aLocatorAlwaysMeansItsOwnPartition() throws {

@@ -3,7 +3,7 @@
 //
 //   open_consumer   Connects, and asks for the first messages.
 //   read_delivery   Handles the first frame in the received bytes, and asks for more if the protocol needs that.
-//                   Returns the size of the frame, or 0 if only a part has arrived. An error ends the program.
+//                   Returns the size of the frame, or 0 if only a part has arrived. An error terminates the program.
 #ifndef BENCH_CONSUMER_H
 #define BENCH_CONSUMER_H
 

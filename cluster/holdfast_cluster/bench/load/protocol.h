@@ -4,7 +4,7 @@
 //   make_produce_request   Encodes the request.
 //   open_producer          Returns a socket that is ready for requests.
 //   set_number             Writes the number of a message into a copy of the request. Each connection counts from 0.
-//   read_response          Decodes the first response in the received bytes. An error of the broker ends the program.
+//   read_response          Decodes the first response in the received bytes. A broker error terminates the program.
 #ifndef BENCH_PROTOCOL_H
 #define BENCH_PROTOCOL_H
 

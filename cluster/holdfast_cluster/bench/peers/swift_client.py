@@ -86,7 +86,7 @@ def waiting_client(bench: Bench, mode, topic):
             process.stdout.readline()
             yield process.pid
             if process.poll() is not None:
-                raise ClusterError(f"client-load --mode {mode} has ended")
+                raise ClusterError(f"client-load --mode {mode} has exited")
         finally:
             process.kill()
 

@@ -16,7 +16,7 @@ from holdfast_cluster.waiting import wait_until
 SECONDS = 60
 # Findings of `holdfast doctor` that concern the suite's cluster, not the application
 IGNORED_FINDINGS = {"no-backup", "volatile-data", "too-few-nodes"}
-BACKLOG_COUNTS = ("waiting", "inFlight", "retrying", "deadPending", "waitingForRoom")
+BACKLOG_COUNTS = ("backlog", "inFlight", "retrying", "deadPending", "pending")
 
 
 class Evidence:
@@ -39,7 +39,7 @@ class Evidence:
 
     def has_messages(self) -> bool:
         return any(topic["records"] for topic in self._list("topics")) or any(
-            queue["account"]["stored"] for queue in self._list("queues")
+            queue["counts"]["stored"] for queue in self._list("queues")
         )
 
     def stored(self) -> set[str]:
@@ -73,7 +73,7 @@ class Evidence:
 
     def withheld(self, *kinds: str) -> int:
         """Number of messages that consumers cannot see yet: "delayed" ones, and "open" or "parked" half messages."""
-        counts = self._get("/status")["waiting"]
+        counts = self._get("/status")["pending"]
         return sum(counts[kind] for kind in kinds)
 
     def backlogs(self) -> tuple[set[str], list[str]]:
@@ -85,7 +85,7 @@ class Evidence:
         committed: dict[tuple[str, int], int] = {}
         for group in groups:
             # Retries and dead letters lie before the committed offset, but are not lost.
-            has_failures = any(group["account"][name] for name in ("retrying", "deadPending", "dead"))
+            has_failures = any(group["counts"][name] for name in ("retrying", "deadPending", "dead"))
             for row in self._get(f"/api/v1/group?limit=200&name={quote(group['name'])}")["progress"]:
                 key, offset = (row["topic"], row["partition"]), 0 if has_failures else row["committed"] or 0
                 committed[key] = min(offset, committed.get(key, offset))
@@ -103,5 +103,5 @@ class Evidence:
 
 
 def describe_backlogs(kind: str, rows: list[Any], *other_counts: str) -> list[str]:
-    sizes = {row["name"]: sum(row["account"][name] for name in (*BACKLOG_COUNTS, *other_counts)) for row in rows}
+    sizes = {row["name"]: sum(row["counts"][name] for name in (*BACKLOG_COUNTS, *other_counts)) for row in rows}
     return [f"{size:,} in {kind} '{name}'" for name, size in sizes.items() if size]

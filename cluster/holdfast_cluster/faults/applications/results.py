@@ -59,7 +59,7 @@ class Result:
         if verdict.pending:
             found.append(self._pending())
         if not found and not (verdict.sent and outcome.fired):
-            found.append(Failure("ERROR", "The fault met no traffic, so the scene proves nothing."))
+            found.append(Failure("ERROR", "There was no traffic during the fault, so the scene proves nothing."))
         return found
 
     def _pending(self) -> Failure:

@@ -48,7 +48,7 @@ def play(options: Options, names: list[str], arguments: Namespace, command: str)
     for name, reason in skipped.items():
         print(f"Skipping {name}: {reason}.")
     if not names:
-        raise ClusterError("no scene is left to play")
+        raise ClusterError("no scene is left to run")
     run = {"command": command, "scenes": names, "skipped": skipped, "started": time.strftime("%Y-%m-%d %H:%M:%S %Z")}
     folder = RunFolder.create(run)
     results: list[Result] = []

@@ -1,5 +1,7 @@
 """Plays one scene: normal traffic, the fault, recovery, and the wait for missing messages."""
 
+from __future__ import annotations
+
 import os
 import shlex
 import sys
@@ -7,6 +9,7 @@ import time
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack
 from pathlib import Path
+from typing import TYPE_CHECKING, cast
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.applications.contract import new_token
@@ -16,11 +19,16 @@ from holdfast_cluster.faults.applications.programs import MAX_IDS, Program
 from holdfast_cluster.faults.applications.scene_stage import SceneStage
 from holdfast_cluster.faults.applications.scenes import Scene
 from holdfast_cluster.faults.applications.verdicts import History, first_times, judge
+from holdfast_cluster.faults.catalogue import Fault
 from holdfast_cluster.faults.crashes import new_leader
 from holdfast_cluster.faults.outcomes import Outcome
 from holdfast_cluster.faults.rounds import Round, finish
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.paths import REPOSITORY
+
+if TYPE_CHECKING:
+    from holdfast_cluster.faults.stage import Stage
+
 
 BUILT_IN = Path(__file__).with_name("built_in.py")
 # Messages that must get through before the fault, and again after it
@@ -34,7 +42,9 @@ class SceneRound(Round):
     """A round whose clients are the application's. The suite's own fault classes run on it unchanged."""
 
     def __init__(self, scene: Scene, options: Options, port_offset: int, cleanup: ExitStack) -> None:
-        super().__init__(SceneStage(scene, port_offset, options.spool, cleanup), scene, seed=1)
+        self.scene_stage = SceneStage(scene, port_offset, options.spool, cleanup)
+        # A scene and its stage have only the members that the scenes' fault classes use.
+        super().__init__(cast("Stage", self.scene_stage), cast(Fault, scene), seed=1)
         self.options, self.token = options, new_token()
         self.evidence = Evidence(self.cluster, self.token)
         self.history = History(forbids_duplicates=options.no_duplicates)
@@ -43,7 +53,7 @@ class SceneRound(Round):
         self.producer = self._start("producer", options.producer, cleanup)
 
     def _start(self, role: str, command: str | None, cleanup: ExitStack) -> Program:
-        variables = {**os.environ, **self.stage.variables(role)}
+        variables = {**os.environ, **self.scene_stage.variables(role)}
         # cluster/faults has replaced the user's PYTHONPATH by its own.
         variables["PYTHONPATH"] = (
             os.environ.get("CLUSTER_USER_PYTHONPATH", "") if command else str(REPOSITORY / "cluster")
@@ -72,7 +82,7 @@ class SceneRound(Round):
         """Waits for --hold, whatever the fault class asks for."""
         time.sleep(max(self.held_until - time.monotonic(), 0))
 
-    def await_failover(self, sites: None = None) -> None:
+    def await_failover(self, sites: object = None) -> None:
         for node in self.victims:
             self.say(f"{new_leader(self, node)} is the new leader")
             self.hold()
@@ -234,7 +244,7 @@ class SceneRound(Round):
         )
         self.producer.stop(self.options.grace if missing else 0)
         is_released = not missing or self._poll(
-            lambda: not self.stage.spooled() + self.evidence.withheld("delayed"),
+            lambda: not self.scene_stage.spooled() + self.evidence.withheld("delayed"),
             "spooled or delayed messages",
             SEARCH_SECONDS,
         )
@@ -260,7 +270,7 @@ class SceneRound(Round):
 
     def keep_logs(self, folder: Path) -> None:
         folder.mkdir()
-        self.stage.keep_logs(folder)
+        self.scene_stage.keep_logs(folder)
         for program in (self.producer, self.consumer):
             (folder / f"{program.role}.log").write_bytes(program.output.tail)
 

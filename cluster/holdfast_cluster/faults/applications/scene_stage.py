@@ -8,6 +8,7 @@ from pathlib import Path
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.applications.contract import QUEUE, TOPIC
 from holdfast_cluster.faults.applications.scenes import PRODUCER, Scene
+from holdfast_cluster.faults.narrowing import narrow
 from holdfast_cluster.faults.placed import PlacedNode
 from holdfast_cluster.faults.proxied import ProxyNetwork
 from holdfast_cluster.nodes import Node, ephemeral_cluster
@@ -48,7 +49,7 @@ class SceneNode(PlacedNode):
     def serve_command(self) -> list[str]:
         listeners = ",".join(
             f"{protocol}:producer={self.host}:{port} advertise={address}"
-            for protocol, (port, address) in self.network.listeners[self.number].items()
+            for protocol, (port, address) in narrow(self.network, SceneNetwork).listeners[self.number].items()
         )
         # The proxy's ports are arbitrary, so a RocketMQ broker must share the port of its name server.
         options = ["--listeners", listeners, "--rocketmq-broker-port-offset", "0"] if listeners else []
@@ -110,7 +111,7 @@ class SceneStage:
         }
 
     def spooled(self) -> int:
-        return self.spool.figures()["waiting"]["records"] if self.spool else 0
+        return self.spool.figures()["backlog"]["records"] if self.spool else 0
 
     def restore(self) -> None:
         self.network.heal()

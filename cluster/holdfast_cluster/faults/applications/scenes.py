@@ -44,7 +44,7 @@ def kill_producer(round_: SceneRound) -> None:
     round_.wait(round_.network.fired, "The producer sent nothing", round_.producer)
     time.sleep(PRODUCER_STALL)
     round_.producer.kill()
-    round_.network.reset(REQUESTS)
+    round_.proxy.reset(REQUESTS)
     round_.say("kill -9 of the producer")
 
 
@@ -59,7 +59,7 @@ def lose_ack(round_: SceneRound) -> None:
     time.sleep(PRODUCER_STALL)
     cuts.cut(round_, "then nothing passes, and its connections are reset", REQUESTS)
     round_.hold()
-    round_.network.reset(REQUESTS)
+    round_.proxy.reset(REQUESTS)
 
 
 def kill_consumer(round_: SceneRound) -> None:

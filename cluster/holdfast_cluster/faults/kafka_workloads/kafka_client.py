@@ -1,12 +1,17 @@
 """The process of one site with transactions, records with keys, and group members. It takes requests as client.py."""
 
+from __future__ import annotations
+
 import itertools
 import random
 import threading
 import time
+from abc import ABC, abstractmethod
 from collections import Counter, deque
+from collections.abc import Callable
+from typing import Any
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 from holdfast_cluster.faults.answering import answer_requests
 from holdfast_cluster.faults.client import RECONNECT
@@ -24,12 +29,13 @@ from holdfast_cluster.faults.kafka_workloads.kafka_history import (
     Transaction,
     TransactionRead,
 )
+from holdfast_cluster.faults.narrowing import required
 
 # Seconds between two transactions, between two records with a key, and between two commits of a member
 TRANSACTION_PAUSE, RECORD_PAUSE, COMMIT_PAUSE = 0.05, 0.02, 0.1
 ABORTED_SHARE = 0.2
 KEYS = 12
-# Seconds after which a call of a transactional producer is repeated. librdkafka then sends its request again.
+# Seconds after which a call of a transactional producer is retried. librdkafka then sends its request again.
 CALL_SECONDS = 2
 # librdkafka's default for `transaction.timeout.ms`, in seconds
 TRANSACTION_TIMEOUT = 60
@@ -46,26 +52,30 @@ COORDINATOR_ERRORS = (
 )
 
 
-def transaction_read(reader, message):
-    name, _, position = message.value().decode(errors="replace").partition(" ")
+def transaction_read(reader: str, message: Message) -> TransactionRead:
+    name, _, position = required(message.value()).decode(errors="replace").partition(" ")
     return TransactionRead(reader, name, int(position) if position.isdigit() else -1, time.monotonic())
 
 
-def key_and_number(message):
-    return message.key().decode(errors="replace"), int(message.value()) if message.value().isdigit() else -1
+def key_and_number(message: Message) -> tuple[str, int]:
+    key, value = required(message.key()), required(message.value())
+    return key.decode(errors="replace"), int(value) if value.isdigit() else -1
 
 
-class Client(threading.Thread):
+class Client(threading.Thread, ABC):
     """Repeats `step`. While it holds `busy`, the client has work that a pause must wait for."""
 
-    def __init__(self, site, role):
+    def __init__(self, site: KafkaSite, role: str) -> None:
         super().__init__(daemon=True, name=f"{site.name}-{role}")
         self.site, self.note, self.random = site, site.events.append, random.Random(self.name)
         self.busy = threading.Lock()
         # Times of the beginning and the end of the last success
-        self.served = (0, 0)
+        self.served = (0.0, 0.0)
 
-    def run(self):
+    @abstractmethod
+    def step(self) -> None: ...
+
+    def run(self) -> None:
         try:
             while True:
                 self.step()
@@ -77,18 +87,18 @@ class Client(threading.Thread):
 class Transactor(Client):
     """Writes one record to each partition in each transaction, and aborts some after their records are stored."""
 
-    def __init__(self, site):
+    def __init__(self, site: KafkaSite) -> None:
         super().__init__(site, "transactions")
         self.numbers = itertools.count()
         self.create_producer()
 
-    def create_producer(self):
+    def create_producer(self) -> None:
         self.producer = Producer(
             {**self.site.settings, "transactional.id": self.name, "linger.ms": 0, "request.timeout.ms": 1500}
         )
         self.is_initialised = False
 
-    def step(self):
+    def step(self) -> None:
         time.sleep(TRANSACTION_PAUSE)
         with self.busy:
             if self.site.is_running:
@@ -97,8 +107,8 @@ class Transactor(Client):
                 self.transact()
 
     @staticmethod
-    def call(method):
-        """Repeats a call until it has a result. Returns False if the transaction must be aborted."""
+    def call(method: Callable[[float], object]) -> bool:
+        """Retries a call until it has a result. Returns False if the transaction must be aborted."""
         while True:
             try:
                 method(CALL_SECONDS)
@@ -109,7 +119,7 @@ class Transactor(Client):
                 if not error.args[0].retriable():
                     raise
 
-    def transact(self):
+    def transact(self) -> None:
         name, began, outcome = f"{self.site.name}-{next(self.numbers)}", time.monotonic(), UNKNOWN
         self.producer.begin_transaction()
         for partition in range(self.site.partitions):
@@ -131,14 +141,14 @@ class Transactor(Client):
 
 
 class TransactionReader(Client):
-    def __init__(self, site):
+    def __init__(self, site: KafkaSite) -> None:
         super().__init__(site, "reader")
         self.consumer = Consumer(
             {**site.settings, **CONSUMING, "group.id": self.name, "isolation.level": "read_committed"}
         )
         self.consumer.assign([TopicPartition(LEDGER, number, OFFSET_BEGINNING) for number in range(site.partitions)])
 
-    def step(self):
+    def step(self) -> None:
         if (message := self.consumer.poll(1)) is None:
             return
         if message.error():
@@ -150,23 +160,23 @@ class TransactionReader(Client):
 class KeyedProducer(Client):
     """An idempotent producer that lets librdkafka choose the partition of each key."""
 
-    def __init__(self, site):
+    def __init__(self, site: KafkaSite) -> None:
         super().__init__(site, "keys")
         self.producer = Producer({**site.settings, "enable.idempotence": True, "request.timeout.ms": 1500})
         self.counts = Counter()
 
-    def step(self):
+    def step(self) -> None:
         with self.busy:
             if self.site.is_running:
                 self.send(f"{self.site.name}-{self.random.randrange(KEYS)}")
             self.producer.poll(0)
         time.sleep(RECORD_PAUSE)
 
-    def send(self, key):
+    def send(self, key: str) -> None:
         number, sent = self.counts[key], time.monotonic()
         self.counts[key] += 1
 
-        def on_delivery(error, _):
+        def on_delivery(error: KafkaError | None, _: object) -> None:
             self.note(KeyedWrite(key, number, sent, None if error else time.monotonic()))
             if error:
                 self.site.refusals.append(f"{self.name}: record {number} of key {key}: {error}")
@@ -179,7 +189,7 @@ class KeyedProducer(Client):
 class Member(Client):
     """Commits offsets after it has processed their records. Every few seconds, a new consumer replaces it."""
 
-    def __init__(self, site, group):
+    def __init__(self, site: KafkaSite, group: str) -> None:
         super().__init__(site, group)
         # In the protocol of KIP-848, the broker sets these times.
         times = {"session.timeout.ms": 3000, "heartbeat.interval.ms": 200} if group == "classic" else {}
@@ -195,15 +205,15 @@ class Member(Client):
         # Next offset of each partition with records that are processed, and not committed
         self.positions = {}
 
-    def on_assign(self, _, partitions):
+    def on_assign(self, _: object, partitions: list[TopicPartition]) -> None:
         for one in partitions:
             self.note(Assigned(self.group, self.site.name, one.partition, time.monotonic()))
 
-    def on_revoke(self, _, partitions):
+    def on_revoke(self, _: object, partitions: list[TopicPartition]) -> None:
         for one in partitions:
             self.positions.pop(one.partition, None)
 
-    def step(self):
+    def step(self) -> None:
         if self.consumer is None:
             self.consumer = Consumer(self.settings)
             self.consumer.subscribe([KEYED], on_assign=self.on_assign, on_revoke=self.on_revoke)
@@ -215,32 +225,24 @@ class Member(Client):
         if self.consumer is not None and self.site.is_running and time.monotonic() >= self.leave_at:
             self.leave()
 
-    def leave(self):
-        self.consumer.close()
+    def leave(self) -> None:
+        required(self.consumer).close()
         self.consumer, self.positions = None, {}
         time.sleep(self.random.uniform(0.3, 1))
 
-    def process(self, message):
-        if message.error():
-            if message.error().code() not in COORDINATOR_ERRORS:
-                self.site.refusals.append(f"{self.name}: {message.error()}")
+    def process(self, message: Message) -> None:
+        if error := message.error():
+            if error.code() not in COORDINATOR_ERRORS:
+                self.site.refusals.append(f"{self.name}: {error}")
             return self.leave()
-        self.note(
-            Processed(
-                self.group,
-                self.site.name,
-                *key_and_number(message),
-                message.partition(),
-                message.offset(),
-                time.monotonic(),
-            )
-        )
-        self.positions[message.partition()] = message.offset() + 1
+        partition, offset = required(message.partition()), required(message.offset())
+        self.note(Processed(self.group, self.site.name, *key_and_number(message), partition, offset, time.monotonic()))
+        self.positions[partition] = offset + 1
 
-    def commit(self):
+    def commit(self) -> None:
         positions, self.positions, began = self.positions, {}, time.monotonic()
         try:
-            results = self.consumer.commit(
+            results = required(self.consumer).commit(
                 offsets=[TopicPartition(KEYED, *pair) for pair in positions.items()], asynchronous=False
             )
             confirmed = {result.partition for result in results if result.error is None}
@@ -253,7 +255,7 @@ class Member(Client):
 
 
 class KafkaSite:
-    def __init__(self, request):
+    def __init__(self, request: dict[str, Any]) -> None:
         self.name, self.partitions, self.is_running = request["site"], request["partitions"], False
         # The proxy knows a site by its client id.
         self.settings = {"bootstrap.servers": request["bootstrap"], "client.id": self.name, **RECONNECT}
@@ -262,11 +264,11 @@ class KafkaSite:
         for client in (self.transactor, self.keyed, TransactionReader(self), *(Member(self, name) for name in GROUPS)):
             client.start()
 
-    def resume(self, _):
+    def resume(self, _: object) -> dict[str, Any]:
         self.is_running = True
         return {}
 
-    def pause(self, request):
+    def pause(self, request: dict[str, Any]) -> dict[str, Any]:
         """Stops the producers and the changes of the groups. Waits until no transaction or record is open."""
         self.is_running = False
         if not self.transactor.busy.acquire(timeout=request["patience"]):
@@ -277,13 +279,13 @@ class KafkaSite:
                 raise TimeoutError(f"{left} records with keys of {self.name} have no answer")
         return {}
 
-    def progress(self, request):
+    def progress(self, request: dict[str, Any]) -> dict[str, Any]:
         """A time at which both producers had been served after the time `after`, or null; a refusal."""
         served = [self.transactor.served, self.keyed.served]
         is_served = all(began > request["after"] for began, _ in served)
         return {"at": max(end for _, end in served) if is_served else None, "fatal": next(iter(self.refusals), None)}
 
-    def history(self, _):
+    def history(self, _: object) -> dict[str, Any]:
         """The events since the last call, and all refusals."""
         events = [self.events.popleft() for _ in range(len(self.events))]
         return {"events": [[type(event).__name__, *event] for event in events], "refusals": self.refusals[:20]}

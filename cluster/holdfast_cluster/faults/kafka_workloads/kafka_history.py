@@ -3,8 +3,14 @@
 Each checker keeps what it needs of earlier rounds. Times are monotonic seconds.
 """
 
+from __future__ import annotations
+
 from collections import Counter, defaultdict
-from typing import NamedTuple
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, NamedTuple, TypeVar, get_args
+
+if TYPE_CHECKING:
+    from holdfast_cluster.history import RoundVerdict
 
 # Topics of the transactions and of the records with keys
 LEDGER, KEYED = "ledger", "keyed"
@@ -83,23 +89,22 @@ class OffsetCommit(NamedTuple):
     at: float
 
 
-EVENTS = {
-    kind.__name__: kind
-    for kind in (Transaction, TransactionRead, KeyedWrite, KeyedRecord, Assigned, Processed, OffsetCommit)
-}
+Event = Transaction | TransactionRead | KeyedWrite | KeyedRecord | Assigned | Processed | OffsetCommit
+EVENTS: dict[str, Callable[..., Event]] = {kind.__name__: kind for kind in get_args(Event)}
+T = TypeVar("T")
 
 
-def of_kind(events, *kinds):
+def of_kind(events: Sequence[Event], *kinds: type[T]) -> list[T]:
     return [event for event in events if isinstance(event, kinds)]
 
 
 class TransactionChecker:
     """Each of `readers` must get all records of a committed transaction, once, and none of an aborted one."""
 
-    def __init__(self, readers):
+    def __init__(self, readers: Sequence[str]) -> None:
         self.readers, self.transactions, self.reads = readers, {}, Counter()
 
-    def judge(self, verdict, events):
+    def judge(self, verdict: RoundVerdict, events: Sequence[Event]) -> None:
         """`events` are those of one round, at whose end no transaction is open and the readers have caught up."""
         ended = of_kind(events, Transaction)
         self.transactions.update((one.name, one) for one in ended)
@@ -118,7 +123,7 @@ class TransactionChecker:
             elif one.outcome == COMMITTED or any(counts.values()):
                 verdict.note("lost", f"readers miss {one}: {counts}")
 
-    def _judge_read(self, verdict, read):
+    def _judge_read(self, verdict: RoundVerdict, read: TransactionRead) -> None:
         one = self.transactions.get(read.name)
         self.reads[read[:3]] += 1
         if one is None or not 0 <= read.position < one.size:
@@ -134,12 +139,12 @@ class TransactionChecker:
 class KeyOrderChecker:
     """The records of one key must be stored in one partition, once and in order."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         self.sent, self.stored = set(), set()
         # The last stored record of each key
         self.last = {}
 
-    def judge(self, verdict, events):
+    def judge(self, verdict: RoundVerdict, events: Sequence[Event]) -> None:
         writes = of_kind(events, KeyedWrite)
         self.sent.update(write[:2] for write in writes)
         for record in sorted(of_kind(events, KeyedRecord), key=lambda record: (record.partition, record.offset)):
@@ -149,7 +154,7 @@ class KeyOrderChecker:
             elif record[:2] in self.stored:
                 verdict.note("duplicates", f"{record} is stored twice")
             elif record.partition != last.partition:
-                verdict.note("moved", f"{record} is in another partition than {last}")
+                verdict.note("moved", f"{record} is in a different partition than {last}")
             elif record.number < last.number:
                 verdict.note("reordered", f"{record} follows {last}")
             self.stored.add(record[:2])
@@ -165,7 +170,7 @@ class GroupChecker:
     """Each of `groups` must process every record, in the order of its partition. After a rebalance it may repeat
     records, but none before an offset whose commit was confirmed."""
 
-    def __init__(self, groups):
+    def __init__(self, groups: Sequence[str]) -> None:
         self.groups, self.records = groups, {}
         # By group and partition: the first offset that no member has processed, the confirmed commits in the order of
         # their responses, and the offsets of commits that may still arrive
@@ -173,7 +178,7 @@ class GroupChecker:
         # Time of each assignment whose first record has not come yet, by group, member and partition
         self.assigned = {}
 
-    def judge(self, verdict, events):
+    def judge(self, verdict: RoundVerdict, events: Sequence[Event]) -> None:
         self.records.update((record[2:], record[:2]) for record in of_kind(events, KeyedRecord))
         for commit in sorted(of_kind(events, OffsetCommit), key=lambda commit: commit.at):
             if commit.is_confirmed:
@@ -191,7 +196,7 @@ class GroupChecker:
                 if record.offset >= self.ends[group, record.partition]:
                     verdict.note("unseen", f"the group '{group}' has not reached {record}")
 
-    def _judge_processed(self, verdict, event):
+    def _judge_processed(self, verdict: RoundVerdict, event: Processed) -> None:
         place = event.group, event.partition
         verdict.totals["processed"] += 1
         if (stored := self.records.get((event.partition, event.offset))) != (event.key, event.number):

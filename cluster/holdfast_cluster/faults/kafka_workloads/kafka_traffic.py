@@ -1,11 +1,15 @@
 """The transactions, records with keys and groups of a stage. They run beside the other clients in every round."""
 
+from __future__ import annotations
+
 import time
 from collections import Counter
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, TopicPartition
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.kafka_workloads.kafka_client import key_and_number, transaction_read
@@ -22,9 +26,14 @@ from holdfast_cluster.faults.kafka_workloads.kafka_history import (
     TransactionRead,
     of_kind,
 )
+from holdfast_cluster.faults.narrowing import required
 from holdfast_cluster.faults.sites import SITES, ClientSite, ask_all, wait_served
 from holdfast_cluster.history import QUIET
 from holdfast_cluster.waiting import wait_until
+
+if TYPE_CHECKING:
+    from holdfast_cluster.faults.stage import Stage
+
 
 PROGRAM = Path(__file__).with_name("kafka_client.py")
 TOPICS = (LEDGER, KEYED)
@@ -42,13 +51,13 @@ SERVE_SETTINGS = (
 
 
 class KafkaTraffic:
-    def __init__(self, stage, partitions):
+    def __init__(self, stage: Stage, partitions: int) -> None:
         self.stage, self.partitions, self.sites = stage, partitions, []
         self.events, self.refusals = [], []
         # The records that the suite has read, as (offset, key, value), by topic and partition
         self.archive = {(topic, number): [] for topic in TOPICS for number in range(partitions)}
 
-    def open(self):
+    def open(self) -> None:
         stage = self.stage
         self.sites += [
             ClientSite(name, stage.network.prefix(name), stage.directory / f"kafka-{name}.log", PROGRAM)
@@ -57,13 +66,13 @@ class KafkaTraffic:
         for site in self.sites:
             site.ask("begin", site=site.name, bootstrap=stage.cluster.bootstrap, partitions=self.partitions)
 
-    def resume(self):
+    def resume(self) -> None:
         ask_all(self.sites, "resume")
 
-    def wait_served(self, after, seconds):
+    def wait_served(self, after: float, seconds: float) -> None:
         wait_served(self.sites, after, seconds, "committed transaction or acknowledged record with a key")
 
-    def drain(self, seconds):
+    def drain(self, seconds: float) -> None:
         """Stops the producers, reads both topics, and waits for the consumers. The checkers report what they miss."""
         ask_all(self.sites, "pause", 2 * seconds + 10, patience=seconds)
         starts = {place: read[-1][0] + 1 if read else OFFSET_BEGINNING for place, read in self.archive.items()}
@@ -72,12 +81,12 @@ class KafkaTraffic:
             self.events.append(
                 transaction_read(SUITE, message)
                 if place[0] == LEDGER
-                else KeyedRecord(*key_and_number(message), place[1], message.offset())
+                else KeyedRecord(*key_and_number(message), place[1], required(message.offset()))
             )
         with suppress(ClusterError):
             wait_until(self._have_caught_up, seconds, "the consumers")
 
-    def read_again(self, seconds):
+    def read_again(self, seconds: float) -> list[list[str]]:
         """Reads both topics from their beginning. Returns [workload, kind, words] for each partition that differs."""
         found = {place: [] for place in self.archive}
         for place, message in self._read_to_end(dict.fromkeys(found, OFFSET_BEGINNING), seconds):
@@ -92,7 +101,9 @@ class KafkaTraffic:
             if found[place] != read
         ]
 
-    def _read_to_end(self, starts, seconds):
+    def _read_to_end(
+        self, starts: Mapping[tuple[str, int], int], seconds: float
+    ) -> Iterator[tuple[tuple[str, int], Message]]:
         """Yields ((topic, partition), message) of all committed records from the offsets `starts` on."""
         consumer = Consumer(
             {
@@ -115,16 +126,16 @@ class KafkaTraffic:
                 if (message := consumer.poll(0.2)) is None:
                     continue
                 place = message.topic(), message.partition()
-                if not message.error():
-                    yield place, message
-                elif message.error().code() == KafkaError._PARTITION_EOF:
+                if not (error := message.error()):
+                    yield (required(place[0]), required(place[1])), message
+                elif error.code() == KafkaError._PARTITION_EOF:
                     left.discard(place)
                 else:
-                    raise ClusterError(f"reading {place}: {message.error()}")
+                    raise ClusterError(f"reading {place}: {error}")
         finally:
             consumer.close()
 
-    def _have_caught_up(self):
+    def _have_caught_up(self) -> bool:
         """Whether each reader has what the suite has read of this round."""
         self._collect()
         committed = {one.name for one in of_kind(self.events, Transaction) if one.outcome == COMMITTED}
@@ -135,12 +146,12 @@ class KafkaTraffic:
             (group, *place) in processed for group in GROUPS for place in last.items()
         )
 
-    def _collect(self):
+    def _collect(self) -> None:
         replies = ask_all(self.sites, "history")
         self.events += [EVENTS[kind](*values) for reply in replies for kind, *values in reply["events"]]
         self.refusals = [words for reply in replies for words in reply["refusals"]]
 
-    def take_history(self):
+    def take_history(self) -> dict[str, Any]:
         self._collect()
         events, self.events = self.events, []
         return {"events": [[type(event).__name__, *event] for event in events], "refusals": self.refusals}

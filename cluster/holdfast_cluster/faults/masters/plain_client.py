@@ -9,6 +9,7 @@ import os
 import sys
 import threading
 import time
+from typing import Any
 
 from rocketmq.client import ConsumeStatus, Message, Producer, PushConsumer
 from rocketmq.exceptions import RocketMQException
@@ -17,11 +18,11 @@ ROLE, NAME_SERVERS, TOPIC = sys.argv[1:]
 PACE = 0.05
 
 
-def report(kind, number):
+def report(kind: str, number: int | str) -> None:
     os.write(1, f"{kind} {number}\n".encode())
 
 
-def produce():
+def produce() -> None:
     producer = Producer(f"{TOPIC}-producer")
     producer.set_namesrv_addr(NAME_SERVERS)
     producer.start()
@@ -38,12 +39,12 @@ def produce():
         time.sleep(PACE)
 
 
-def on_message(message):
+def on_message(message: Any) -> ConsumeStatus:
     report("consumed", message.body.decode())
     return ConsumeStatus.CONSUME_SUCCESS
 
 
-def consume():
+def consume() -> None:
     consumer = PushConsumer(TOPIC)
     consumer.set_namesrv_addr(NAME_SERVERS)
     consumer.subscribe(TOPIC, on_message)

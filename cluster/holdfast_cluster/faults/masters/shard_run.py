@@ -1,14 +1,18 @@
 """cluster/dev/measure shards: kills each shard in turn under plain producers. Push consumers then read all messages."""
 
+import argparse
 import os
 import re
 import shutil
 import time
+from collections.abc import Generator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.order.order_suite import java_client, python_client
+from holdfast_cluster.nodes import Cluster
 from holdfast_cluster.paths import default_root, require_binary
 from holdfast_cluster.processes import lock, session
 from holdfast_cluster.shards import ephemeral_shards, spread_topic, wait_joined
@@ -24,12 +28,12 @@ PATIENCE_SECONDS = 90
 class Client:
     """The producer and the consumer of one library. `name` is also that of their topic."""
 
-    def __init__(self, name, program, folder):
+    def __init__(self, name: str, program: dict[str, Any], folder: Path) -> None:
         self.name, self.program, self.home = name, program, folder / f"{name}-home"
         self.home.mkdir()
 
     @contextmanager
-    def running(self, role, name_servers):
+    def running(self, role: str, name_servers: str) -> Generator[None]:
         command = [word.replace("{home}", str(self.home)) for word in self.program["command"]]
         variables = {"PATH": os.environ["PATH"], "HOME": str(self.home), **self.program["environment"]}
         with (
@@ -39,15 +43,15 @@ class Client:
         ):
             yield
 
-    def numbers(self, kind):
+    def numbers(self, kind: str) -> list[str]:
         """Numbers of the messages that were "sent", "failed" or "consumed"."""
         return re.findall(rf"^{kind} (\d+)\n", (self.home / "events").read_text(errors="replace"), re.MULTILINE)
 
-    def missing(self):
+    def missing(self) -> set[str]:
         return set(self.numbers("sent")) - set(self.numbers("consumed"))
 
 
-def wait_sends(clients):
+def wait_sends(clients: Sequence[Client]) -> None:
     """Waits until each producer has used each queue of its route again."""
     for client in clients:
         wanted = len(client.numbers("sent")) + 3 * PARTITIONS
@@ -58,7 +62,7 @@ def wait_sends(clients):
         )
 
 
-def kill_each(shards, clients, is_brief):
+def kill_each(shards: Sequence[Cluster], clients: Sequence[Client], is_brief: bool) -> None:
     """Kills the last shard first. A brief run kills no other."""
     seconds = BRIEF_SECONDS if is_brief else FAULT_SECONDS
     wait_sends(clients)
@@ -75,7 +79,7 @@ def kill_each(shards, clients, is_brief):
         time.sleep(FAULT_SECONDS)
 
 
-def play(shards, clients, is_brief):
+def play(shards: Sequence[Cluster], clients: Sequence[Client], is_brief: bool) -> None:
     name_servers = ";".join(node.rocketmq for cluster in shards for node in cluster.nodes)
     with ExitStack() as producers:
         for client in clients:
@@ -89,17 +93,17 @@ def play(shards, clients, is_brief):
             wait_until(lambda: not any(client.missing() for client in clients), PATIENCE_SECONDS, "all messages")
 
 
-def verdict(client):
+def verdict(client: Client) -> bool:
     """Prints the counts of a client, and returns whether it has passed."""
     failed, missing, consumed = client.numbers("failed"), client.missing(), client.numbers("consumed")
     print(
         f"{client.name:<24}{'FAILED' if failed or missing else 'ok':<8}{len(client.numbers('sent'))} sent, "
-        f"{len(failed)} failed, {len(missing)} missing, {len(consumed) - len(set(consumed))} repeated"
+        f"{len(failed)} failed, {len(missing)} missing, {len(consumed) - len(set(consumed))} duplicates"
     )
     return not failed and not missing
 
 
-def run(arguments):
+def run(arguments: argparse.Namespace) -> int:
     folder = default_root().absolute() / "shard-clients.run"
     with lock(folder):
         shutil.rmtree(folder, ignore_errors=True)

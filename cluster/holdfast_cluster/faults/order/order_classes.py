@@ -1,8 +1,17 @@
 """The classes of cluster/dev/measure order. Each breaks the node that the clients use, unless it says otherwise."""
 
+from __future__ import annotations
+
 import signal
 import time
-from typing import Callable, NamedTuple
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from holdfast_cluster.nodes import Node
+
+if TYPE_CHECKING:
+    from holdfast_cluster.faults.order.order_run import OrderRun
+
 
 # Longest time for a planned stop, in seconds
 STOP_SECONDS = 120
@@ -12,27 +21,27 @@ class OrderClass(NamedTuple):
     """`inject` gets the `OrderRun`. It returns after the fault, which the run then heals."""
 
     words: str
-    inject: Callable
+    inject: Callable[[OrderRun], None]
     starts_at_leader: bool
     allows_errors: bool = True
 
 
-def kill(run, node=None):
+def kill(run: OrderRun, node: Node | None = None) -> None:
     (node or run.used).kill()
     time.sleep(run.seconds)
 
 
-def freeze(run):
+def freeze(run: OrderRun) -> None:
     run.used.signal(signal.SIGSTOP)
     time.sleep(run.seconds)
 
 
-def cut(run, clients=()):
+def cut(run: OrderRun, clients: Sequence[str] = ()) -> None:
     run.cut([run.used_place], [*run.other_places, *clients])
     time.sleep(run.seconds)
 
 
-def restart_each(run):
+def restart_each(run: OrderRun) -> None:
     for node in (run.used, *run.others):
         # `stop` repeats the signal, so the node would not drain.
         node.signal(signal.SIGTERM)

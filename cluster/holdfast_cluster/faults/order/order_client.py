@@ -9,6 +9,7 @@ import os
 import select
 import sys
 import threading
+from typing import Any
 
 from rocketmq.client import ConsumeStatus, Message, Producer, PushConsumer
 from rocketmq.exceptions import RocketMQException
@@ -17,16 +18,16 @@ NAME_SERVERS, TOPIC, *KEYS = sys.argv[1:]
 PACE = 0.05
 
 
-def report(kind, body):
+def report(kind: str, body: str) -> None:
     os.write(1, f"{kind} {body}\n".encode())
 
 
-def consume(message):
+def consume(message: Any) -> ConsumeStatus:
     report("consumed", message.body.decode())
     return ConsumeStatus.CONSUME_SUCCESS
 
 
-def start_consumer(name):
+def start_consumer(name: str) -> PushConsumer:
     consumer = PushConsumer(TOPIC, orderly=True)
     consumer.set_namesrv_addr(NAME_SERVERS)
     consumer.set_instance_name(name)
@@ -35,7 +36,7 @@ def start_consumer(name):
     return consumer
 
 
-def produce():
+def produce() -> None:
     producer, steps = Producer(f"{TOPIC}-producer", orderly=True), dict.fromkeys(KEYS, 0)
     producer.set_namesrv_addr(NAME_SERVERS)
     producer.start()

@@ -1,6 +1,7 @@
 """Judges what one keyed producer and its orderly consumers have done."""
 
 from collections import defaultdict
+from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -17,14 +18,14 @@ class Event(NamedTuple):
     time: float
 
 
-def steps(events, kind):
+def steps(events: Sequence[Event], kind: str) -> set[tuple[str, int]]:
     return {(event.key, event.step) for event in events if event.kind == kind}
 
 
-def violations(events, stored):
+def violations(events: Sequence[Event], stored: Sequence[tuple[int, str, int]]) -> list[str]:
     """Describes each broken rule once for each key. `stored` has (partition, key, step) in the order of the offsets.
 
-    A producer repeats a step until it gets SEND_OK, so a step may be stored several times in a row. Consumers may go
+    A producer retries a step until it gets SEND_OK, so a step may be stored several times in a row. Consumers may go
     back to an earlier step, but must not leave one out.
     """
     found, partitions, newest, reached = {}, defaultdict(set), {}, {}
@@ -48,7 +49,7 @@ def violations(events, stored):
     return [f"{rule} {key}: {words}" for (rule, key), words in sorted(found.items())]
 
 
-def longest_pause(events, kind, begin, end):
+def longest_pause(events: Sequence[Event], kind: str, begin: float, end: float) -> float:
     """Longest time between `begin` and `end` in which some key has no new step of this kind, in seconds."""
     first = {}
     for event in events:

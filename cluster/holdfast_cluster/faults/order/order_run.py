@@ -1,5 +1,7 @@
 """One class of cluster/dev/measure order, on a cluster in namespaces of its own. The argument is the task, as JSON."""
 
+from __future__ import annotations
+
 import json
 import os
 import shutil
@@ -8,12 +10,15 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults import spaces
 from holdfast_cluster.faults.links import KernelNetwork
+from holdfast_cluster.faults.narrowing import required
 from holdfast_cluster.faults.order.order_classes import CLASSES
 from holdfast_cluster.faults.order.order_history import (
     CONSUMED,
@@ -25,7 +30,7 @@ from holdfast_cluster.faults.order.order_history import (
     steps,
     violations,
 )
-from holdfast_cluster.faults.placed import PlacedNode
+from holdfast_cluster.faults.placed import Network, PlacedNode, placed
 from holdfast_cluster.faults.rocketmq_link import BROKEN, Link
 from holdfast_cluster.nodes import Cluster
 from holdfast_cluster.paths import require_binary
@@ -57,7 +62,7 @@ SERVER = (
 class MachineNode(PlacedNode):
     """A node with RocketMQ's usual ports, as on a machine of its own. HAProxy passes on the port that a client uses."""
 
-    def __init__(self, cluster, number, network):
+    def __init__(self, cluster: Cluster, number: int, network: Network) -> None:
         super().__init__(cluster, number, network)
         self.rocketmq_port = Ports().rocketmq
 
@@ -65,7 +70,7 @@ class MachineNode(PlacedNode):
 class Client:
     """Process of order_client.py or OrderClient.java, with a topic of its own."""
 
-    def __init__(self, run, name, command, environment):
+    def __init__(self, run: OrderRun, name: str, command: Sequence[str], environment: Mapping[str, str]) -> None:
         self.name, self.events, home = name, [], run.folder / name
         home.mkdir()
         self.log = home / "log"
@@ -81,22 +86,22 @@ class Client:
             )
         threading.Thread(target=self._listen, daemon=True).start()
 
-    def _listen(self):
-        for line in self.process.stdout:
+    def _listen(self) -> None:
+        for line in required(self.process.stdout):
             match line.decode(errors="replace").split():
                 case [kind, key, step] if kind in (SENT, FAILED, CONSUMED):
                     self.events.append(Event(kind, key, int(step), time.monotonic()))
 
-    def keys_with(self, kind, since=0):
+    def keys_with(self, kind: str, since: float = 0) -> set[str]:
         if self.process.poll() is not None:
-            raise ClusterError(f"the client {self.name} has ended:\n{self.log.read_text()[-2000:]}")
+            raise ClusterError(f"the client {self.name} has exited:\n{self.log.read_text()[-2000:]}")
         return {event.key for event in self.events if event.kind == kind and event.time > since}
 
-    def is_served(self, since):
+    def is_served(self, since: float) -> bool:
         return self.keys_with(SENT, since) == self.keys_with(CONSUMED, since) == set(KEYS)
 
 
-def await_all(clients, condition):
+def await_all(clients: list[Client], condition: Callable[[Client], object]) -> bool:
     """Returns whether `condition` has come true for all clients in time. It looks rarely, to leave the processor."""
     end = time.monotonic() + PATIENCE
     while not (is_true := all(map(condition, clients))) and time.monotonic() < end:
@@ -109,7 +114,7 @@ class OrderRun:
 
     CLIENT_PLACES = ("c1", "c2")
 
-    def __init__(self, task):
+    def __init__(self, task: dict[str, Any]) -> None:
         self.task, self.kind, self.seconds = task, CLASSES[task["class"]], task["seconds"]
         self.folder, self.network, self.is_shared = Path(task["folder"]), KernelNetwork(3, 2), task["is_shared"]
         shared = f"{self.network.host('c2')}:{Ports().rocketmq}"
@@ -130,16 +135,16 @@ class OrderRun:
         self.others = [node for node in self.cluster.nodes if node is not self.used]
         self.used_place, self.other_places = f"n{self.used.number}", [f"n{node.number}" for node in self.others]
 
-    def cut(self, places, others):
+    def cut(self, places: Sequence[str], others: Sequence[str]) -> None:
         self.network.cut(*(pair for one in places for other in others for pair in ((one, other), (other, one))))
 
-    def hide_others(self, verb):
+    def hide_others(self, verb: str) -> None:
         """Adds or deletes routes that fail at once, so that no client waits for a timeout."""
         for place in self.CLIENT_PLACES:
             for node in self.others:
                 self.network.spaces[place].run("ip", "route", verb, "unreachable", node.host)
 
-    def start_haproxy(self):
+    def start_haproxy(self) -> None:
         (self.folder / "haproxy.cfg").write_text(HAPROXY + "".join(map(SERVER.format, self.cluster.nodes)))
         path = self.folder / "haproxy.log"
         with open(path, "w") as log:
@@ -159,7 +164,7 @@ class OrderRun:
             )
         wait_until(lambda: path.read_text().count(" is DOWN") >= len(self.others), 30, f"the checks in {path}")
 
-    def start_clients(self):
+    def start_clients(self) -> list[Client]:
         """The clients reach only one node while they start, so that they use it."""
         with Link(self.leader.rocketmq, 20) as link:
             for name in self.task["clients"]:
@@ -178,17 +183,17 @@ class OrderRun:
             idle = [client.name for client in clients if not client.is_served(since)]
             raise ClusterError(f"these clients do not work before the fault: {idle}; see their logs in {self.folder}")
         if self.cluster.leader() is not self.leader:
-            raise ClusterError("the leader has changed without a fault; is this machine busy? Try a lower --at-once")
+            raise ClusterError("the leader changed without a fault; is this machine busy? Try a lower --at-once")
         return clients
 
-    def heal(self):
+    def heal(self) -> None:
         self.network.heal()
         for node in self.cluster.nodes:
             node.signal(signal.SIGCONT)
             node.start()
         self.cluster.wait_ready(60)
 
-    def read(self, topic):
+    def read(self, topic: str) -> list[tuple[int, str, int]]:
         with Link(self.cluster.wait_ready(60).rocketmq, 20) as link:
             return [
                 (partition, key, int(step))
@@ -197,7 +202,7 @@ class OrderRun:
                 for key, step in [message.body.decode().split()]
             ]
 
-    def play(self):
+    def play(self) -> dict[str, Any]:
         clients = self.start_clients()
         begin = time.monotonic()
         self.kind.inject(self)
@@ -206,7 +211,7 @@ class OrderRun:
         await_all(clients, lambda client: client.is_served(since))
         end = time.monotonic()
         for client in clients:
-            client.process.stdin.close()
+            required(client.process.stdin).close()
         # A step may get its SEND_OK after the end of the input. The verdict leaves such steps out.
         sent = {client: [event for event in client.events if event.kind != CONSUMED] for client in clients}
         await_all(clients, lambda client: steps(sent[client], SENT) <= steps(client.events, CONSUMED))
@@ -225,11 +230,11 @@ class OrderRun:
             }
         return {
             "clients": results,
-            "problems": [words for node in self.cluster.nodes for words in node.take_unexplained_ends()],
+            "problems": [words for node in self.cluster.nodes for words in placed(node).take_unexplained_exits()],
         }
 
 
-def main(task):
+def main(task: dict[str, Any]) -> int:
     folder = Path(task["folder"])
     try:
         result = OrderRun(task).play()
@@ -237,7 +242,7 @@ def main(task):
         result = {"clients": {}, "problems": [str(error)]}
     (folder / "result.json").write_text(json.dumps(result))
     with suppress(ClusterError):
-        cluster = Cluster.find(folder / "cluster")
+        cluster = required(Cluster.find(folder / "cluster"))
         cluster.kill_all()
         for node in cluster.nodes:
             shutil.rmtree(node.data)

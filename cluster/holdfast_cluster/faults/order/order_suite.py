@@ -1,13 +1,16 @@
 """cluster/dev/measure order: plays its classes side by side, and prints their verdicts and the clients' pauses."""
 
+import argparse
 import json
 import os
 import re
 import shutil
 import subprocess
 import sys
+from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.order.order_classes import CLASSES
@@ -20,7 +23,7 @@ FAULT_SECONDS = 60
 ADDRESSES = {"own": "own addresses", "shared": "shared address"}
 
 
-def python_client(program=HERE / "order_client.py"):
+def python_client(program: Path = HERE / "order_client.py") -> dict[str, Any]:
     package = Path(os.environ.get("CLUSTER_ROCKETMQ_CLIENTS") or REPOSITORY / ".venv" / "rocketmq")
     package = package.absolute() / "rocketmq-client-python"
     if not package.is_dir():
@@ -28,7 +31,7 @@ def python_client(program=HERE / "order_client.py"):
     return {"command": [sys.executable, "-S", str(program)], "environment": {"PYTHONPATH": str(package)}}
 
 
-def java_client(jars, classes, source=HERE / "OrderClient.java"):
+def java_client(jars: Path, classes: Path, source: Path = HERE / "OrderClient.java") -> dict[str, Any]:
     """Compiles the Java program `source` for the jars in the folder `jars`."""
     path = f"{classes}:{jars.absolute()}/*"
     if not shutil.which("javac"):
@@ -51,7 +54,7 @@ def java_client(jars, classes, source=HERE / "OrderClient.java"):
     }
 
 
-def play(task):
+def play(task: dict[str, Any]) -> dict[str, Any]:
     """Plays one class, and prints its verdict. Returns its result."""
     folder = Path(task["folder"])
     folder.mkdir()
@@ -60,7 +63,10 @@ def play(task):
         session([sys.executable, HERE / "order_run.py", json.dumps(task)], stdout=log, stderr=log) as process,
     ):
         process.wait()
-    result = {"clients": {}, "problems": [(folder / "log").read_text()[-2000:] or "the run has ended early"]}
+    result: dict[str, Any] = {
+        "clients": {},
+        "problems": [(folder / "log").read_text()[-2000:] or "the run ended early"],
+    }
     if process.returncode == 0:
         result = json.loads((folder / "result.json").read_text())
     result["problems"] += [f"{name}: {words}" for name, own in result["clients"].items() for words in own["violations"]]
@@ -76,7 +82,7 @@ def play(task):
     return result
 
 
-def table(results, kind, clients):
+def table(results: Mapping[tuple[str, str], dict[str, Any]], kind: str, clients: Collection[str]) -> str:
     """The pauses of one kind, in Markdown. `results` are by class and address."""
     addresses = dict.fromkeys(address for _, address in results)
     columns = [(address, client) for address in addresses for client in clients]
@@ -90,7 +96,7 @@ def table(results, kind, clients):
     return "\n".join(f"| {' | '.join(row)} |" for row in rows)
 
 
-def run_in(folder, arguments):
+def run_in(folder: Path, arguments: argparse.Namespace) -> int:
     addresses = arguments.address or ["own"]
     haproxy = shutil.which("haproxy") or shutil.which("haproxy", path="/usr/sbin")
     if "shared" in addresses and not haproxy:
@@ -128,7 +134,7 @@ def run_in(folder, arguments):
     return 1 if any(result["problems"] for result in results.values()) else 0
 
 
-def run(arguments):
+def run(arguments: argparse.Namespace) -> int:
     if arguments.list:
         print(*(f"{name:<21}{one.words}" for name, one in CLASSES.items()), sep="\n")
         return 0

@@ -5,15 +5,27 @@ import threading
 import time
 import zlib
 from collections import deque
-from types import SimpleNamespace
+from collections.abc import Callable
+from typing import Any
 
 from confluent_kafka import AcknowledgeType, KafkaException, ShareConsumer
 
 from holdfast_cluster.faults.answering import answer_requests
 from holdfast_cluster.faults.client import RECONNECT
+from holdfast_cluster.faults.narrowing import required
 from holdfast_cluster.faults.rocketmq_client import name_of
 from holdfast_cluster.faults.rocketmq_link import log
-from holdfast_cluster.faults.shares.share_history import ACCEPT, FAIL, GRPC, KAFKA, REJECT, RETRY, Delivery, Settled
+from holdfast_cluster.faults.shares.share_history import (
+    ACCEPT,
+    FAIL,
+    GRPC,
+    KAFKA,
+    REJECT,
+    RETRY,
+    Delivery,
+    Event,
+    Settled,
+)
 
 # Pause after each request, in seconds. Larger answers cost less processor time.
 PAUSE = 0.05
@@ -22,7 +34,7 @@ INVISIBLE_SECONDS = 1
 RESTART_SECONDS = 5
 
 
-def decide(message, count, may_fail):
+def decide(message: str, count: int, may_fail: bool) -> str:
     """The same decision at every site: of 200 messages, 10 need a retry, 2 are rejected, and 1 always fails."""
     lot = zlib.crc32(message.encode()) % 200
     if lot < 3 and may_fail:
@@ -30,7 +42,7 @@ def decide(message, count, may_fail):
     return RETRY if lot >= 190 and count == 1 else ACCEPT
 
 
-def consume_by_kafka(settings, note):
+def consume_by_kafka(settings: dict[str, Any], note: Callable[[Event], None]) -> None:
     types = {ACCEPT: AcknowledgeType.ACCEPT, REJECT: AcknowledgeType.REJECT}
     consumer = ShareConsumer(
         {
@@ -47,9 +59,9 @@ def consume_by_kafka(settings, note):
         try:
             settled = []
             for record in consumer.poll(1):
-                message = name_of(SimpleNamespace(body=record.value()))
-                decision = decide(message, record.delivery_count(), may_fail=True)
-                note(Delivery(KAFKA, message, record.delivery_count(), decision, time.monotonic()))
+                message, count = name_of(required(record.value())), required(record.delivery_count())
+                decision = decide(message, count, may_fail=True)
+                note(Delivery(KAFKA, message, count, decision, time.monotonic()))
                 consumer.acknowledge(record, types.get(decision, AcknowledgeType.RELEASE))
                 if decision in types:
                     settled.append((record.partition(), message))
@@ -63,7 +75,7 @@ def consume_by_kafka(settings, note):
             log(f"share consumer: {error}")
 
 
-def consume_by_grpc(settings, note):
+def consume_by_grpc(settings: dict[str, Any], note: Callable[[Event], None]) -> None:
     # The import takes a second, and only some sites need it. It opens a log below $HOME.
     os.environ["HOME"] = settings["directory"]
     from rocketmq import ClientConfiguration, Credentials, FilterExpression, SimpleConsumer
@@ -83,7 +95,7 @@ def consume_by_grpc(settings, note):
             attempt(consumer.shutdown)
 
 
-def attempt(work, *arguments):
+def attempt(work: Callable[..., object], *arguments: object) -> bool:
     """Pauses, and returns whether `work` succeeds. The errors of the gRPC client have no common type."""
     time.sleep(PAUSE)
     try:
@@ -94,36 +106,40 @@ def attempt(work, *arguments):
         return False
 
 
-def receive_by_grpc(consumer, note):
+def receive_by_grpc(consumer: Any, note: Callable[[Event], None]) -> None:
     hidden_until = time.monotonic() + INVISIBLE_SECONDS
     received = consumer.receive(16, INVISIBLE_SECONDS)
-    decisions = [decide(name_of(one), one.delivery_attempt, may_fail=False) for one in received]
+    decisions = [decide(name_of(one.body), one.delivery_attempt, may_fail=False) for one in received]
     now, is_working = time.monotonic(), True
     for one, decision in zip(received, decisions):
-        note(Delivery(GRPC, name_of(one), one.delivery_attempt, decision if is_working else RETRY, now, hidden_until))
+        note(
+            Delivery(
+                GRPC, name_of(one.body), one.delivery_attempt, decision if is_working else RETRY, now, hidden_until
+            )
+        )
         if is_working and decision == ACCEPT:
             try:
                 consumer.ack(one)
-                note(Settled(GRPC, name_of(one), time.monotonic()))
+                note(Settled(GRPC, name_of(one.body), time.monotonic()))
             except Exception as error:
                 log(f"gRPC acknowledgement: {error!r}")
                 is_working = False
 
 
 class ShareSite:
-    def __init__(self, settings):
+    def __init__(self, settings: dict[str, Any]) -> None:
         self.events, self.refusals = deque(), []
         for group in settings["groups"]:
             threading.Thread(target=self.consume, args=(group, settings), daemon=True).start()
 
-    def consume(self, group, settings):
+    def consume(self, group: str, settings: dict[str, Any]) -> None:
         try:
             {KAFKA: consume_by_kafka, GRPC: consume_by_grpc}[group](settings, self.events.append)
         except Exception as error:
             self.refusals.append(f"the consumer of {group} at {settings['site']} has ended: {error!r}")
             raise
 
-    def history(self, _):
+    def history(self, _: object) -> dict[str, Any]:
         """The events since the last call, each behind the name of its type, and all refusals."""
         events = [self.events.popleft() for _ in range(len(self.events))]
         return {"events": [(type(event).__name__, *event) for event in events], "refusals": self.refusals}

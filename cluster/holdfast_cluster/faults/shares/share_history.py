@@ -1,7 +1,13 @@
 """Events of consumers that share partitions, and their checker. It is the same for each protocol."""
 
+from __future__ import annotations
+
 from collections import defaultdict
-from typing import NamedTuple
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, NamedTuple, TypeVar, get_args
+
+if TYPE_CHECKING:
+    from holdfast_cluster.history import RoundVerdict
 
 # Groups of Kafka's share consumers and of RocketMQ's gRPC consumers, with their delivery limits
 KAFKA, GRPC = "workers-kafka", "workers-grpc"
@@ -38,20 +44,22 @@ class DeadLetter(NamedTuple):
     message: str
 
 
-EVENTS = {kind.__name__: kind for kind in (Delivery, Settled, DeadLetter)}
+Event = Delivery | Settled | DeadLetter
+EVENTS: dict[str, Callable[..., Event]] = {kind.__name__: kind for kind in get_args(Event)}
+T = TypeVar("T")
 
 
-def of_kind(kind, events):
+def of_kind(kind: type[T], events: Sequence[Event]) -> list[T]:
     return [event for event in events if isinstance(event, kind)]
 
 
-def is_done(events):
+def is_done(events: Sequence[Event]) -> bool:
     return any(
         isinstance(event, DeadLetter) or isinstance(event, Delivery) and event.decision == ACCEPT for event in events
     )
 
 
-def violations(events, limit):
+def violations(events: Sequence[Event], limit: int) -> Iterator[tuple[str, str]]:
     """Yields (kind, words) for each rule that the events of one message in one group break."""
     deliveries = sorted(of_kind(Delivery, events), key=lambda delivery: delivery.count)
     dead = of_kind(DeadLetter, events)
@@ -77,25 +85,25 @@ def violations(events, limit):
 class ShareChecker:
     """Keeps the events of all rounds, because a message may wrongly return in any later one."""
 
-    def __init__(self, limits):
+    def __init__(self, limits: Mapping[str, int]) -> None:
         self.limits, self.events, self.stored = limits, defaultdict(list), set()
         # Pairs of group and message: those that must still be settled, and those with events that are not judged
         self.open, self.changed = set(), set()
 
-    def add_stored(self, messages):
+    def add_stored(self, messages: Sequence[str]) -> None:
         self.stored.update(messages)
         self.open.update((group, message) for group in self.limits for message in messages)
 
-    def add(self, events):
+    def add(self, events: Sequence[Event]) -> None:
         for event in events:
             self.events[event.group, event.message].append(event)
             self.changed.add((event.group, event.message))
 
-    def unsettled(self):
+    def unsettled(self) -> set[tuple[str, str]]:
         self.open = {key for key in self.open if not is_done(self.events[key])}
         return self.open
 
-    def judge(self, verdict, is_drained):
+    def judge(self, verdict: RoundVerdict, is_drained: bool) -> None:
         """`is_drained`: whether the consumers have had the time to settle all stored messages."""
         for group, message in sorted(self.changed):
             events = self.events[group, message]

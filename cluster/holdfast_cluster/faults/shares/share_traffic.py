@@ -1,18 +1,27 @@
 """The share consumers and gRPC consumers of a stage. They read the topic that the RocketMQ producers write."""
 
+from __future__ import annotations
+
 from collections import Counter
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 from holdfast_cluster import remoting
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.rocketmq_client import name_of
+from holdfast_cluster.faults.rocketmq_link import Link
 from holdfast_cluster.faults.rocketmq_traffic import TOPIC
-from holdfast_cluster.faults.shares.share_history import EVENTS, GRPC, KAFKA, LIMITS, DeadLetter, ShareChecker
+from holdfast_cluster.faults.shares.share_history import EVENTS, GRPC, KAFKA, LIMITS, DeadLetter, Event, ShareChecker
 from holdfast_cluster.faults.sites import ClientSite, ask_all
 from holdfast_cluster.share_wire import ShareMember
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import WireError, until
+
+if TYPE_CHECKING:
+    from holdfast_cluster.faults.stage import Stage
+
 
 PROGRAM = Path(__file__).with_name("share_client.py")
 # Groups that have a consumer at each site
@@ -22,7 +31,7 @@ DEAD_LETTER_TOPICS = {f".DLQ.{group}" for group in LIMITS}
 
 
 class ShareTraffic:
-    def __init__(self, stage, partitions):
+    def __init__(self, stage: Stage, partitions: int) -> None:
         self.stage, self.sites, self.refusals = stage, [], []
         # This checker only tells when the groups have caught up. The verdict comes from the saved history.
         self.checker = ShareChecker(LIMITS)
@@ -31,7 +40,7 @@ class ShareTraffic:
         # Next offset for the suite to read, by topic and partition
         self.partitions, self.offsets = partitions, Counter()
 
-    def open(self):
+    def open(self) -> None:
         stage = self.stage
         try:
             until(30, "configuring the share group", self._configure)
@@ -55,7 +64,7 @@ class ShareTraffic:
                 directory=str(stage.directory),
             )
 
-    def _configure(self):
+    def _configure(self) -> bool:
         leader = self.stage.leader()
         with ShareMember(leader.kafka_port, KAFKA, TOPIC, host=leader.host) as member:
             member.configure(
@@ -66,12 +75,13 @@ class ShareTraffic:
             )
         return True
 
-    def _new_messages(self, link, *key):
+    def _new_messages(self, link: Link, topic: str, partition: int) -> Iterator[list[str]]:
+        key = topic, partition
         while (pulled := link.pull(*key, self.offsets[key])).code == remoting.SUCCESS:
             self.offsets[key] = pulled.number("nextBeginOffset")
-            yield [name_of(one) for one in pulled.messages()]
+            yield [name_of(one.body) for one in pulled.messages()]
 
-    def _collect(self, link):
+    def _collect(self, link: Link) -> None:
         """Reads effects before their causes: dead letters, then deliveries, then the topic."""
         for group in LIMITS:
             for names in self._new_messages(link, f"%DLQ%{group}", 0):
@@ -82,26 +92,26 @@ class ShareTraffic:
                 self.checker.add_stored(names)
                 self.stored += names
 
-    def _add(self, events):
+    def _add(self, events: Sequence[Event]) -> None:
         self.checker.add(events)
         self.events += events
 
-    def _collect_deliveries(self):
+    def _collect_deliveries(self) -> None:
         replies = ask_all(self.sites, "history")
         self._add([EVENTS[kind](*values) for reply in replies for kind, *values in reply["events"]])
         self.refusals = [words for reply in replies for words in reply["refusals"]]
 
-    def collect(self, seconds, drains):
+    def collect(self, seconds: float, drains: bool) -> None:
         """If it `drains`, it waits until all messages are settled. The checker counts the others as lost."""
 
-        def is_complete():
+        def is_complete() -> bool:
             return self.stage.rocketmq.at_leader(self._collect) and not (drains and self.checker.unsettled())
 
         self.is_drained = drains
         with suppress(ClusterError):
             wait_until(is_complete, seconds, "the groups to settle their messages")
 
-    def take_history(self):
+    def take_history(self) -> dict[str, Any]:
         """Returns what `collect` has found."""
         history = {
             "events": [[type(event).__name__, *event] for event in self.events],

@@ -1,17 +1,21 @@
 """The load that ages a cluster: a user whose topics have mixed retentions, and short-lived producers and groups."""
 
+from __future__ import annotations
+
 import itertools
 import random
 import subprocess
 import time
+from collections.abc import Iterator
 from contextlib import closing
 
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 
 from holdfast_cluster.faults.kafka_workloads.kafka_client import Transactor
 from holdfast_cluster.faults.soak.ledger import MESSAGE_BYTES, Ledger
 from holdfast_cluster.faults.soak.traffic import PATIENCE, PROBE, Client, RecordReader, RecordWriter, Traffic
 from holdfast_cluster.keys import keyed_environment
+from holdfast_cluster.nodes import Cluster
 
 USER, SASL_OFFSET, PARTITIONS = "shop", 20, 5000
 # The topics of USER. `archive` grows until the live data has its planned size.
@@ -28,12 +32,14 @@ CLICKS, SPREAD = 7, 8
 class BulkWriter(Client):
     """Sends most of the bytes, at a steady rate. It never retries, so that it sees each refusal."""
 
-    def __init__(self, traffic):
+    traffic: AgeingTraffic
+
+    def __init__(self, traffic: AgeingTraffic) -> None:
         super().__init__(traffic, "bulk writer")
         self.partitions = itertools.cycle(range(PARTITIONS))
         self.acknowledged_bytes, self.refusals, self.acknowledged_at = 0, 0, time.monotonic()
 
-    def session(self):
+    def session(self) -> None:
         producer = Producer(
             {
                 **self.kafka,
@@ -57,7 +63,7 @@ class BulkWriter(Client):
                 producer.poll(0.1)
         producer.flush(PATIENCE)
 
-    def on_delivery(self, error, message):
+    def on_delivery(self, error: KafkaError | None, message: Message) -> None:
         if error is None:
             self.acknowledged_bytes += len(message)
             self.acknowledged_at = time.monotonic()
@@ -68,13 +74,14 @@ class BulkWriter(Client):
 class ArchiveWriter(RecordWriter):
     """Writes until the archive has `wanted_bytes`, at a quarter of the bulk rate."""
 
-    wanted_bytes = 0
+    traffic: AgeingTraffic
+    wanted_bytes = 0.0
 
     @property
-    def stored_bytes(self):
+    def stored_bytes(self) -> int:
         return self.ledger.verdict.acknowledged * MESSAGE_BYTES
 
-    def turns(self):
+    def turns(self) -> Iterator[None]:
         while self.stays() and not self.is_over.wait(max(0, self.due - time.monotonic())):
             self.due = time.monotonic() + 4 * MESSAGE_BYTES / self.traffic.bulk_rate
             if self.stored_bytes < self.wanted_bytes:
@@ -84,11 +91,13 @@ class ArchiveWriter(RecordWriter):
 class ShortJob(Client):
     """Logs in, and uses a new transactional id and a new group once."""
 
-    def __init__(self, traffic):
+    traffic: AgeingTraffic
+
+    def __init__(self, traffic: AgeingTraffic) -> None:
         super().__init__(traffic, "short job")
         self.numbers = itertools.count()
 
-    def session(self):
+    def session(self) -> None:
         name, settings = f"job-{next(self.numbers)}", {**self.kafka, **self.traffic.login}
         producer = Producer({**settings, "transactional.id": name, "transaction.timeout.ms": 2000})
         Transactor.call(producer.init_transactions)
@@ -104,7 +113,7 @@ class ShortJob(Client):
 class AgeingTraffic(Traffic):
     """`Traffic` with the clients above. `bulk_rate` is in bytes per second."""
 
-    def __init__(self, cluster, pace, bulk_rate):
+    def __init__(self, cluster: Cluster, pace: float, bulk_rate: float) -> None:
         super().__init__(cluster, pace)
         self.bulk_rate = bulk_rate
         servers = ",".join(f"{node.host}:{node.kafka_port + SASL_OFFSET}" for node in cluster.nodes)
@@ -121,17 +130,17 @@ class AgeingTraffic(Traffic):
         self.last_readers.append(RecordReader(self, "archive"))
 
     @property
-    def acknowledged_bytes(self):
+    def acknowledged_bytes(self) -> int:
         return super().acknowledged_bytes + self.bulk.acknowledged_bytes
 
-    def add_user(self):
+    def add_user(self) -> None:
         rules = [
             ("acl", "add", "--user", USER, kind, "*", "--operation", "all")
             for kind in ("--topic", "--group", "--transactional-id")
         ]
         for words in [("user", "set", USER), *rules]:
             subprocess.run(
-                [self.cluster.binary, *words, "--admin", self.cluster.admin],
+                [str(self.cluster.binary), *words, "--admin", self.cluster.admin],
                 input=USER + "\n",
                 text=True,
                 env=keyed_environment(self.cluster),
@@ -139,6 +148,6 @@ class AgeingTraffic(Traffic):
                 check=True,
             )
 
-    def create_topics(self):
+    def create_topics(self) -> None:
         super().create_topics()
         self.create_missing(TOPICS, self.login, {"wide": PARTITIONS})

@@ -1,20 +1,24 @@
 """Draws the samples of a long run, with the limits that the rule gives them."""
 
+from collections.abc import Container, Iterable, Sequence
+from pathlib import Path
+
+from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from holdfast_cluster.faults.soak.levels import CHECKER, COMPARISONS, CURVES, OUTAGE
+from holdfast_cluster.faults.soak.levels import CHECKER, COMPARISONS, CURVES, OUTAGE, Sample
 from holdfast_cluster.faults.timeline import FAULT, LEADER, RED
 
 COLOURS = {"node 1": "#0072b2", "node 2": "#e69f00", "node 3": "#009e73", CHECKER: LEADER}
 
 
-def span(samples, parts):
+def span(samples: Sequence[Sample], parts: Container[int]) -> list[float]:
     """MiB that had passed at the start and the end of these parts; empty if the run has not reached them."""
     passed = [one.passed for one in samples if one.part in parts]
     return passed[:1] + passed[-1:]
 
 
-def plot(axes, samples, processes, field):
+def plot(axes: Axes, samples: Sequence[Sample], processes: Iterable[str], field: str) -> None:
     """A line has a gap while its process is down."""
     passed = {one.seconds: one.passed for one in samples}
     for process in processes:
@@ -28,7 +32,7 @@ def plot(axes, samples, processes, field):
         )
 
 
-def draw(samples, restarts, title, path):
+def draw(samples: Sequence[Sample], restarts: Sequence[tuple[float, float]], title: str, path: Path) -> None:
     figure = Figure(figsize=(12, 12), dpi=110, layout="constrained")
     panels = figure.subplots(len(CURVES) + 1, sharex=True, height_ratios=(3, 3, 3, 2, 2, 2))
     for axes, curve in zip(panels, CURVES):

@@ -1,6 +1,11 @@
 """The rule by which a curve levels off. A run has eight parts, and a follower is down in the parts 3 to 6."""
 
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
 from typing import NamedTuple
+
+from holdfast_cluster.faults.report import Row
 
 PARTS, OUTAGE = range(1, 9), range(3, 7)
 # Name of the process that has the clients and this checker
@@ -37,12 +42,12 @@ class Comparison(NamedTuple):
     later: tuple
     has_follower: bool = False
 
-    def levels(self, curve, samples):
+    def levels(self, curve: Curve, samples: Sequence[Sample]) -> tuple[float, float, float] | None:
         """The earlier level, the later one, and the limit of the later one. None if the run has ended before."""
         stayed = {one.process for one in samples if one.part in OUTAGE}
         samples = [one for one in samples if self.has_follower or one.process in stayed]
         earlier, later = curve.level(samples, self.earlier), curve.level(samples, self.later)
-        return None if None in (earlier, later) else (earlier, later, earlier * TOLERANCE + curve.slack)
+        return None if earlier is None or later is None else (earlier, later, earlier * TOLERANCE + curve.slack)
 
 
 class Curve(NamedTuple):
@@ -54,10 +59,10 @@ class Curve(NamedTuple):
     ceiling: float
     is_checker: bool = False
 
-    def samples(self, samples):
+    def samples(self, samples: Sequence[Sample]) -> list[Sample]:
         return [one for one in samples if (one.process == CHECKER) == self.is_checker]
 
-    def level(self, samples, parts):
+    def level(self, samples: Sequence[Sample], parts: Container[int]) -> float | None:
         """Level of the highest process, because an election moves the load to another node. None without samples."""
         values = {}
         for one in self.samples(samples):
@@ -82,18 +87,19 @@ CURVES = (
 )
 
 
-def judge_restarts(restarts):
+def judge_restarts(restarts: Sequence[tuple[float, float]]) -> list[str]:
     """Returns objections. `restarts` has (MiB passed, seconds); the last time is compared with the earlier ones."""
     if len(restarts) < 2:
         return []
     *earlier, last = (seconds for _, seconds in restarts)
     limit = max(earlier) * TOLERANCE + RESTART_SLACK
-    return [f"The last restart takes {last:.1f} s; the limit is {limit:.1f} s."] * (last > limit)
+    return [f"The last restart took {last:.1f} s; the limit is {limit:.1f} s."] * (last > limit)
 
 
-def judge(samples):
+def judge(samples: Sequence[Sample]) -> tuple[list[Row], list[str]]:
     """Returns the rows of a table, and objections. Parts without samples are not judged."""
-    rows, objections = [("curve", "when", "earlier", "later", "limit", "")], []
+    rows: list[Row] = [("curve", "when", "earlier", "later", "limit", "")]
+    objections = []
     for curve in CURVES:
         found = [(one.when, *levels) for one in COMPARISONS if (levels := one.levels(curve, samples))]
         peak = max((getattr(one, curve.field) for one in curve.samples(samples)), default=0)

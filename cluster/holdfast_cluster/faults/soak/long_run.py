@@ -1,10 +1,12 @@
 """cluster/dev/measure soak: ages a cluster on small disks with all protocols. A node is down for half the run."""
 
+import argparse
 import csv
 import logging
 import os
 import shutil
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from statistics import fmean
@@ -12,15 +14,16 @@ from statistics import fmean
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults import report
 from holdfast_cluster.faults.measurements import conclude, figure, leader_and_followers
+from holdfast_cluster.faults.narrowing import required
 from holdfast_cluster.faults.placed import compare_nodes
 from holdfast_cluster.faults.soak.ageing import SASL_OFFSET, AgeingTraffic
 from holdfast_cluster.faults.soak.ledger import MESSAGE_BYTES
 from holdfast_cluster.faults.soak.levels import CHECKER, OUTAGE, PARTS, Sample, judge, judge_restarts
 from holdfast_cluster.faults.soak.space import SpaceMeter, judge_space, metric_sums
-from holdfast_cluster.faults.soak.traffic import RATES
+from holdfast_cluster.faults.soak.traffic import RATES, Client
 from holdfast_cluster.faults.stage import LOG_SETTINGS
 from holdfast_cluster.faults.storage import SMALL_MEGABYTES, WatchedStorage, why_no_loop_devices
-from holdfast_cluster.nodes import Node, ephemeral_cluster
+from holdfast_cluster.nodes import Cluster, Node, ephemeral_cluster
 from holdfast_cluster.paths import default_root, require_binary
 from holdfast_cluster.waiting import wait_until
 
@@ -55,8 +58,8 @@ SERVE_SETTINGS = (
     "--authorization=true",
     "--super-users=User:ANONYMOUS",
     f"--sasl-port-offset={SASL_OFFSET}",
-    "--amqp-login=false",
-    "--rocketmq-login=false",
+    "--amqp-authentication=false",
+    "--rocketmq-authentication=false",
 )
 # Part of the bytes that the checked streams send. The bulk writer sends the rest.
 CHECKED_SHARE = 0.2
@@ -67,7 +70,7 @@ SAMPLES_PER_PART = 450
 PATIENCE = 600
 
 
-def usage(pid):
+def usage(pid: int | None) -> tuple[float, int, float]:
     """Memory in MiB, descriptors and processor seconds of a process. The memory is without mapped files."""
     folder = Path(f"/proc/{pid}")
     status = dict(line.split(":", 1) for line in (folder / "status").read_text().splitlines())
@@ -79,18 +82,18 @@ def usage(pid):
     )
 
 
-def snapshot_size(node):
+def snapshot_size(node: Node) -> float:
     """Size of the node's newest snapshot, in MiB."""
     newest = max(node.data.glob("*/*.snapshot"), default=None)
     return round(newest.stat().st_size / MEBIBYTE, 2) if newest else 0
 
 
-def start(clients):
+def start(clients: Sequence[Client]) -> None:
     for client in clients:
         client.start()
 
 
-def stop(clients):
+def stop(clients: Sequence[Client]) -> None:
     for client in clients:
         client.is_over.set()
     for client in clients:
@@ -102,7 +105,10 @@ class HiddenNode(Node):
 
 
 class Soak:
-    def __init__(self, cluster, arguments):
+    # The follower that goes down. `play` chooses it.
+    follower: Node
+
+    def __init__(self, cluster: Cluster, arguments: argparse.Namespace) -> None:
         self.cluster, self.part_seconds = cluster, arguments.seconds / len(PARTS)
         self.part_bytes = arguments.turnovers * SMALL_MEGABYTES * MEBIBYTE / len(PARTS)
         rate = self.part_bytes / self.part_seconds
@@ -115,10 +121,10 @@ class Soak:
         self.samples, self.began = [], time.monotonic()
         # Processor seconds by process id
         self.used = {}
-        # The follower that goes down, and the nodes that must be running
-        self.follower, self.expected = None, cluster.nodes
+        # The nodes that must be running
+        self.expected = cluster.nodes
 
-    def play(self):
+    def play(self) -> None:
         traffic = self.traffic
         _, self.follower, _ = leader_and_followers(self.cluster, PATIENCE)
         disk = shutil.disk_usage(self.follower.data)
@@ -140,7 +146,7 @@ class Soak:
         wait_until(self.is_at_rest, PATIENCE, "the idle cluster to stop rewriting its log")
         self.read_back()
 
-    def fail_over(self):
+    def fail_over(self) -> None:
         """Kills a leader, and times its restart. It is always the same node, so that the others grow old."""
         wait_until(self.let_follower_lead, PATIENCE, f"{self.follower} to lead")
         applied = figure(self.follower, "applied", PATIENCE)
@@ -152,15 +158,15 @@ class Soak:
         self.restarts.append((self.traffic.acknowledged_bytes / MEBIBYTE, time.monotonic() - began))
         print(f"Killed the leader; its restart took {self.restarts[-1][1]:.1f} s", flush=True)
 
-    def is_at_rest(self):
-        def moved():
+    def is_at_rest(self) -> bool:
+        def moved() -> list[float | None]:
             return [metric_sums(node).get("moved_bytes_total") for node in self.cluster.nodes]
 
         before = moved()
         time.sleep(REST_SECONDS)
         return None not in before and moved() == before
 
-    def read_space(self, part, are_all_up):
+    def read_space(self, part: int, are_all_up: bool) -> None:
         """Takes a reading each second. In the first part, the archive makes up the planned live data."""
         if time.monotonic() < self.next_reading:
             return
@@ -172,12 +178,12 @@ class Soak:
             if self.meter.readings[-1].refusals:
                 raise ClusterError("the live data cannot reach its planned size without refusals")
 
-    def stop_follower(self):
+    def stop_follower(self) -> None:
         self.expected = [node for node in self.cluster.nodes if node is not self.follower]
         self.follower.kill()
         print(f"Killed {self.follower}", flush=True)
 
-    def start_follower(self):
+    def start_follower(self) -> int:
         """Returns the index that the follower must reach."""
         commit = max(figure(node, "commit", PATIENCE) for node in self.expected)
         self.follower.start()
@@ -185,7 +191,7 @@ class Soak:
         print(f"Started {self.follower}", flush=True)
         return commit
 
-    def play_part(self, part, commit):
+    def play_part(self, part: int, commit: int | None) -> None:
         """A part lasts until its bytes have passed, the archive is full, and the follower has applied `commit`."""
         traffic, began, used = self.traffic, time.monotonic(), sum(self.used.values())
         wanted, archive = traffic.acknowledged_bytes + self.part_bytes, traffic.archive
@@ -195,10 +201,10 @@ class Soak:
             latest = self.sample(part)
             self.read_space(part, are_all_up=part not in OUTAGE and not commit)
             if commit and (self.follower.status() or {}).get("applied", 0) >= commit:
-                print(f"{self.follower} has caught up after {time.monotonic() - began:.0f} s".capitalize(), flush=True)
+                print(f"{self.follower} caught up after {time.monotonic() - began:.0f} s".capitalize(), flush=True)
                 commit = None
             if commit and time.monotonic() > began + PATIENCE:
-                raise ClusterError(f"{self.follower} has not caught up within {PATIENCE} s")
+                raise ClusterError(f"{self.follower} did not catch up within {PATIENCE} s")
         figures = (
             "/".join(f"{getattr(one, field):.0f}" for one in latest[:-1]) for field in ("disk", "memory", "descriptors")
         )
@@ -213,23 +219,23 @@ class Soak:
             flush=True,
         )
 
-    def check_health(self):
+    def check_health(self) -> None:
         self.cluster.fail_if_ended(self.expected)
         if self.traffic.problems:
-            raise ClusterError("a client cannot go on")
+            raise ClusterError("a client cannot continue")
         if time.monotonic() > self.traffic.bulk.acknowledged_at + PATIENCE:
             raise ClusterError(f"the bulk writer has had no acknowledgement for {PATIENCE} s: see clients.log")
-        for ledger in map(self.traffic.ledgers.get, RATES):
+        for ledger in (self.traffic.ledgers[stream] for stream in RATES):
             if time.monotonic() > ledger.acknowledged_at + PATIENCE:
                 reason = f"message {ledger.oldest_owed()} is not read" if ledger.is_full() else "see clients.log"
                 raise ClusterError(f"'{ledger.name}' has had no acknowledgement for {PATIENCE} s: {reason}")
 
-    def sample(self, part):
+    def sample(self, part: int) -> list[Sample]:
         """Adds a sample of each running node and then one of the checker, and returns them."""
         now, first = round(time.monotonic() - self.began, 2), len(self.samples)
         processes = [(str(node), node.pid, shutil.disk_usage(node.data).used, node) for node in self.expected]
         for name, pid, disk, node in [*processes, (CHECKER, os.getpid(), 0, None)]:
-            # `check_health` reports a node that has just ended. A snapshot may just have been replaced.
+            # `check_health` reports a node that has just exited. A snapshot may just have been replaced.
             with suppress(FileNotFoundError, ProcessLookupError, KeyError):
                 memory, descriptors, self.used[pid] = usage(pid)
                 self.samples.append(
@@ -246,7 +252,7 @@ class Soak:
                 )
         return self.samples[first:]
 
-    def read_back(self):
+    def read_back(self) -> None:
         """The follower leads while the oldest messages are read, so they come from its copy."""
         traffic, ledgers = self.traffic, self.traffic.ledgers.values()
         wait_until(self.let_follower_lead, PATIENCE, f"{self.follower} to lead")
@@ -259,7 +265,7 @@ class Soak:
             ledger.close()
         compare_nodes(self.cluster, PATIENCE)
 
-    def let_follower_lead(self):
+    def let_follower_lead(self) -> bool:
         self.cluster.fail_if_ended(self.cluster.nodes)
         try:
             self.cluster.change("transfer", "--to", self.follower.number)
@@ -268,7 +274,7 @@ class Soak:
             time.sleep(1)
         return self.cluster.leader() is self.follower
 
-    def save(self, folder, title):
+    def save(self, folder: Path, title: str) -> None:
         with open(folder / "samples.csv", "w", newline="") as file:
             csv.writer(file).writerows([Sample._fields, *self.samples])
         for node in self.cluster.nodes:
@@ -279,7 +285,7 @@ class Soak:
 
             draw(self.samples, self.restarts, title, folder / "curves.png")
 
-    def conclude(self):
+    def conclude(self) -> None:
         """Prints the results. Raises ClusterError if there are objections."""
         ledgers, passed = self.traffic.ledgers.values(), self.traffic.acknowledged_bytes / MEBIBYTE
         print(
@@ -313,7 +319,7 @@ class Soak:
         )
 
 
-def run(arguments):
+def run(arguments: argparse.Namespace) -> int:
     """Raises ClusterError if a curve does not level off, a producer is refused, or a message is missing."""
     if reason := "it needs root and namespaces" if os.getpid() != 1 else why_no_loop_devices():
         raise ClusterError(f"the measurement 'soak' cannot run here: {reason}")
@@ -322,9 +328,9 @@ def run(arguments):
     logging.basicConfig(filename=folder / "clients.log", level=logging.INFO, format="%(asctime)s %(message)s")
     print(f"{arguments.seconds} s on disks of {SMALL_MEGABYTES} MiB. Results: {report.shown(folder)}", flush=True)
 
-    def prepare(cluster):
+    def prepare(cluster: Cluster) -> None:
         # A build may replace the program before the follower starts again.
-        cluster.binary = shutil.copy(cluster.binary, cluster.directory)
+        cluster.binary = shutil.copy(required(cluster.binary), cluster.directory)
         storage.prepare(cluster)
 
     cluster = ephemeral_cluster(
@@ -340,7 +346,7 @@ def run(arguments):
     try:
         soak.play()
     except ClusterError as error:
-        soak.traffic.problems.append(f"The run has ended early: {error}.")
+        soak.traffic.problems.append(f"The run ended early: {error}.")
     finally:
         cluster.kill_all()
         soak.save(

@@ -1,9 +1,12 @@
 """Live data, write amplification and refusals of a long run, from the nodes' metrics."""
 
+from collections.abc import Hashable, Sequence
 from statistics import fmean
 from typing import NamedTuple
 
+from holdfast_cluster.faults.report import Row
 from holdfast_cluster.faults.soak.levels import PARTS
+from holdfast_cluster.nodes import Node
 
 
 class Reading(NamedTuple):
@@ -17,7 +20,7 @@ class Reading(NamedTuple):
     refusals: int
 
 
-def metric_sums(node):
+def metric_sums(node: Node) -> dict[str, float]:
     """Each metric of the node, summed over its labels. Empty without an answer."""
     status, page = node.get("/metrics") or (0, b"")
     sums = {}
@@ -30,14 +33,14 @@ def metric_sums(node):
 
 
 class SpaceMeter:
-    def __init__(self):
+    def __init__(self) -> None:
         self.readings, self.counters = [], {}
 
-    def growth(self, key, value):
+    def growth(self, key: Hashable, value: float) -> float:
         earlier, self.counters[key] = self.counters.get(key, 0), value
         return value - earlier
 
-    def read(self, nodes, part, are_all_up, refusals):
+    def read(self, nodes: Sequence[Node], part: int, are_all_up: bool, refusals: int) -> None:
         """`refusals` is the clients' total. A leader that blocks all writes counts as one more."""
         pages = {node.pid: page for node in nodes if (page := metric_sums(node))}
         # Only the leader reports the topics.
@@ -47,12 +50,12 @@ class SpaceMeter:
             sum(self.growth((pid, name), page[name]) for pid, page in pages.items())
             for name in ("proposed_bytes_total", "moved_bytes_total")
         )
-        refusals = self.growth("refusals", refusals) + any(page["intake_stopped"] for page in pages.values())
+        refusals = int(self.growth("refusals", refusals)) + any(page["intake_stopped"] for page in pages.values())
         live = max(page.get("topic_bytes", 0) for page in pages.values())
         self.readings.append(Reading(part, are_all_up, live, proposed, moved, refusals))
 
 
-def judge_space(readings, usable_bytes):
+def judge_space(readings: Sequence[Reading], usable_bytes: float) -> tuple[list[Row], list[str]]:
     """Returns the rows of a table, and objections. `usable_bytes` is the space above `min-free-bytes`."""
     rows = [("part", "live data", "write amplification", "refusals")]
     for name, parts in [*((str(part), [part]) for part in PARTS), (f"2 to {PARTS[-1]}", PARTS[1:])]:

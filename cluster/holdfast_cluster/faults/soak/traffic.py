@@ -1,22 +1,30 @@
 """The clients of a long run. They send few, large messages, and connect anew after each error and every few seconds."""
 
+from __future__ import annotations
+
 import itertools
 import logging
 import socket
 import struct
 import threading
 import time
+from abc import ABC, abstractmethod
+from collections.abc import Iterator, Mapping
 from contextlib import closing
+from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
+from pamqp.commands import Basic, Confirm, Exchange, Queue
 
 from holdfast_cluster import remoting
 from holdfast_cluster.faults import amqp_link as amqp
 from holdfast_cluster.faults.kafka_workloads.kafka_client import Transactor
+from holdfast_cluster.faults.narrowing import required
 from holdfast_cluster.faults.rocketmq_link import BROKEN, READ_WRITE_NAME, Link
 from holdfast_cluster.faults.soak.ledger import MESSAGE_BYTES, WINDOW, Ledger
 from holdfast_cluster.history import QUIET
+from holdfast_cluster.nodes import Cluster
 
 # Messages per second of each stream that is written during the whole run. Each has a topic or queue of its name.
 RATES = {
@@ -57,10 +65,10 @@ PROBE = b"probe"
 log = logging.getLogger(__name__)
 
 
-class Client(threading.Thread):
+class Client(threading.Thread, ABC):
     """Calls `session` again and again until it is stopped. A session makes a connection, uses it, and closes it."""
 
-    def __init__(self, traffic, name):
+    def __init__(self, traffic: Traffic, name: str) -> None:
         super().__init__(name=name, daemon=True)
         self.traffic, self.is_over = traffic, threading.Event()
         self.nodes = itertools.cycle(traffic.cluster.nodes)
@@ -71,7 +79,10 @@ class Client(threading.Thread):
             **QUIET,
         }
 
-    def run(self):
+    @abstractmethod
+    def session(self) -> None: ...
+
+    def run(self) -> None:
         while not self.is_over.is_set():
             self.session_ends = time.monotonic() + CONNECTION_SECONDS
             try:
@@ -81,16 +92,16 @@ class Client(threading.Thread):
                 self.is_over.wait(PAUSE)
             except Exception as error:
                 log.exception(self.name)
-                self.traffic.problems.append(f"The client '{self.name}' has failed: {error!r}.")
+                self.traffic.problems.append(f"The client '{self.name}' failed: {error!r}.")
                 return
 
-    def stays(self):
+    def stays(self) -> bool:
         return not self.is_over.is_set() and time.monotonic() < self.session_ends
 
-    def amqp_link(self):
+    def amqp_link(self) -> amqp.Link:
         return amqp.Link(next(self.nodes).amqp, PATIENCE)
 
-    def rocketmq_link(self, topic):
+    def rocketmq_link(self, topic: str) -> Link:
         with Link(next(self.nodes).rocketmq, PATIENCE) as link:
             route = link.brokers(topic)
         if READ_WRITE_NAME not in route:
@@ -101,11 +112,11 @@ class Client(threading.Thread):
 class Writer(Client):
     """Sends one message of its stream at a time. It does not make up for a pause."""
 
-    def __init__(self, traffic, stream):
+    def __init__(self, traffic: Traffic, stream: str) -> None:
         super().__init__(traffic, f"writer of {stream}")
         self.stream, self.ledger, self.due = stream, traffic.ledgers[stream], 0
 
-    def turns(self):
+    def turns(self) -> Iterator[None]:
         """Yields whenever the session should send a message."""
         while self.stays() and not self.is_over.wait(max(0, self.due - time.monotonic())):
             if self.stream in RATES:
@@ -117,23 +128,23 @@ class Writer(Client):
             else:
                 self.is_over.set()
 
-    def has_room(self):
+    def has_room(self) -> bool:
         return not self.ledger.is_full()
 
 
 class RecordWriter(Writer):
-    def session(self):
+    def session(self) -> None:
         producer = Producer({**self.kafka, "enable.idempotence": True, "message.timeout.ms": 0})
         for _ in self.turns():
             self.send(producer)
 
-    def send(self, producer):
+    def send(self, producer: Producer) -> None:
         number, content = self.ledger.begin()
         self.store(producer, content)
         # The topic with expiring records has no reader, because a slow one would miss some.
         self.ledger.acknowledge(number, is_owed=self.stream != "expiring")
 
-    def store(self, producer, content, key=None):
+    def store(self, producer: Producer, content: bytes, key: str | None = None) -> None:
         errors = []
         producer.produce(self.stream, content, key, partition=0, on_delivery=lambda error, _: errors.append(error))
         while not errors:
@@ -145,14 +156,14 @@ class RecordWriter(Writer):
 class KeyWriter(RecordWriter):
     """The last record of each key must be there at the end. A key is repeated until its record is acknowledged."""
 
-    def __init__(self, traffic, stream):
+    def __init__(self, traffic: Traffic, stream: str) -> None:
         super().__init__(traffic, stream)
         self.last = {}
 
-    def has_room(self):
+    def has_room(self) -> bool:
         return True
 
-    def send(self, producer):
+    def send(self, producer: Producer) -> None:
         count = self.ledger.verdict.acknowledged
         key = count if count < KEYS else KEYS + count % KEYS
         number, content = self.ledger.begin()
@@ -166,7 +177,7 @@ class KeyWriter(RecordWriter):
 class TransactionWriter(RecordWriter):
     """Aborts every fourth transaction after its record is stored."""
 
-    def session(self):
+    def session(self) -> None:
         producer = Producer({**self.kafka, "transactional.id": self.stream})
         Transactor.call(producer.init_transactions)
         for _ in self.turns():
@@ -183,11 +194,11 @@ class TransactionWriter(RecordWriter):
 class RecordReader(Client):
     """The only member of a group. Each session begins at the committed offsets."""
 
-    def __init__(self, traffic, *topics):
+    def __init__(self, traffic: Traffic, *topics: str) -> None:
         super().__init__(traffic, f"reader of {' and '.join(topics)}")
         self.topics = list(topics)
 
-    def session(self):
+    def session(self) -> None:
         settings = {
             **self.kafka,
             "group.id": "-".join(self.topics),
@@ -204,49 +215,53 @@ class RecordReader(Client):
                 if message.error():
                     raise KafkaException(message.error())
                 if message.value() != PROBE:
-                    self.traffic.ledgers[message.topic()].read(message.value())
+                    self.traffic.ledgers[required(message.topic())].read(required(message.value()))
 
 
 class Publisher(Writer):
-    def session(self):
-        route = {"exchange": DELAYING, "headers": {"x-delay": DELAY_MS}} if self.stream == "delayed" else {}
+    def session(self) -> None:
+        route: dict[str, Any] = (
+            {"exchange": DELAYING, "headers": {"x-delay": DELAY_MS}} if self.stream == "delayed" else {}
+        )
         with self.amqp_link() as link:
             link.log_in(HEARTBEAT_SECONDS)
-            link.call(amqp.CONFIRM_SELECT, bytes(1))
+            link.call(Confirm.Select())
             for _ in self.turns():
                 number, content = self.ledger.begin()
                 link.publish(self.stream, content, **route)
-                link.expect(amqp.ACK)
+                link.expect(Basic.Ack)
                 self.ledger.acknowledge(number)
 
 
 class Worker(Client):
     """Consumes queues. A message of the queue `rejected` counts as read only when it comes as a dead letter."""
 
-    def __init__(self, traffic, *queues):
+    def __init__(self, traffic: Traffic, *queues: str) -> None:
         super().__init__(traffic, f"consumer of {' and '.join(queues)}")
         self.queues = queues
 
-    def session(self):
+    def session(self) -> None:
         with self.amqp_link() as link:
-            link.on_delivery = lambda arguments, content: self.take(link, arguments, content)
+            link.on_delivery = lambda deliver, content: self.take(link, deliver, content)
             link.log_in(HEARTBEAT_SECONDS)
-            link.call(amqp.QOS, struct.pack(">IHB", 0, 8, 0))
+            link.call(Basic.Qos(prefetch_count=8))
             for queue in self.queues:
-                link.call(amqp.CONSUME, bytes(2) + amqp.short(queue) + amqp.short(queue) + bytes(5))
+                link.consume(queue)
             while self.stays():
                 link.receive(time.monotonic() + 1)
 
-    def take(self, link, arguments, content):
+    def take(self, link: amqp.Link, deliver: Basic.Deliver, content: bytes) -> None:
         # The consumer tag is the name of the queue.
-        queue, tag = arguments[1 : 1 + arguments[0]].decode(), arguments[1 + arguments[0] :][:8]
-        if queue != "rejected":
+        queue = required(deliver.consumer_tag)
+        if queue == "rejected":
+            link.send(Basic.Reject(deliver.delivery_tag, requeue=False))
+        else:
             self.traffic.ledgers["rejected" if queue == DEAD_LETTERS else queue].read(content)
-        link.send(amqp.REJECT if queue == "rejected" else amqp.ACK, tag + bytes(1))
+            link.ack(deliver)
 
 
 class Sender(Writer):
-    def session(self):
+    def session(self) -> None:
         with self.rocketmq_link(self.stream) as link:
             for _ in self.turns():
                 number, content = self.ledger.begin()
@@ -259,11 +274,11 @@ class Sender(Writer):
 class Puller(Client):
     """Pulls one topic. A message of the topic `retried` counts as read only when it comes from the retry topic."""
 
-    def __init__(self, traffic, topic):
+    def __init__(self, traffic: Traffic, topic: str) -> None:
         super().__init__(traffic, f"reader of {topic}")
         self.topic, self.offset = topic, 0
 
-    def session(self):
+    def session(self) -> None:
         with self.rocketmq_link(self.topic) as link:
             while self.stays():
                 pulled = link.pull(self.topic, offset=self.offset, group=GROUP, wait_ms=2000)
@@ -273,7 +288,7 @@ class Puller(Client):
                         self.offset = message.offset + 1
                 self.offset = pulled.number("nextBeginOffset")
 
-    def take(self, link, message):
+    def take(self, link: Link, message: remoting.Message) -> None:
         if self.topic == "retried":
             link.send_back(message, GROUP, level=1).ok()
         else:
@@ -283,17 +298,17 @@ class Puller(Client):
 class Visitor(Client):
     """Leaves something behind in each protocol, and vanishes: a queue with a message, a member, half a request."""
 
-    def __init__(self, traffic):
+    def __init__(self, traffic: Traffic) -> None:
         super().__init__(traffic, "visitor")
         self.numbers = itertools.count()
 
-    def session(self):
-        node, name, exclusive = next(self.nodes), f"visitor-{next(self.numbers)}", 4
+    def session(self) -> None:
+        node, name = next(self.nodes), f"visitor-{next(self.numbers)}"
         if self.is_over.wait(1 / self.traffic.pace) or node.pid is None:
             return
         with amqp.Link(node.amqp, PATIENCE) as link:
             link.log_in(HEARTBEAT_SECONDS)
-            link.call(amqp.QUEUE_DECLARE, bytes(2) + amqp.short(name) + struct.pack(">BI", exclusive, 0))
+            link.call(Queue.Declare(queue=name, exclusive=True))
             link.publish(name, bytes(MESSAGE_BYTES // 8))
         with Link(node.rocketmq, PATIENCE) as link:
             link.heartbeat(producer_group=name, consumer_group="visitors", topic="pulled")
@@ -304,11 +319,11 @@ class Visitor(Client):
 class Traffic:
     """All clients. `pace` multiplies their rates. `problems` has the errors that no fault explains."""
 
-    def __init__(self, cluster, pace):
+    def __init__(self, cluster: Cluster, pace: float) -> None:
         self.cluster, self.pace, self.problems = cluster, pace, []
         self.ledgers = {name: Ledger(name) for name in (*RATES, *BACKLOGS)}
         self.first_writers = [Publisher(self, "backlog"), RecordWriter(self, "kept"), Sender(self, "history")]
-        self.writers = [
+        self.writers: list[Client] = [
             RecordWriter(self, "plain"),
             RecordWriter(self, "expiring"),
             TransactionWriter(self, "transactions"),
@@ -326,10 +341,10 @@ class Traffic:
         self.last_readers = [RecordReader(self, "kept", "compacted"), Worker(self, "backlog"), Puller(self, "history")]
 
     @property
-    def acknowledged_bytes(self):
+    def acknowledged_bytes(self) -> int:
         return sum(ledger.verdict.acknowledged for ledger in self.ledgers.values()) * MESSAGE_BYTES
 
-    def declare(self):
+    def declare(self) -> bool:
         """Makes the topics and queues that are missing. Returns False after an error that an election explains."""
         try:
             self.create_topics()
@@ -339,28 +354,29 @@ class Traffic:
             log.info("declaring: %r", error)
             return False
 
-    def create_topics(self):
+    def create_topics(self) -> None:
         self.create_missing(TOPICS, {"bootstrap.servers": self.cluster.bootstrap}, {})
 
     @staticmethod
-    def create_missing(topics, settings, partitions):
+    def create_missing(
+        topics: dict[str, dict[str, str]], settings: dict[str, Any], partitions: Mapping[str, int]
+    ) -> None:
         admin = AdminClient({**settings, **QUIET})
         for name in sorted(topics.keys() - admin.list_topics(timeout=PATIENCE).topics.keys()):
             admin.create_topics([NewTopic(name, partitions.get(name, 1), config=topics[name])])[name].result(PATIENCE)
 
-    def _declare_queues(self):
+    def _declare_queues(self) -> None:
         with amqp.Link(self.cluster.nodes[0].amqp, PATIENCE) as link:
             link.log_in(HEARTBEAT_SECONDS)
             for queue in ("backlog", "jobs", "delayed", DEAD_LETTERS):
                 link.declare(queue, is_passive=False)
             link.declare("rejected", False, {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD_LETTERS})
-            exchange, queue, durable = amqp.short(DELAYING), amqp.short("delayed"), b"\2"
             link.call(
-                amqp.EXCHANGE_DECLARE,
-                bytes(2)
-                + exchange
-                + amqp.short("x-delayed-message")
-                + durable
-                + amqp.table({"x-delayed-type": "direct"}),
+                Exchange.Declare(
+                    exchange=DELAYING,
+                    exchange_type="x-delayed-message",
+                    durable=True,
+                    arguments={"x-delayed-type": "direct"},
+                )
             )
-            link.call(amqp.QUEUE_BIND, bytes(2) + queue + exchange + queue + bytes(5))
+            link.call(Queue.Bind(queue="delayed", exchange=DELAYING, routing_key="delayed"))

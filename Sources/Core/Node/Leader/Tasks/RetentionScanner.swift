@@ -21,7 +21,7 @@ struct RetentionScanner {
 
     mutating func commands(_ replica: Replica, _ schedule: TaskSchedule, now: Instant) -> [Command] {
         if remaining.isEmpty {
-            let isUrgent = replica.diskSpace.areWritesBlocked || replica.diskShares.isShareUsedUp
+            let isUrgent = replica.diskSpace.areWritesBlocked || replica.diskQuotas.isQuotaUsedUp
             guard now >= schedule.retention || round != replica.diskSpace.round || isUrgent && now >= nextWhileBlocked
             else { return [] }
             round = replica.diskSpace.round

@@ -2,7 +2,7 @@ import HoldfastBroker
 import HoldfastBytes
 
 /// Aborts transactions that exceed their timeout. An abort bumps the producer's epoch, which fences its late batches.
-/// After a change of leader, the whole timeout begins again. Transactions of retired producers are aborted at once.
+/// After a failover, the whole timeout begins again. Transactions of retired producers are aborted at once.
 struct TransactionTimeouts {
     /// Time after which the abort is proposed again, if the transaction is still open.
     private static let retryDelay = Duration.seconds(10)

@@ -58,10 +58,10 @@ extension Channel {
 
     private func check(_ subscription: ChannelConsumer) {
         guard state == .open else { return }
-        do { try subscription.check(session.link.rights) } catch { fail(AMQPError(error), method: 0) }
+        do { try subscription.check(session.link.permissions) } catch { fail(AMQPError(error), method: 0) }
     }
 
-    /// Subscribes to direct replies. They pass through an exclusive queue, so they outlive a change of leader.
+    /// Subscribes to direct replies. They pass through an exclusive queue, so they outlive a failover.
     private func consumeReplies(_ tag: ByteString, _ options: ConsumerOptions, noWait: Bool) throws(AMQPError) {
         if options.acknowledges { throw AMQPError(.preconditionFailed, "reply consumer cannot acknowledge") }
         guard replyAddress == nil else { throw AMQPError(.preconditionFailed, "reply consumer already set") }

@@ -8,7 +8,7 @@ import HoldfastQueueSessions
 import HoldfastQueues
 import HoldfastRecords
 
-/// Methods of the classes `exchange` and `queue`. The leader checks their rights.
+/// Methods of the classes `exchange` and `queue`. The leader checks their permissions.
 extension Channel {
     func handleDeclaration(_ method: AMQPMethod) throws(AMQPError) {
         switch method {

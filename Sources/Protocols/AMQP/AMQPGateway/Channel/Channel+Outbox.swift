@@ -145,6 +145,6 @@ extension Channel {
     }
 
     private static func unsupportedInSpool(_ subject: String) -> AMQPError {
-        AMQPError(.accessRefused, "this is a spool, which only takes messages; connect to the cluster for \(subject)")
+        AMQPError(.accessRefused, "this is a spool, which only accepts messages; connect to the cluster for \(subject)")
     }
 }

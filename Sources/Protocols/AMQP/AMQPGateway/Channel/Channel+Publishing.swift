@@ -121,8 +121,10 @@ extension Channel {
         if gateway.settings.isSpool {
             queues.publish(Outbox.record(of: message, isMandatory ? .mandatory : .publish), options)
         } else if let reply = Self.reply(message, properties) {
-            // A reply needs no right. If it came back, a user without rights would learn a key that it can write to.
-            queues.publish(reply, asksForReply && !session.link.rights.areUnlimited ? .reply : options.union(.reply))
+            // A reply needs no permission. If it came back, a user without permissions would learn a key that it can
+            // write to.
+            queues.publish(
+                reply, asksForReply && !session.link.permissions.areUnlimited ? .reply : options.union(.reply))
         } else {
             queues.publish(try AMQPProperties.prepare(message, properties), options)
         }

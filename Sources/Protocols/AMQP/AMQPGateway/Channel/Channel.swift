@@ -71,7 +71,7 @@ final class Channel {
     var gateway: AMQPGateway { session.gateway }
     /// User who owns what this channel declares.
     var owner: ByteString { ByteString(session.link.client.user) }
-    /// Whether the client does not learn the outcome of its publishes, and so never repeats them.
+    /// Whether the client does not learn the outcome of its publishes, and so never retries them.
     var isUnconfirmed: Bool { confirmed == nil && transaction == nil }
     var allowsAcksToOvertake: Bool { state == .open && transaction == nil && incoming == nil }
 
@@ -99,7 +99,8 @@ final class Channel {
         default:
             guard session.mayRespond(to: frame) else { return }
             switch method {
-            case .get, .consume: if session.link.mustAwaitQuota(.consumerByteRate) { return session.postpone(frame) }
+            case .get, .consume:
+                if session.link.mustAwaitRateQuota(.consumerByteRate) { return session.postpone(frame) }
             case .channelClose: guard session.mayClose([self], by: frame) else { return }
             default: break
             }
@@ -216,7 +217,7 @@ final class Channel {
             // A client that never reads its socket learns of the error only when a write fails.
             guard state == .closed, gateway.hub.now - closedAt >= Self.closeTimeout + session.link.delay else { return }
             let error = AMQPError(
-                .connectionForced, "channel \(number) is closed, but the client still publishes on it")
+                .connectionForced, "channel \(number) is closed, but the client is still publishing on it")
             gateway.onWarning?(session.link.client.host, error.description)
             session.fail(error)
         default: break

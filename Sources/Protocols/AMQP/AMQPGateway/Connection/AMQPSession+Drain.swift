@@ -25,7 +25,7 @@ extension AMQPSession {
         }
         guard abandoned > 0 else { return }
         gateway.metrics.abandoned += UInt64(abandoned)
-        gateway.onSessionLost?(link.client.host, "the connection has ended while its publishes were blocked", abandoned)
+        gateway.onSessionLost?(link.client.host, "the connection closed while its publishes were blocked", abandoned)
     }
 
     /// Drains the frames that are not parsed yet. Once the channels have ended, that only counts their publishes.

@@ -25,7 +25,7 @@ struct ConnectionParameters {
     /// Whether the client understands `connection.blocked`.
     var supportsBlocked = false
     /// Whether the client expects `connection.close` if its login is refused. Others expect only a closed socket.
-    var supportsLoginFailure = false
+    var supportsAuthenticationFailure = false
     /// Whether `basic.qos` without `global` also applies to running consumers. py-amqp expects that of every broker
     /// that is not called RabbitMQ, and Celery raises its prefetch in this way.
     var changesRunningPrefetch = false
@@ -71,7 +71,7 @@ extension AMQPSession {
         let method = try AMQPMethod(frame.payload)
         currentMethod = method.id
         guard frame.channel == 0 else {
-            throw AMQPError(.channelError, "channel \(frame.channel) is used before the connection is open")
+            throw AMQPError(.channelError, "channel \(frame.channel) was used before the connection was open")
         }
         switch (phase, method) {
         case (_, .connectionClose):
@@ -80,7 +80,7 @@ extension AMQPSession {
             let capabilities = properties["capabilities"]?.table
             parameters.supportsCancel = capabilities?["consumer_cancel_notify"] == .bool(true)
             parameters.supportsBlocked = capabilities?["connection.blocked"] == .bool(true)
-            parameters.supportsLoginFailure = capabilities?["authentication_failure_close"] == .bool(true)
+            parameters.supportsAuthenticationFailure = capabilities?["authentication_failure_close"] == .bool(true)
             parameters.changesRunningPrefetch = properties["product"]?.text == "py-amqp"
             parameters.clientProperties = PackedTable(properties)
             link.summary.setName((properties["connection_name"] ?? properties["product"])?.text)
@@ -108,7 +108,7 @@ extension AMQPSession {
         closeLink()
     }
 
-    // MARK: Login
+    // MARK: Authentication
 
     private func logIn(_ mechanism: ByteString, _ response: ByteString) throws(AMQPError) {
         let loginError = AMQPError(.accessRefused, "Login was refused using authentication mechanism \(mechanism)")
@@ -148,15 +148,16 @@ extension AMQPSession {
         }
     }
 
-    /// Admits a client on a listener that requires no login. A client with a certificate gets the certificate's user
-    /// name.
+    /// Admits a client on a listener that requires no authentication. A client with a certificate gets the
+    /// certificate's user name.
     private func admitGuest(named name: ByteString?) throws(AMQPError) {
         guard link.client.isAnonymous else { return offerTune(to: link.client.user) }
         let host = link.client.host
         guard link.client.isOnLoopback || gateway.settings.allowsRemoteGuests else {
-            link.auditRefusedLogin(of: name, reason: "guests may connect only on loopback")
+            link.auditFailedAuthentication(of: name, reason: "guests may connect only on loopback")
             throw AMQPError(
-                .accessRefused, "guests may connect only on loopback, not from \(host); see the setting amqp-login")
+                .accessRefused,
+                "guests may connect only on loopback, not from \(host); see the setting amqp-authentication")
         }
         offerTune(to: name ?? link.client.user)
     }
@@ -195,16 +196,16 @@ extension AMQPSession {
     }
 
     var rules: RequestRules {
-        RequestRules(gateway: gateway, rights: link.rights, host: parameters.host, user: parameters.user)
+        RequestRules(gateway: gateway, permissions: link.permissions, host: parameters.host, user: parameters.user)
     }
 
     /// Closes the connection if its virtual host was deleted.
     func checkVirtualHost() {
         guard phase == .open else { return }
-        let createdAt = link.rights.view.creationIndex(ofVirtualHost: parameters.host)
+        let createdAt = link.permissions.view.creationIndex(ofVirtualHost: parameters.host)
         let isSame = parameters.hostCreatedAt == nil || parameters.hostCreatedAt == createdAt
         if isSame, gateway.replica.hasVirtualHost(parameters.host) { return }
-        fail(AMQPError(.connectionForced, "vhost '\(parameters.host)' is deleted"))
+        fail(AMQPError(.connectionForced, "vhost '\(parameters.host)' was deleted"))
     }
 
     private func open(_ host: ByteString, _ frame: AMQPFrame) throws(AMQPError) {
@@ -225,7 +226,7 @@ extension AMQPSession {
             currentMethod = AMQPMethod.connectionOpen(host: "").id
             return fail(error)
         }
-        parameters.hostCreatedAt = link.rights.view.creationIndex(ofVirtualHost: parameters.host)
+        parameters.hostCreatedAt = link.permissions.view.creationIndex(ofVirtualHost: parameters.host)
         endWait()
         phase = .open
         timeLeft = nil

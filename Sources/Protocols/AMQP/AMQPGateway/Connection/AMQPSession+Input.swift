@@ -72,12 +72,12 @@ extension AMQPSession {
         guard !inputState.isRunning, !inputState.isStalled else { return }
         inputState.isRunning = true
         inputState.hasWaitEnded = false
-        link.beginQuotas(clientID: nil)
+        link.beginRateQuotas(clientID: nil)
         if phase == .awaitsHeader, let header = input.protocolHeader() { handleProtocolHeader(header) }
         if phase != .awaitsHeader { handleFrames() }
         currentMethod = 0
         lend(to: nil)
-        link.endQuotas()
+        link.endRateQuotas()
         inputState.isRunning = false
     }
 
@@ -244,7 +244,7 @@ extension AMQPSession {
 
     /// Whether the user has memory for a message of `bytes`. If not, `frame` is deferred until memory is free.
     func mayHold(_ bytes: Int, _ frame: AMQPFrame) -> Bool {
-        guard heldBytes + bytes > Self.guaranteedBytes, isOverShare, phase == .open else { return true }
+        guard heldBytes + bytes > Self.guaranteedBytes, isOverQuota, phase == .open else { return true }
         postpone(frame)
         return false
     }

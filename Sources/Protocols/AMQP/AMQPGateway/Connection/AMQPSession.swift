@@ -54,7 +54,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     var heldBytes = 0 {
         didSet {
             gateway.metrics.heldBytes += heldBytes - oldValue
-            link.account.add(heldBytes - oldValue, of: .amqpMemory)
+            link.quotaUsage.add(heldBytes - oldValue, of: .amqpMemory)
         }
     }
     private(set) var closeReason = ""
@@ -76,9 +76,9 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
             onReadAfterClose(chunk)
             return link.abort(reason: closeReason)
         }
-        if link.isAbandoned, repeatsPublishes {
+        if link.isAbandoned, retriesPublishes {
             link.hub.countLateRequest()
-            transition(to: .closed, reason: "the client has hung up while its frames waited; they are dropped")
+            transition(to: .closed, reason: "the client disconnected while its frames were pending; they were dropped")
             return closeLink()
         }
         unwritten.settle(on: link)
@@ -96,16 +96,16 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
         onDropped(chunk)
     }
 
-    /// Whether the client learns the outcome of each publish, and so repeats the open ones on its next connection.
+    /// Whether the client learns the outcome of each publish, and so retries the open ones on its next connection.
     /// Dropping only some channels' frames is not safe: an ack could outlive the publish before it.
-    private var repeatsPublishes: Bool {
+    private var retriesPublishes: Bool {
         !channels.isEmpty && channels.values.allSatisfy { $0.isConfirming || $0.transaction != nil }
     }
 
     func sendReady() {
         guard output.count > 0 else { return }
         heartbeats.hasSent = true
-        if link.hasFetchQuota { _ = link.chargeFetch(output.count) }
+        if link.hasFetchRateQuota { _ = link.chargeFetch(output.count) }
         var pieces: [StoredBytes] = []
         output.finish { pieces.append(.memory($0)) }
         link.send(pieces)
@@ -124,8 +124,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     /// Whether the link of a paused session must stop reading.
     private var hasEnoughInput: Bool {
         // The end of the socket's input drops the frames that wait. So the link must not read that far yet.
-        let hasWaitingFrames = phase == .open && !inputState.isBlocked && input.bufferedBytes > 0
-        return hasWaitingFrames || input.bufferedBytes >= (link.mustLogIn ? Self.bytesBeforeLogin : Self.readAhead)
+        let hasPendingFrames = phase == .open && !inputState.isBlocked && input.bufferedBytes > 0
+        return hasPendingFrames || input.bufferedBytes >= (link.mustLogIn ? Self.bytesBeforeLogin : Self.readAhead)
     }
 
     func onDismissed(reason: String) { fail(AMQPError(.connectionForced, reason)) }
@@ -167,8 +167,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
 
     // MARK: Memory
 
-    /// Whether the connections of the client's user hold more than its share.
-    var isOverShare: Bool { link.account.room(for: .amqpMemory) < 0 }
+    /// Whether the connections of the client's user hold more than its memory quota.
+    var isOverQuota: Bool { link.quotaUsage.room(for: .amqpMemory) < 0 }
 
     /// Charges `bytes` of memory to the connection. Throws if that would exceed the connection's limit.
     func hold(_ bytes: Int) throws(AMQPError) {
@@ -194,7 +194,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
                 gateway.metrics.connectionErrors += 1
                 gateway.onWarning?(link.client.host, error.description)
             }
-            if phase == .awaitsStartOk, error.code == .accessRefused, !parameters.supportsLoginFailure {
+            if phase == .awaitsStartOk, error.code == .accessRefused, !parameters.supportsAuthenticationFailure {
                 transition(to: .closed, reason: error.description)
                 return closeLink()
             }

@@ -9,10 +9,10 @@ package enum KafkaListener: String, CaseIterable, Sendable {
     case saslSSL = "kafka-sasl-ssl"
 
     package var usesTLS: Bool { self == .ssl || self == .saslSSL }
-    package var needsLogin: Bool { self == .sasl || self == .saslSSL }
+    package var needsAuthentication: Bool { self == .sasl || self == .saslSSL }
 
     package var listener: ClientListener {
-        ClientListener(name: rawValue, usesTLS: usesTLS, needsLogin: needsLogin)
+        ClientListener(name: rawValue, usesTLS: usesTLS, needsAuthentication: needsAuthentication)
     }
 
     var securityProtocol: String {

@@ -11,13 +11,13 @@ extension KafkaSession {
         guard gateway.hub.settings.access.isEnforced else {
             throw ApiError(.securityDisabled, "ACLs are not enforced: start the nodes with authorization=true")
         }
-        return try rights.require(operation, for: view.aclTable)
+        return try permissions.require(operation, for: view.aclTable)
     }
 
-    /// Refuses "User:NAME" in place of a user's name. A rule or a quota for it would silently apply to nobody.
+    /// Refuses "User:NAME" in place of a user's name. A rule or a rate quota for it would silently apply to nobody.
     func refusePrefix(inUser name: ByteString) throws(ApiError) {
         guard Principal(parsing: name) != nil, !view.has(user: name) else { return }
-        throw ApiError(.invalidRequest, "there is no user '\(name.prefix(255).escaped)'; leave out the prefix 'User:'")
+        throw ApiError(.invalidRequest, "there is no user '\(name.prefix(255).escaped)'; omit the prefix 'User:'")
     }
 
     func describeAcls(_ request: DescribeAclsRequest) -> DescribeAclsResponse {
@@ -49,7 +49,9 @@ extension KafkaSession {
                 }
                 var bindings: [AclBinding] = []
                 let refusals = request.creations.map { acl -> ApiError? in
-                    if remaining <= 0 { return ApiError(.policyViolation, "the maximum number of ACLs is reached") }
+                    if remaining <= 0 {
+                        return ApiError(.policyViolation, "the maximum number of ACLs has been reached")
+                    }
                     do throws(ApiError) {
                         let binding = try AclBinding(acl)
                         try refusePrefix(inUser: binding.rule.principal.name)
@@ -104,7 +106,7 @@ extension KafkaSession {
         scans.run(for: link, filters) { [scans] requested in
             found.append(
                 Result { () throws(ApiError) in
-                    if remaining <= 0 { throw ApiError(.policyViolation, "the filters before this match too many") }
+                    if remaining <= 0 { throw ApiError(.policyViolation, "the preceding filters match too many ACLs") }
                     let matching = all.filter(try AclFilter(requested).accepts)
                     scans.charge(2 * all.count)
                     remaining -= max(matching.count, 1)

@@ -8,7 +8,7 @@ import HoldfastKafkaWire
 extension KafkaSession {
     func describeUsers(_ request: DescribeUserScramCredentialsRequest) -> DescribeUserScramCredentialsResponse {
         let users: ScramUsers
-        do { users = try rights.require(.describe, for: view.scramUsers) } catch {
+        do { users = try permissions.require(.describe, for: view.scramUsers) } catch {
             return .with(error: error)
         }
         var credentials: [ByteString: [DescribeUserScramCredentialsResponse.Credential]] = [:]
@@ -45,10 +45,11 @@ extension KafkaSession {
     private func protectAdministrator(_ user: ByteString) throws(ApiError) {
         guard gateway.hub.users.areOpenToClients else { return }
         if view.isImportingDefinitions {
-            throw ApiError(.policyViolation, "an import of definitions may be changing this user; try again after it")
+            throw ApiError(
+                .policyViolation, "an import of definitions may be changing this user; try again when it has finished")
         }
         guard gateway.hub.users.isOrBecomesAdministrator(user) else { return }
-        rights.auditRefusal("alter", AclResourceType.user.label(user))
+        permissions.auditRefusal("alter", AclResourceType.user.label(user))
         let advice = "use the management API, or first remove the tag with 'holdfast user set-tags'"
         let setting = gateway.hub.settings.access.isEnforced ? "allow-without-acl is on" : "authorization is off"
         throw ApiError(.policyViolation, "the user is an administrator, and \(setting); " + advice)
@@ -64,11 +65,11 @@ extension KafkaSession {
         // As in Kafka, connections stay: controllers write a user again at each reconciliation. Only our own
         // command line closes them.
         let endsLogins = header.clientIdText == "holdfast-cli"
-        if rights.allow(.alter, .cluster, AclResource.clusterName) { link.hasChangedUsers = true }
+        if permissions.allow(.alter, .cluster, AclResource.clusterName) { link.hasChangedUsers = true }
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [self] call in
-                let allowed = Result { () throws(ApiError) in try rights.require(.alter, for: view.scramUsers) }
+                let allowed = Result { () throws(ApiError) in try permissions.require(.alter, for: view.scramUsers) }
                 let plans = changes.map { change in
                     Result { () throws(ApiError) in
                         let users = try allowed.get()
@@ -125,13 +126,13 @@ private struct UserChange {
     }
 
     func commands(_ users: ScramUsers, _ settings: AccessSettings) throws(ApiError) -> [Command] {
-        if user.isEmpty { throw ApiError(.unacceptableCredential, "a user's name must not be empty") }
+        if user.isEmpty { throw ApiError(.unacceptableCredential, "a user name must not be empty") }
         let mechanisms = deletions.map(\.mechanism) + upsertions.map(\.mechanism)
         if Set(mechanisms).count != mechanisms.count {
             throw ApiError(.duplicateResource, "the request changes the same SCRAM mechanism of this user twice")
         }
         if users.entries.count + upsertions.count > 2 * settings.maximumUsers {
-            throw ApiError(.policyViolation, "the maximum of \(2 * settings.maximumUsers) credentials is reached")
+            throw ApiError(.policyViolation, "the maximum of \(2 * settings.maximumUsers) credentials has been reached")
         }
         var commands: [Command] = []
         for deletion in deletions {

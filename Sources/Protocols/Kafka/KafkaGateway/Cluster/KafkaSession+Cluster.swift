@@ -22,7 +22,7 @@ extension KafkaSession {
             .filter { $0.isOnline || request.includeFencedBrokers }
             .map { .init(brokerId: $0.id, host: $0.host, port: $0.port, rack: $0.rack, isFenced: !$0.isOnline) }
         if request.includeClusterAuthorizedOperations {
-            response.clusterAuthorizedOperations = rights.clusterOperations
+            response.clusterAuthorizedOperations = permissions.clusterOperations
         }
         respond(header, response)
     }

@@ -8,7 +8,7 @@ import HoldfastNode
 extension KafkaSession {
     /// ElectLeaders (key 43). One node leads all partitions, so a single leadership transfer serves the whole request.
     func electLeaders(_ header: KafkaRequestHeader, _ request: ElectLeadersRequest, frame: ByteSlice) {
-        if let refusal = rights.error(.alter) {
+        if let refusal = permissions.error(.alter) {
             return respond(header, LeaderElection.failing(request, refusal))
         }
         guard let type = LeaderElection.Kind(rawValue: request.electionType) else {
@@ -32,7 +32,7 @@ extension KafkaSession {
         elect(type, for: call) { [self] outcome in
             if outcome?.code == .electionNotNeeded { return call.respond(nothing) }
             fill(call.ticket, call.header, from: self.view.topicNumbers) { [view] number in
-                view.topic(number: number, byClusterRight: .alter).map { topic in
+                view.topic(number: number, byClusterPermission: .alter).map { topic in
                     let partitions = topic.partitions.indices.map { KafkaPartitionResult(Int32($0), outcome) }
                     return KafkaTopic(name: topic.name, partitions: partitions)
                 }
@@ -49,19 +49,20 @@ extension KafkaSession {
         _ type: LeaderElection.Kind, for call: DispatchedRequest, completion: @escaping (ApiError?) -> Void
     ) {
         guard type == .preferred else {
-            let message = "unclean elections do not exist: a node that lacks acknowledged records is never elected"
+            let message =
+                "unclean elections are not supported: a node that is missing acknowledged records is never elected"
             return completion(ApiError(.electionNotNeeded, message))
         }
         guard let preferred = gateway.voters.first, preferred != gateway.node.identity.node else {
-            return completion(ApiError(.electionNotNeeded, "the preferred leader leads already"))
+            return completion(ApiError(.electionNotNeeded, "the preferred leader is already the leader"))
         }
         guard gateway.canTakeOver(preferred), replica.beginTransfer(to: preferred) else {
             let message =
-                "node \(preferred) cannot take over now: it is silent, behind or low on disk space, "
+                "node \(preferred) cannot take over now: it is unreachable, behind or low on disk space, "
                 + "or another transfer is in progress"
             return completion(ApiError(.preferredLeaderNotAvailable, message))
         }
-        rights.auditChange("transfer leadership", "node \(preferred)")
+        permissions.auditChange("transfer leadership", "node \(preferred)")
         gateway.add(LeaderTransferWait(call: call, target: preferred, completion: completion))
     }
 }
@@ -84,7 +85,7 @@ private struct LeaderElection {
     init(_ requested: [KafkaTopicIndexes], _ gateway: KafkaGateway, _ view: BrokerView) {
         var named = 0
         topics = requested.map { requested in
-            let count = view.topic(named: requested.name, byClusterRight: .alter)?.partitions.count ?? 0
+            let count = view.topic(named: requested.name, byClusterPermission: .alter)?.partitions.count ?? 0
             return Topic(
                 name: requested.name,
                 partitions: requested.partitions.map { number in

@@ -78,7 +78,7 @@ extension KafkaSession {
             for (name, outcome) in zip(names, outcomes) {
                 switch outcome {
                 case .applied(.refused(.topicExists)): break
-                case .notLeading, .timedOut, .applied(.refused(.shardSilent)): refused[name] = .leaderNotAvailable
+                case .notLeading, .timedOut, .applied(.refused(.shardUnreachable)): refused[name] = .leaderNotAvailable
                 case .applied(.refused(let error)): refused[name] = KafkaErrorCode(error)
                 case .applied: break
                 }
@@ -102,12 +102,13 @@ extension KafkaSession {
             guard let name = topic.wantedName, isUnknownHere(name) else { continue }
             unknown += 1
             if unknown > gateway.settings.maximumItemsPerRequest { break }
-            guard rights.allow(.describe, .topic, name) else { continue }
+            guard permissions.allow(.describe, .topic, name) else { continue }
             // The leader is about to create this topic itself.
             if name == OffsetsPublisher.topic, gateway.settings.publishesOffsets { continue }
             // Another protocol creates this topic with its own settings. With the defaults, dead letters would expire.
             if gateway.hub.gateways.contains(where: { $0.owner(ofTopic: name) != nil }) { continue }
-            if let code = InternalTopics.contains(name) ? .invalidTopicException : rights.creationError(name)?.code {
+            if let code = InternalTopics.contains(name) ? .invalidTopicException : permissions.creationError(name)?.code
+            {
                 refused[name] = code
                 continue
             }

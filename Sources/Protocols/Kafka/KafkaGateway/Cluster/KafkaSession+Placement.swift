@@ -9,13 +9,13 @@ import HoldfastPorts
 /// Requests about the placement of partitions. They never move data, because every voter has every partition.
 extension KafkaSession {
     func alterPartitionReassignments(_ header: KafkaRequestHeader, _ request: AlterPartitionReassignmentsRequest) {
-        var response = AlterPartitionReassignmentsResponse.with(error: rights.error(.alter)) {
+        var response = AlterPartitionReassignmentsResponse.with(error: permissions.error(.alter)) {
             $0.allowReplicationFactorChange = request.allowReplicationFactorChange
         }
         if response.errorCode.isError { return respond(header, response) }
         var remaining = gateway.settings.maximumItemsPerRequest
         response.responses = request.topics.map { topic in
-            let count = view.topic(named: topic.name, byClusterRight: .alter)?.partitions.count ?? 0
+            let count = view.topic(named: topic.name, byClusterPermission: .alter)?.partitions.count ?? 0
             return topic.mapPartitions { partition in
                 let index = partition.partitionIndex
                 remaining -= 1
@@ -35,15 +35,15 @@ extension KafkaSession {
     }
 
     func listPartitionReassignments(_ header: KafkaRequestHeader, _ request: ListPartitionReassignmentsRequest) {
-        respond(header, ListPartitionReassignmentsResponse.with(error: rights.error(.describe)))
+        respond(header, ListPartitionReassignmentsResponse.with(error: permissions.error(.describe)))
     }
 
     func alterReplicaLogDirs(_ header: KafkaRequestHeader, _ request: AlterReplicaLogDirsRequest) {
         var remaining = gateway.settings.maximumItemsPerRequest
-        let refusal = rights.refusal(.alter)
+        let refusal = permissions.refusal(.alter)
         let topics = request.dirs.flatMap { directory in
             directory.topics.map { topic -> AlterReplicaLogDirsResponse.Topic in
-                let count = view.topic(named: topic.name, byClusterRight: .alter)?.partitions.count ?? 0
+                let count = view.topic(named: topic.name, byClusterPermission: .alter)?.partitions.count ?? 0
                 return topic.mapPartitions { index in
                     remaining -= 1
                     let code: KafkaErrorCode =
@@ -65,7 +65,9 @@ extension KafkaSession {
 
     /// Describes the Raft group as if it were Kafka's metadata log, with log indexes as offsets.
     func describeQuorum(_ header: KafkaRequestHeader, _ request: DescribeQuorumRequest, frame: ByteSlice) {
-        if let error = rights.error(.describe) { return respond(header, DescribeQuorumResponse.with(error: error)) }
+        if let error = permissions.error(.describe) {
+            return respond(header, DescribeQuorumResponse.with(error: error))
+        }
         runOnLeader(header, frame: frame, timeoutMs: nil) { [gateway] call in
             var response = DescribeQuorumResponse()
             var remaining = gateway.settings.maximumItemsPerRequest
@@ -104,7 +106,7 @@ extension KafkaSession {
         guard request.resourceTypes.allSatisfy(known.contains) else {
             return respond(header, ListConfigResourcesResponse.with { $0.errorCode = .unsupportedVersion })
         }
-        if let refusal = rights.refusal(.describeConfigs) {
+        if let refusal = permissions.refusal(.describeConfigs) {
             return respond(header, ListConfigResourcesResponse.with { $0.errorCode = refusal })
         }
         let requested = header.apiVersion == 0 ? [16] : request.resourceTypes.isEmpty ? known : request.resourceTypes
@@ -117,7 +119,7 @@ extension KafkaSession {
             let group = position - topics.count - voters.count
             if group >= 0 { return .init(resourceName: groups[group].name, resourceType: 32) }
             if voter >= 0 { return .init(resourceName: "\(gateway.brokerID(of: voters[voter]))", resourceType: 4) }
-            let topic = view.topic(number: topics[position], byClusterRight: .describeConfigs)
+            let topic = view.topic(number: topics[position], byClusterPermission: .describeConfigs)
             return topic.map { .init(resourceName: $0.name, resourceType: 2) }
         } response: { configResources in
             ListConfigResourcesResponse.with { $0.configResources = configResources }

@@ -14,7 +14,7 @@ struct LeaderTransferWait {
     func outcome(_ gateway: KafkaGateway) -> Outcome? {
         if gateway.replica.leaderID == target { return .elected }
         if gateway.hub.now >= call.deadline {
-            return .refused(ApiError(.requestTimedOut, "node \(target) does not lead yet; it may still take over"))
+            return .refused(ApiError(.requestTimedOut, "node \(target) is not the leader yet; it may still take over"))
         }
         let isOver = gateway.replica.isLeader ? !gateway.replica.hasTransferTarget : gateway.replica.leaderID != nil
         return isOver ? .refused(ApiError(.preferredLeaderNotAvailable, "node \(target) did not take over")) : nil

@@ -19,7 +19,7 @@ struct MetadataDescriber {
     }
 
     private var gateway: KafkaGateway { session.gateway }
-    private var rights: Rights { session.rights }
+    private var permissions: Permissions { session.permissions }
 
     /// Builds the response. `errors` has the error for each topic that could not be created. `isAuthoritative` is false
     /// if this node may lack topics; unknown topics then get a retriable error.
@@ -49,7 +49,7 @@ struct MetadataDescriber {
             $0.clusterId = "\(gateway.node.identity.cluster)"
             $0.controllerId = gateway.controllerID
             $0.clusterAuthorizedOperations =
-                request.includeClusterAuthorizedOperations ? rights.clusterOperations : .min
+                request.includeClusterAuthorizedOperations ? permissions.clusterOperations : .min
         }
         return { topics in
             var response = head
@@ -62,8 +62,8 @@ struct MetadataDescriber {
     private func describeAll(_ ticket: ResponseQueue.Ticket, _ replicas: Replicas) {
         var lists: [Int: [MetadataResponse.Partition]] = [:]
         let response = makeResponse()
-        session.fill(ticket, header, from: rights.view.topicNumbers) { number -> MetadataResponse.Topic? in
-            guard let topic = rights.view.summary(ofTopic: number, for: .describe) else { return nil }
+        session.fill(ticket, header, from: permissions.view.topicNumbers) { number -> MetadataResponse.Topic? in
+            guard let topic = permissions.view.summary(ofTopic: number, for: .describe) else { return nil }
             let count = topic.partitionCount
             if lists[count] == nil { lists[count] = partitions(count, replicas) }
             return describe(topic.name, topic.id, lists[count] ?? [])
@@ -77,19 +77,20 @@ struct MetadataDescriber {
     private func describe(
         named name: ByteString, _ error: KafkaErrorCode, _ replicas: Replicas
     ) -> MetadataResponse.Topic {
-        if let refusal = rights.refusal(.describe, .topic, name) {
+        if let refusal = permissions.refusal(.describe, .topic, name) {
             return .init(errorCode: refusal, name: name, partitions: [])
         }
-        if let topic = rights.view.topic(named: name) { return describe(topic, replicas) }
+        if let topic = permissions.view.topic(named: name) { return describe(topic, replicas) }
         let isLegal = TopicName.invalidReason(of: name) == nil
         return .init(errorCode: isLegal ? error : .invalidTopicException, name: name, partitions: [])
     }
 
     private func describe(_ id: TopicID, _ error: KafkaErrorCode, _ replicas: Replicas) -> MetadataResponse.Topic {
-        guard let number = rights.view.topicNumber(id: id) else {
+        guard let number = permissions.view.topicNumber(id: id) else {
             return .init(errorCode: error, name: nil, topicId: KafkaUUID(id), partitions: [])
         }
-        guard rights.grant(.describe, onTopic: number) != nil, let topic = rights.view.topic(number: number) else {
+        guard permissions.grant(.describe, onTopic: number) != nil, let topic = permissions.view.topic(number: number)
+        else {
             return .init(errorCode: .topicAuthorizationFailed, name: nil, topicId: KafkaUUID(id), partitions: [])
         }
         return describe(topic, replicas)
@@ -119,7 +120,7 @@ struct MetadataDescriber {
         .init(
             name: name, topicId: KafkaUUID(id), isInternal: InternalTopics.contains(name), partitions: partitions,
             topicAuthorizedOperations: request.includeTopicAuthorizedOperations
-                ? rights.topicOperations(name) : Int32.min)
+                ? permissions.topicOperations(name) : Int32.min)
     }
 }
 

@@ -70,14 +70,15 @@ struct ConfigAlteration {
             let advice = BrokerConfig.nodeSettings[fixed.name].map { "set '\($0)' in the configuration of each node" }
             throw ApiError(
                 .invalidRequest,
-                "'\(fixed.name)' cannot be changed while a node runs; " + (advice ?? "it has no setting in Holdfast"))
+                "'\(fixed.name)' cannot be changed while a node is running; "
+                    + (advice ?? "it has no equivalent in Holdfast"))
         }
         let changes = try resolved(ConfigCatalog.ofBrokers, view.brokerConfigs, refusing: RefusedSettings.ofBrokers)
         return .configuration(.set(.brokers, changes: changes, replacesAll: replacesAll))
     }
 
     private func planGroup(_ gateway: KafkaGateway, _ view: BrokerView) throws(ApiError) -> Command {
-        guard !resource.name.isEmpty else { throw ApiError(.invalidRequest, "the name of a group must not be empty") }
+        guard !resource.name.isEmpty else { throw ApiError(.invalidRequest, "a group name must not be empty") }
         let configs = view.configs(ofGroup: resource.name)
         let owner = ConfigOwner.group(resource.name)
         let changes = try resolved(ConfigCatalog.ofGroups, configs, refusing: RefusedSettings.ofGroups)
@@ -166,7 +167,7 @@ struct ConfigResource: Hashable {
         let message =
             switch type {
             case 8: "brokers have no loggers; set 'log-level' in the configuration of each node"
-            case 16: "client telemetry is not offered, so clients have no settings for metrics"
+            case 16: "client telemetry is not supported, so clients have no settings for metrics"
             default: "resource type \(type) is not 2 (topic), 4 (broker) or 32 (group)"
             }
         return ApiError(.invalidRequest, message)

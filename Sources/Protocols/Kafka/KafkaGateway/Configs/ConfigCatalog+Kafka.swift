@@ -6,7 +6,7 @@ import HoldfastOperations
 /// Definitions of the settings that Kafka's tools can read and change. Each list is sorted by name.
 extension ConfigCatalog {
     /// Broker settings that can change while the cluster runs. They apply to all nodes.
-    static let ofBrokers: [ConfigDefinition] = {
+    package static let ofBrokers: [ConfigDefinition] = {
         let defaults = brokerNames.compactMap { name, topicName in
             all.definition(of: topicName).map {
                 ConfigDefinition(
@@ -18,7 +18,7 @@ extension ConfigCatalog {
     }()
 
     /// Settings that can differ between groups. A node's configuration file has the defaults of `consumer.*`.
-    static let ofGroups = (ofMembers("consumer") + ofMembers("share") + [shareRenewal] + ofSubscriptions)
+    package static let ofGroups = (ofMembers("consumer") + ofMembers("share") + [shareRenewal] + ofSubscriptions)
         .sorted { $0.name < $1.name }
 
     static let shareRenewal = ConfigDefinition(
@@ -41,14 +41,14 @@ extension ConfigCatalog {
     }
 
     /// Broker setting with the default for a topic setting, such as `log.retention.ms` for `retention.ms`; nil if none.
-    static func brokerName(of topicName: ByteString) -> ByteString? {
+    package static func brokerName(of topicName: ByteString) -> ByteString? {
         brokerNames.first { $0.topic == topicName }?.broker
     }
 
     /// Broker settings that have no effect here. They are accepted, because tools change them on running Kafka brokers.
     private static let unusedOfBrokers: [ConfigDefinition] = {
         let ownThreads = "The number of threads is fixed."
-        let notThrottled = "Followers are never slowed down."
+        let notThrottled = "Replication is never throttled."
         let settings: [(ByteString, ByteString, String)] = [
             ("background.threads", "10", ownThreads), ("log.cleaner.threads", "1", ownThreads),
             ("num.io.threads", "8", ownThreads), ("num.network.threads", "3", ownThreads),
@@ -56,7 +56,7 @@ extension ConfigCatalog {
             ("follower.replication.throttled.rate", "9223372036854775807", notThrottled),
             ("leader.replication.throttled.rate", "9223372036854775807", notThrottled),
             ("replica.alter.log.dirs.io.max.bytes.per.second", "9223372036854775807", "A node has one directory."),
-            ("sasl.kerberos.min.time.before.relogin", "60000", "There is no login by Kerberos."),
+            ("sasl.kerberos.min.time.before.relogin", "60000", "Kerberos is not supported."),
         ]
         return settings.map { unused($0.0, .long, $0.1, .integer(0...Int64.max), $0.2) }
     }()
@@ -76,8 +76,8 @@ extension ConfigType {
     }
 }
 
-extension QuotaKind {
-    /// Name of this kind of quota in Kafka's protocol (KIP-546).
+extension RateQuotaKind {
+    /// Name of this kind of rate quota in Kafka's protocol (KIP-546).
     var name: ByteString {
         switch self {
         case .producerByteRate: "producer_byte_rate"

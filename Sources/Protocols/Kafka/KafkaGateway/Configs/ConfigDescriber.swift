@@ -14,7 +14,8 @@ struct ConfigDescriber {
     private var gateway: KafkaGateway { session.gateway }
 
     func describe(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
-        let refusal = session.rights.error(.describeConfigs, ofConfigs: resource.resourceType, resource.resourceName)
+        let refusal = session.permissions.error(
+            .describeConfigs, ofConfigs: resource.resourceType, resource.resourceName)
         if let refusal { return Self.refused(resource, refusal) }
         switch resource.resourceType {
         case ConfigResource.topic: return describeTopic(resource)
@@ -56,7 +57,7 @@ struct ConfigDescriber {
     private func describeGroup(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
         let name = resource.resourceName
         if name.isEmpty {
-            return Self.refused(resource, ApiError(.invalidRequest, "the name of a group must not be empty"))
+            return Self.refused(resource, ApiError(.invalidRequest, "a group name must not be empty"))
         }
         let own = session.view.configs(ofGroup: name)
         let settings = gateway.settings.groups.applying(own)

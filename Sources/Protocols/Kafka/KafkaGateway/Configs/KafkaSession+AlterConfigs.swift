@@ -42,7 +42,7 @@ extension KafkaSession {
         let repeated = Self.repeated(alterations.map(\.resource))
         planItems(alterations) { [self] alteration -> Result<Command, ApiError> in
             let resource = alteration.resource
-            if let refusal = rights.error(.alterConfigs, ofConfigs: resource.type, resource.name) {
+            if let refusal = permissions.error(.alterConfigs, ofConfigs: resource.type, resource.name) {
                 return .failure(refusal)
             }
             if repeated.contains(resource) { return .failure(.repeatedResource) }

@@ -44,7 +44,7 @@ struct RefusedSettings {
             reason: "set share.* for each group instead"),
         Self(
             "group.streams.*",
-            reason: "the group protocol of Streams is not offered; use group.protocol=classic"),
+            reason: "the Streams group protocol is not supported; use group.protocol=classic"),
         Self(
             "group.consumer.* group.coordinator.* share.coordinator.* offsets.* transaction.* "
                 + "add.partitions.to.txn.* producer.id.expiration.check.interval.ms",
@@ -52,13 +52,13 @@ struct RefusedSettings {
         Self(
             "ssl.* sasl.* listener.* security.providers principal.builder.class connections.max.reauth.ms "
                 + "connection.failed.authentication.delay.ms",
-            reason: "TLS and logins are set in the configuration of each node"),
+            reason: "TLS and authentication are set in the configuration of each node"),
         Self(
             "authorizer.class.name super.users allow.everyone.if.no.acl.found",
             reason: "set 'authorization', 'super-users' and 'allow-without-acl' in the configuration of each node"),
         Self(
             "delegation.token.*",
-            reason: "delegation tokens are not offered"),
+            reason: "delegation tokens are not supported"),
         Self(
             "max.connections.per.ip max.connections.per.ip.overrides max.connection.creation.rate",
             reason: "set 'max-connections-per-host' in the configuration of each node"),
@@ -68,7 +68,7 @@ struct RefusedSettings {
         Self(
             "socket.* queued.max.* quota.window.* fetch.max.bytes max.request.partition.size.limit "
                 + "fetch.purgatory.* producer.purgatory.* share.fetch.purgatory.* delete.records.purgatory.*",
-            reason: "Holdfast sizes its buffers and windows by itself"),
+            reason: "Holdfast sizes its buffers and windows automatically"),
         Self(
             "metric.reporters metrics.* kafka.metrics.* telemetry.max.bytes",
             reason: "Holdfast serves its metrics at /metrics of the admin port"),
@@ -84,7 +84,7 @@ struct RefusedSettings {
     static let ofGroups = [
         Self(
             "streams.*",
-            reason: "the group protocol of Streams is not offered; use group.protocol=classic"),
+            reason: "the Streams group protocol is not supported; use group.protocol=classic"),
         Self(
             "errors.deadletterqueue.*",
             reason: "each share group has its own dead-letter topic, .DLQ.<group>"),

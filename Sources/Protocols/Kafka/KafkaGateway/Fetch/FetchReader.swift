@@ -49,7 +49,7 @@ struct FetchReader {
     /// Whether a partition has an error or a redirection.
     private var hasError = false
     /// Positions in `found` of the partitions whose ranges may have batches that deduplication has emptied.
-    private var withRepeats: [Int] = []
+    private var withDuplicates: [Int] = []
     /// Whether the response leaves out records that the client can get at once with another fetch.
     private(set) var isCut = false
     private(set) var missing: [MissingIndex] = []
@@ -132,9 +132,9 @@ struct FetchReader {
     /// Grant to read a topic; nil if the client is denied, or if the topic does not exist.
     private func grant(for topic: KafkaTopicRange, _ number: UInt32?, rack: ByteString) -> (Grant?, isDenied: Bool) {
         guard let number else {
-            return (nil, topic.id == nil && session.rights.mustRefuse(.read, .topic, topic.nameText))
+            return (nil, topic.id == nil && session.permissions.mustRefuse(.read, .topic, topic.nameText))
         }
-        let grant = gateway.mayFetch?(number, rack) == false ? nil : session.rights.grant(.read, onTopic: number)
+        let grant = gateway.mayFetch?(number, rack) == false ? nil : session.permissions.grant(.read, onTopic: number)
         return (grant, grant == nil)
     }
 
@@ -144,7 +144,7 @@ struct FetchReader {
     ) {
         let first = ranges.count
         var result = PartitionResult(error: .none, topic: topic, ranges: first..<first)
-        var bucket = PackState.ready
+        var bucket = RemoteSegmentState.ready
         defer {
             if result.error.isError { leaveToLeader(partition, &result) }
             hasError = hasError || result.error.isError || result.redirect >= 0
@@ -201,7 +201,7 @@ struct FetchReader {
             missing.append(MissingIndex(key: key, place: place))
             expectedBytes += max(remaining, 1)
         // The loaded part of the index was unreadable or not enough. The error makes the client fetch again.
-        case .success(.missing), .success(.packed): result.error = .kafkaStorageError
+        case .success(.missing), .success(.remote): result.error = .kafkaStorageError
         case .success(.outOfRange): result.error = .offsetOutOfRange
         case .success(.unknownPartition): result.error = unknown
         case .failure(let error): result.error = KafkaErrorCode(error)
@@ -216,14 +216,14 @@ struct FetchReader {
     }
 
     /// Makes a follower's failed download an error for `leaveToLeader`, because the leader may reach the bucket.
-    private func leaveFailedDownloadToLeader(_ bucket: inout PackState, _ result: inout PartitionResult) {
+    private func leaveFailedDownloadToLeader(_ bucket: inout RemoteSegmentState, _ result: inout PartitionResult) {
         guard bucket == .failed, case .follower = route else { return }
         result.error = .notLeaderOrFollower
         bucket = .ready
     }
 
-    /// Replaces an error of a follower in the client's rack, which may lack the newest records, topics and rights. The
-    /// client is redirected to the leader, because some clients stay with a follower for minutes after an error.
+    /// Replaces an error of a follower in the client's rack, which may lack the newest records, topics and permissions.
+    /// The client is redirected to the leader, because some clients stay with a follower for minutes after an error.
     private func leaveToLeader(_ partition: FetchRequest.Partition, _ result: inout PartitionResult) {
         switch route {
         case .own, .toFollowers, .notLeader: break
@@ -251,7 +251,7 @@ struct FetchReader {
         }
         result.ranges = first..<ranges.count
         result.grant = grant
-        if state.hasRemovedRepeats, !readsOwnCopy { withRepeats.append(found.count) }
+        if state.hasRemovedDuplicates, !readsOwnCopy { withDuplicates.append(found.count) }
         for range in ranges[first...] { bytes += range.length }
         if result.aborted != nil {
             result.aborted = state.transactions.aborted(
@@ -306,9 +306,9 @@ struct FetchReader {
         found[cut.partition].ranges = cut.range..<cut.range
     }
 
-    /// Filters for the partitions that have had repeats. Call this after the cuts.
+    /// Filters for the partitions that have had duplicates. Call this after the cuts.
     var emptyBatchFilters: [EmptyBatchFilter] {
-        withRepeats.compactMap { position in
+        withDuplicates.compactMap { position in
             let result = found[position]
             guard !result.ranges.isEmpty, let grant = result.grant else { return nil }
             return EmptyBatchFilter(partition: position, grant, ranges[result.ranges], from: result.fetchOffset)
@@ -409,7 +409,7 @@ struct FetchReader {
         case .success(let pieces): return pieces
         // The log entry is damaged, or has just been deleted. The error is retriable.
         case .failure(.unreadable): result.error = .kafkaStorageError
-        // The client has lost its right while the disk was read.
+        // The client has lost its permission while the disk was read.
         case .failure(let error):
             result = PartitionResult(error: KafkaErrorCode(error), topic: result.topic, ranges: result.ranges)
             leaveToLeader(partition, &result)

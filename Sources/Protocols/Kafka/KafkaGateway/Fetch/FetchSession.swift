@@ -118,7 +118,7 @@ final class FetchSession {
         }
         for topic in request.forgottenTopics {
             let named = KafkaTopicRange(name: topic.name, id: usesIDs ? topic.id : nil, partitions: 0..<0)
-            // Without the check of rights, the response would tell whether a topic exists.
+            // Without the permission check, the response would tell whether a topic exists.
             guard let number = view.topicNumber(of: named), mayRead(number) else { return false }
             for index in topic.partitions { remove(PartitionKey(topic: number, partition: UInt32(bitPattern: index))) }
         }
@@ -133,7 +133,7 @@ final class FetchSession {
     /// Returns nil if the client may not read the topic.
     private func add(_ key: PartitionKey, of id: TopicID, _ wanted: FetchRequest.Partition) -> Entry? {
         if topics[key.topic] == nil {
-            topics[key.topic] = owner.rights.grant(.read, onTopic: key.topic).map { Source($0, id: id) }
+            topics[key.topic] = owner.permissions.grant(.read, onTopic: key.topic).map { Source($0, id: id) }
         }
         guard let source = topics[key.topic] else { return nil }
         let entry = Entry(self, key, source, wanted)
@@ -227,9 +227,9 @@ final class FetchSession {
         entry.isDue = true
     }
 
-    func onChanged(everyPartition: Bool, topicsOrRights: Bool) {
+    func onChanged(everyPartition: Bool, topicsOrPermissions: Bool) {
         needsScan = needsScan || everyPartition
-        needsCheck = needsCheck || topicsOrRights
+        needsCheck = needsCheck || topicsOrPermissions
         wake()
     }
 

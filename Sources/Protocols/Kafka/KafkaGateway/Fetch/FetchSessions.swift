@@ -37,7 +37,7 @@ final class FetchSessions {
         let session = FetchSession(id: lastID, owner: owner, isReadCommitted: request.isReadCommitted)
         sessions[session.id] = session
         owner.fetchSession = session
-        // The update checks the rights. So a client evicts no session for partitions that it may not read.
+        // The update checks the permissions. So a client evicts no session for partitions that it may not read.
         if session.update(request, usesIDs: usesIDs) {
             if makeRoom(for: session.principal) { return session.id }
             gateway.metrics.declinedFetchSessions += 1
@@ -83,7 +83,7 @@ final class FetchSessions {
         let needsCheck = !changes.parts.isDisjoint(with: [.topics, .access])
         if keys == nil || needsCheck {
             for session in sessions.values.sorted(by: { $0.id < $1.id }) {
-                session.onChanged(everyPartition: keys == nil, topicsOrRights: needsCheck)
+                session.onChanged(everyPartition: keys == nil, topicsOrPermissions: needsCheck)
             }
         }
         for key in keys ?? [] {
@@ -102,13 +102,13 @@ final class FetchSessions {
         let now = gateway.hub.now
         guard now >= nextEviction else { return false }
         nextEviction = now + Self.evictionInterval
-        var shares: [Principal: Int] = [:]
-        for session in sessions.values { shares[session.principal, default: 0] += session.entries.count }
+        var entryCounts: [Principal: Int] = [:]
+        for session in sessions.values { entryCounts[session.principal, default: 0] += session.entries.count }
         var evicted: [FetchSession] = []
         for session in sessions.values.sorted(by: { ($0.usedAt, $0.id) < ($1.usedAt, $1.id) }) where excess > 0 {
-            let hasMore = shares[session.principal, default: 0] > shares[principal, default: 0]
+            let hasMore = entryCounts[session.principal, default: 0] > entryCounts[principal, default: 0]
             guard hasMore || now - session.usedAt >= Self.idleLimit else { continue }
-            shares[session.principal, default: 0] -= session.entries.count
+            entryCounts[session.principal, default: 0] -= session.entries.count
             excess -= session.entries.count
             evicted.append(session)
         }

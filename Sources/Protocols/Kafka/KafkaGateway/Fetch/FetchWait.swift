@@ -6,7 +6,7 @@ import HoldfastOperations
 
 /// Fetch request that waits until there are `minBytes` of records, or until its deadline.
 final class FetchWait: LongPollRequest {
-    /// Approximate memory that a waiting fetch needs for each partition of the request, in bytes.
+    /// Approximate memory that a pending fetch needs for each partition of the request, in bytes.
     static let bytesPerPartition = 160
 
     private let session: KafkaSession

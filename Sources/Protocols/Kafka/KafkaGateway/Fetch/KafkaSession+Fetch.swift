@@ -101,7 +101,7 @@ extension KafkaSession {
         ticket: ResponseQueue.Ticket? = nil
     ) {
         var time = Duration.milliseconds(request.maxWaitMs)
-        // No event tells a waiting request that this follower has begun to lag.
+        // No event tells a pending request that this follower has begun to lag.
         if case .follower = route(of: request) { time = min(time, FollowerReads.lagLimit) }
         let deadline = gateway.hub.now + time
         let held = frame.count + request.partitions.count * FetchWait.bytesPerPartition
@@ -113,7 +113,7 @@ extension KafkaSession {
     /// Responds to a fetch whose wait has timed out. An idle consumer gets the cached empty response, with the new
     /// correlation id.
     func completeAtDeadline(_ fetch: FetchWait, _ watch: PartitionWatch) {
-        guard isQuiet(watch, fetch.request), !link.hasFetchQuota else {
+        guard isQuiet(watch, fetch.request), !link.hasFetchRateQuota else {
             return complete(fetch, fetch.searchAgain())
         }
         if let empty = watch.emptyResponse {
@@ -148,8 +148,8 @@ extension KafkaSession {
         send(reader, ticket, header, request)
     }
 
-    /// Sends the records found. Some clients do not move past a response that has only the gaps of repeats. So such a
-    /// fetch reads on, for up to `skipBytes`. At the end of its partitions it waits, if it has the request's `frame`.
+    /// Sends the records found. Some clients do not move past a response that has only the gaps of duplicates. So such
+    /// a fetch reads on, for up to `skipBytes`. At the end of its partitions it waits, if it has the request's `frame`.
     private func send(
         _ reader: FetchReader, _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: FetchRequest,
         waitingWith frame: ByteSlice? = nil, skipBytes: Int = 32 << 20

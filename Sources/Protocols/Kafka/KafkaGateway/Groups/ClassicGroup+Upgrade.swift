@@ -50,7 +50,7 @@ extension ClassicGroup {
             code: .groupIdNotFound, message: "group \(name) cannot change to the consumer protocol: \(reason)")
     }
 
-    /// Moves the waiting JoinGroup requests to `group`. Members that wait for an assignment are told to join again.
+    /// Moves the pending JoinGroup requests to `group`. Members that wait for an assignment are told to join again.
     /// Each request visits the whole group. So in a large group only the first ones move, and the others repeat theirs.
     func move(to group: ConsumerProtocolGroup, now: Instant) {
         let limit = max(4 * ClientScans.stepsPerTurn / max(group.state.steps, 1), 1)

@@ -6,7 +6,7 @@ import HoldfastNode
 /// State of one group of the classic protocol, at its coordinator: the node that leads the Raft group.
 ///
 /// The log stores only complete generations (`GroupGeneration`). A node that takes over continues with the stored
-/// generation, so a change of leadership moves no partitions. This class does no I/O: time comes in as an
+/// generation, so a failover moves no partitions. This class does no I/O: time comes in as an
 /// argument, responses go out through closures.
 ///
 /// ```
@@ -130,7 +130,7 @@ final class ClassicGroup {
         }
     }
 
-    /// Fails all waiting requests with `code`. Called when the group moves to another coordinator or changes protocol.
+    /// Fails all pending requests with `code`. Called when the group moves to another coordinator or changes protocol.
     func abandon(_ code: KafkaErrorCode) {
         storing = nil
         for member in members { member.failRequests(code) }

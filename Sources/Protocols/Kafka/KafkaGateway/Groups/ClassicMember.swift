@@ -3,7 +3,7 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastNode
 
-/// Member of a `ClassicGroup`, with its session and its waiting requests.
+/// Member of a `ClassicGroup`, with its session and its pending requests.
 final class ClassicMember {
     private(set) var id: ByteString
     let instance: ByteString?
@@ -17,9 +17,9 @@ final class ClassicMember {
     var memory: Reservation?
     /// Time when the member's session expires.
     private(set) var deadline = Instant.zero
-    /// Callback for the member's waiting JoinGroup request, called when the next generation begins; nil if none waits.
+    /// Callback for the member's pending JoinGroup request, called when the next generation begins; nil if none waits.
     private(set) var join: ((JoinGroupResponse) -> Void)?
-    /// Callback for the member's waiting SyncGroup request, called when the assignment is stored; nil if none waits.
+    /// Callback for the member's pending SyncGroup request, called when the assignment is stored; nil if none waits.
     private(set) var sync: ((SyncGroupResponse) -> Void)?
     /// Whether the member has asked for the assignment of this generation.
     private(set) var hasSynced = false
@@ -89,7 +89,7 @@ final class ClassicMember {
 
     func supports(_ protocolName: ByteString) -> Bool { protocols.contains { $0.name == protocolName } }
 
-    /// Stores the callback of a JoinGroup request until the next generation begins. Fails any earlier waiting request.
+    /// Stores the callback of a JoinGroup request until the next generation begins. Fails any earlier pending request.
     func awaitJoin(_ reply: @escaping (JoinGroupResponse) -> Void) {
         respondToJoin(JoinGroupResponse.failed(.rebalanceInProgress, memberId: id))
         join = reply
@@ -103,7 +103,7 @@ final class ClassicMember {
 
     func respondToJoin(_ response: JoinGroupResponse) { takeJoin()?(response) }
 
-    /// Removes `join` and returns it. The caller must respond to the waiting request with this closure.
+    /// Removes `join` and returns it. The caller must respond to the pending request with this closure.
     func takeJoin() -> ((JoinGroupResponse) -> Void)? {
         defer { join = nil }
         return join

@@ -79,7 +79,7 @@ extension ConsumerProtocolGroup {
         GroupError(
             code: .groupMaxSizeReached,
             message: "a group may read \(settings.maximumPartitions) partitions, and its members may subscribe to "
-                + "\(settings.maximumSubscriptions) topics or \(settings.maximumBytes) bytes in sum; use more groups")
+                + "\(settings.maximumSubscriptions) topics or \(settings.maximumBytes) bytes in total; use more groups")
     }
 
     private func isTooLarge(_ members: [ConsumerMember]) -> Bool {

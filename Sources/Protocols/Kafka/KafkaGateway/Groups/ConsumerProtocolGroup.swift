@@ -202,7 +202,7 @@ final class ConsumerProtocolGroup {
     }
 
     /// Whether subscribed topics were created or deleted, or got partitions, since the targets were computed. Also true
-    /// if a member with a pattern has gained or lost the right to describe a matching topic.
+    /// if a member with a pattern has gained or lost permission to describe a matching topic.
     func topicsHaveChanged(_ next: ConsumerMembership) -> Bool {
         if checkedStamp == catalog.stamp { return false }
         markChecked()

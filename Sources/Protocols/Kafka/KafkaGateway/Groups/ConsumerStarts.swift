@@ -164,7 +164,7 @@ extension KafkaSession {
     func reportGaps(before commits: [CommittedOffset], of name: ByteString, by committer: Committer) {
         let found = findGaps(before: commits, of: name, by: committer)
         // Only the outcome of the commit matters to the client.
-        if !found.isEmpty { gateway.hub.submit([.offsets(.pass(group: name, gaps: found))], for: rights) { _ in } }
+        if !found.isEmpty { gateway.hub.submit([.offsets(.pass(group: name, gaps: found))], for: permissions) { _ in } }
     }
 
     private func findGaps(before commits: [CommittedOffset], of name: ByteString, by committer: Committer)

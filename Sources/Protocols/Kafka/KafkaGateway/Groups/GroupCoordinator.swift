@@ -22,7 +22,7 @@ final class GroupCoordinator {
     /// Number of stored groups that this leader has still to load. It begins with the last, because a removal
     /// moves the last group into the free position.
     private(set) var unloadedCount = 0
-    /// Groups of earlier terms, whose waiting requests have still to fail.
+    /// Groups of earlier terms, whose pending requests have still to fail.
     private var retired: [Deque<any CoordinatedGroup>] = []
     var shareGroups = ShareGroups()
     var patterns = SharedMatches()
@@ -33,9 +33,9 @@ final class GroupCoordinator {
 
     private var settings: GroupSettings { gateway.settings.groups }
     private var now: Instant { gateway.hub.now }
-    /// The node's own rights. Groups are loaded, and their members time out, without any request. So each request must
-    /// check the client's right on its group before it comes here.
-    private var rights: Rights { gateway.hub.authorizer.nodeRights }
+    /// The node's own permissions. Groups are loaded, and their members time out, without any request. So each request
+    /// must check the client's permission on its group before it comes here.
+    private var permissions: Permissions { gateway.hub.authorizer.nodePermissions }
     private var scans: ClientScans { gateway.hub.scans }
 
     /// Error code if this node cannot coordinate groups now; nil if it can.
@@ -63,7 +63,7 @@ final class GroupCoordinator {
         consumerGroupOfName = [:]
         shareGroups = ShareGroups()
         term = leadingTerm
-        unloadedCount = term == nil ? 0 : rights.view.storedGroups.count
+        unloadedCount = term == nil ? 0 : permissions.view.storedGroups.count
         continueChangeOfTerm()
     }
 
@@ -81,7 +81,7 @@ final class GroupCoordinator {
         while scans.spent < end, unloadedCount > 0 {
             unloadedCount -= 1
             scans.charge(1)
-            guard let stored = rights.view.storedGroups.dropFirst(unloadedCount).first, stored.memberCount > 0
+            guard let stored = permissions.view.storedGroups.dropFirst(unloadedCount).first, stored.memberCount > 0
             else { continue }
             _ = findAny(stored.name)
         }
@@ -90,11 +90,12 @@ final class GroupCoordinator {
     private func make(_ state: ConsumerMembership, _ name: ByteString, isStored: Bool) -> ConsumerProtocolGroup {
         let group = ConsumerProtocolGroup(
             name: name, state: state, isStored: isStored, now: now,
-            settings: { [unowned self] in settings.applying(rights.view.configs(ofGroup: name)) }, catalog: catalog,
+            settings: { [unowned self] in settings.applying(permissions.view.configs(ofGroup: name)) },
+            catalog: catalog,
             makeSuffix: { [unowned self] in makeSuffix() },
             store: { [unowned self] change, completion in
                 let command = Command.groups(.change(change))
-                gateway.hub.submit([command], for: rights, by: user(of: name)) {
+                gateway.hub.submit([command], for: permissions, by: user(of: name)) {
                     completion(OperationError($0[0])?.groupCode(ifTooLarge: .unknownServerError) ?? .none)
                 }
             })
@@ -104,10 +105,10 @@ final class GroupCoordinator {
 
     /// Author of the group's next command.
     private func user(of name: ByteString) -> Principal {
-        active(name)?.user ?? rights.view.group(named: name)?.payer ?? .anonymous
+        active(name)?.user ?? permissions.view.group(named: name)?.payer ?? .anonymous
     }
 
-    var catalog: TopicCatalog { TopicCatalog(gateway: gateway, view: rights.view) }
+    var catalog: TopicCatalog { TopicCatalog(gateway: gateway, view: permissions.view) }
 
     private func add(_ group: ConsumerProtocolGroup) {
         enter(group)
@@ -152,7 +153,8 @@ final class GroupCoordinator {
     }
 
     private func store(_ generation: GroupGeneration, _ completion: @escaping (Bool) -> Void) {
-        gateway.hub.submit([.groups(.store(generation))], for: rights, by: user(of: generation.group)) { outcomes in
+        gateway.hub.submit([.groups(.store(generation))], for: permissions, by: user(of: generation.group)) {
+            outcomes in
             // Only a group that was never stored needs room to become empty. It is forgotten instead.
             if case .applied(.refused(.exhausted)) = outcomes[0] { return completion(generation.members.isEmpty) }
             if case .applied(.done) = outcomes[0] { completion(true) } else { completion(false) }
@@ -164,7 +166,7 @@ final class GroupCoordinator {
     /// Classic group with this name, in memory or in the replicated state.
     func find(_ name: ByteString) -> ClassicGroup? {
         if let group = groupOfName[name] { return charged(group) }
-        guard consumerGroupOfName[name] == nil, let stored = rights.view.group(named: name) else { return nil }
+        guard consumerGroupOfName[name] == nil, let stored = permissions.view.group(named: name) else { return nil }
         guard let membership = stored.membership else { return load(stored.generation) }
         if membership.isClassic { rebalance(membership, name) }
         return groupOfName[name]
@@ -173,7 +175,7 @@ final class GroupCoordinator {
     func findConsumerGroup(_ name: ByteString) -> ConsumerProtocolGroup? {
         if let group = consumerGroupOfName[name] { return charged(group) }
         guard groupOfName[name] == nil else { return nil }
-        return rights.view.group(named: name)?.membership.flatMap { $0.isClassic ? nil : load($0, name) }
+        return permissions.view.group(named: name)?.membership.flatMap { $0.isClassic ? nil : load($0, name) }
     }
 
     /// Charges one search through the group's members to this turn.
@@ -184,7 +186,7 @@ final class GroupCoordinator {
 
     func consumerGroup(_ name: ByteString) throws(GroupError) -> ConsumerProtocolGroup {
         if let group = findConsumerGroup(name) { return group }
-        throw GroupError(code: .groupIdNotFound, message: "group \(name) is not a group of the consumer protocol")
+        throw GroupError(code: .groupIdNotFound, message: "group \(name) does not use the consumer protocol")
     }
 
     func findAny(_ name: ByteString) -> (any CoordinatedGroup)? { find(name) ?? findConsumerGroup(name) }
@@ -234,9 +236,9 @@ final class GroupCoordinator {
     private func drop(_ group: ConsumerProtocolGroup) { consumerGroupOfName[group.name] = nil }
 
     /// Names of all groups, in memory and in the replicated state, in no particular order. A name may occur twice.
-    var names: [ByteString] { rights.view.namesOfAllGroups + rotation.map { $0.name } }
+    var names: [ByteString] { permissions.view.namesOfAllGroups + rotation.map { $0.name } }
 
-    func isShareGroup(_ name: ByteString) -> Bool { rights.view.isShareGroup(name) }
+    func isShareGroup(_ name: ByteString) -> Bool { permissions.view.isShareGroup(name) }
 
     /// Group with this name if it is in memory. Unlike `findAny`, this does not load it from the replicated state.
     func active(_ name: ByteString) -> (any CoordinatedGroup)? { groupOfName[name] ?? consumerGroupOfName[name] }

@@ -29,10 +29,14 @@ extension KafkaSession {
         _ header: KafkaRequestHeader, _ request: ConsumerGroupHeartbeatRequest,
         _ reply: @escaping (ConsumerGroupHeartbeatResponse) -> Void
     ) {
-        if let error = rights.error(.read, .group, request.groupId) { return reply(.failed(error.code, error.message)) }
+        if let error = permissions.error(.read, .group, request.groupId) {
+            return reply(.failed(error.code, error.message))
+        }
         if let refusal = gateway.coordinator.refusal { return reply(.failed(refusal)) }
         for topic in request.subscribedTopicNames ?? [] {
-            if let error = rights.error(.describe, .topic, topic) { return reply(.failed(error.code, error.message)) }
+            if let error = permissions.error(.describe, .topic, topic) {
+                return reply(.failed(error.code, error.message))
+            }
         }
         if let violation = request.violation(version: header.apiVersion) {
             return reply(.failed(violation.code, violation.message))
@@ -64,7 +68,7 @@ extension KafkaSession {
         }
         var own: TopicMatches?
         do throws(NamePatternError) {
-            if !text.isEmpty { own = try gateway.coordinator.patterns.matches(of: text, for: rights, catalog) }
+            if !text.isEmpty { own = try gateway.coordinator.patterns.matches(of: text, for: permissions, catalog) }
         } catch {
             // The pattern library of an earlier leader may have accepted the pattern.
             guard text == known else { return refuse(error) }
@@ -134,7 +138,7 @@ extension KafkaSession {
     private func describe(
         _ name: ByteString, _ request: ConsumerGroupDescribeRequest, version: Int16
     ) throws(ApiError) -> ConsumerGroupDescribeResponse.Group {
-        if let error = rights.error(.describe, .group, name) {
+        if let error = permissions.error(.describe, .group, name) {
             return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
         }
         if name.isEmpty { return .init(errorCode: .invalidGroupId, groupId: name) }
@@ -144,11 +148,11 @@ extension KafkaSession {
                 errorCode: .groupIdNotFound, errorMessage: "no group of the consumer protocol has this name",
                 groupId: name)
         }
-        let operations = request.includeAuthorizedOperations ? rights.groupOperations(name) : .min
+        let operations = request.includeAuthorizedOperations ? permissions.groupOperations(name) : .min
         let description = group.description(version: version, operations: operations)
         let topics = description.members.flatMap { $0.assignment + $0.targetAssignment }.map(\.topicName)
         scans.charge(topics.count * Steps.item)
-        if let error = rights.error(describingTopics: topics) {
+        if let error = permissions.error(describingTopics: topics) {
             return .init(errorCode: error.code, errorMessage: error.message, groupId: name)
         }
         return description
@@ -198,7 +202,9 @@ extension ConsumerGroupHeartbeatRequest {
         }
         if memberEpoch == 0 {
             if rebalanceTimeoutMs < 0 { return (.invalidRequest, "a joining member needs a rebalance timeout") }
-            if topicPartitions?.isEmpty != true { return (.invalidRequest, "a joining member must own no partitions") }
+            if topicPartitions?.isEmpty != true {
+                return (.invalidRequest, "a joining member must not own any partitions")
+            }
             if subscribedTopicNames == nil, subscribedTopicRegex == nil {
                 return (.invalidRequest, "a joining member must subscribe to topics")
             }

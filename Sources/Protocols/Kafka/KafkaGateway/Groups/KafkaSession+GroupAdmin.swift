@@ -13,11 +13,13 @@ extension KafkaSession {
         }
         let types = Set(request.typesFilter.map { $0.lowercased() })
         let states = Set(request.statesFilter.map { $0.lowercased() })
-        let maySeeAll = rights.allow(.describe, .cluster, AclResource.clusterName)
+        let maySeeAll = permissions.allow(.describe, .cluster, AclResource.clusterName)
         var seen: Set<ByteString> = []
         fill(reserve(holding: 0), header, from: self.groupNames()) { [self] name -> ListGroupsResponse.Group? in
             try requireCoordinator()
-            guard maySeeAll || rights.allow(.describe, .group, name), seen.insert(name).inserted else { return nil }
+            guard maySeeAll || permissions.allow(.describe, .group, name), seen.insert(name).inserted else {
+                return nil
+            }
             return listing(of: name).flatMap {
                 (states.isEmpty || states.contains($0.groupState.lowercased()))
                     && (types.isEmpty || types.contains($0.groupType)) ? $0 : nil
@@ -67,7 +69,7 @@ extension KafkaSession {
     private func describe(
         _ name: ByteString, _ request: DescribeGroupsRequest, version: Int16
     ) throws(ApiError) -> DescribeGroupsResponse.Group {
-        if let error = rights.error(.describe, .group, name) {
+        if let error = permissions.error(.describe, .group, name) {
             var refused = DescribeGroupsResponse.Group.failed(name, error.code, state: "")
             refused.errorMessage = error.message
             return refused
@@ -83,7 +85,7 @@ extension KafkaSession {
             }
             return dead
         }
-        if request.includeAuthorizedOperations { group.authorizedOperations = rights.groupOperations(name) }
+        if request.includeAuthorizedOperations { group.authorizedOperations = permissions.groupOperations(name) }
         return group
     }
 
@@ -102,15 +104,15 @@ extension KafkaSession {
         let limit = gateway.settings.maximumItemsPerRequest
         let codes = names.enumerated().map { number, name -> KafkaErrorCode in
             if number >= limit { return .policyViolation }
-            if let refusal = rights.refusal(.delete, .group, name) { return refusal }
+            if let refusal = permissions.refusal(.delete, .group, name) { return refusal }
             if name.isEmpty { return .invalidGroupId }
             let exists = gateway.coordinator.findAny(name) != nil || gateway.state(ofShareGroup: name) != nil
             guard exists else { return .groupIdNotFound }
             return gateway.hub.offsets.hasMembers(name) ? .nonEmptyGroup : .none
         }
         let deleted = zip(names, codes).filter { $0.1 == .none }.map(\.0)
-        for name in deleted { rights.auditChange("delete group", AclResourceType.group.label(name)) }
-        gateway.hub.offsets.deleteEmptyGroups(deleted, for: rights, deadline: call.deadline) { errors in
+        for name in deleted { permissions.auditChange("delete group", AclResourceType.group.label(name)) }
+        gateway.hub.offsets.deleteEmptyGroups(deleted, for: permissions, deadline: call.deadline) { errors in
             let tried = Dictionary(uniqueKeysWithValues: zip(deleted, errors.map { $0?.coordinatorCode ?? .none }))
             let results = zip(names, codes).map { name, code in
                 DeleteGroupsResponse.Group(groupId: name, errorCode: tried[name] ?? code)

@@ -38,7 +38,7 @@ extension KafkaSession {
         if request.generationIdOrMemberEpoch < 0, !offsets.isEmpty, !isRepeated {
             auditedCommit = (request.groupId, gateway.hub.now)
             let topics = offsets.map(\.key.topic).uniqued { $0 }.compactMap(view.name(ofTopic:))
-            rights.auditOffsets("set offsets", of: request.groupId, in: topics)
+            permissions.auditOffsets("set offsets", of: request.groupId, in: topics)
         }
         scans.charge(Steps.command)
         let ticket = reserve(holding: 0)
@@ -59,9 +59,9 @@ extension KafkaSession {
         reportGaps(
             before: offsets, of: request.groupId, by: request.generationIdOrMemberEpoch < 0 ? .outsider : .member)
         if request.generationIdOrMemberEpoch < 0 {
-            gateway.hub.offsets.commitAsReset(offsets, group: request.groupId, for: rights, completion: finish)
+            gateway.hub.offsets.commitAsReset(offsets, group: request.groupId, for: permissions, completion: finish)
         } else {
-            gateway.hub.offsets.commit(offsets, group: request.groupId, for: rights, completion: finish)
+            gateway.hub.offsets.commit(offsets, group: request.groupId, for: permissions, completion: finish)
         }
     }
 
@@ -73,15 +73,15 @@ extension KafkaSession {
         let grant: Grant?
         if let id = topic.topicId {
             guard let number = view.topicNumber(id: TopicID(id)) else { return (nil, .unknownTopicId) }
-            grant = rights.grant(operation, onTopic: number)
+            grant = permissions.grant(operation, onTopic: number)
         } else {
-            grant = rights.grant(operation, .topic, topic.name)
+            grant = permissions.grant(operation, .topic, topic.name)
         }
         return (grant, grant == nil ? .topicAuthorizationFailed : nil)
     }
 
     private func refusal(of request: OffsetCommitRequest, _ keys: [PartitionKey], version: Int16) -> KafkaErrorCode {
-        if let refusal = rights.refusal(.read, .group, request.groupId) ?? gateway.coordinator.refusal {
+        if let refusal = permissions.refusal(.read, .group, request.groupId) ?? gateway.coordinator.refusal {
             return refusal
         }
         // Kafka accepts an empty group id here. But all clients without a group id would then share the same offsets.
@@ -109,7 +109,7 @@ extension KafkaSession {
         }
         if let refusal = gateway.coordinator.refusal { return respond(header, failing(refusal)) }
         let ticket = reserve(holding: Self.expectedBytes)
-        gateway.hub.offsets.fetch(groups: request.groups.map(\.groupId), for: rights) { [weak self] result in
+        gateway.hub.offsets.fetch(groups: request.groups.map(\.groupId), for: permissions) { [weak self] result in
             guard let self else { return }
             switch result {
             case .success(let committed): respond(ticket, header, request, committed, failing: failing)
@@ -128,7 +128,7 @@ extension KafkaSession {
     }
 
     private func delete(_ request: OffsetDeleteRequest, _ call: DispatchedRequest) {
-        if let refusal = rights.refusal(.delete, .group, request.groupId) ?? gateway.coordinator.refusal {
+        if let refusal = permissions.refusal(.delete, .group, request.groupId) ?? gateway.coordinator.refusal {
             return call.respond(OffsetDeleteResponse.with { $0.errorCode = refusal })
         }
         guard let group = gateway.coordinator.findAny(request.groupId) else {
@@ -142,13 +142,13 @@ extension KafkaSession {
         else {
             return call.respond(OffsetDeleteResponse.with { $0.errorCode = .nonEmptyGroup })
         }
-        let grants = rights.grants(.read, onTopics: request.topics.map(\.name))
+        let grants = permissions.grants(.read, onTopics: request.topics.map(\.name))
         let deletable = request.topics.filter { !subscribed.contains($0.name) && grants[$0.name] != nil }
         let keys = deletable.flatMap { topic in
             grants[topic.name].map { topic.partitions.compactMap($0.key) } ?? []
         }
-        rights.auditOffsets("delete offsets", of: request.groupId, in: deletable.map(\.name))
-        gateway.hub.offsets.delete(keys, group: request.groupId, for: rights, deadline: call.deadline) { error in
+        permissions.auditOffsets("delete offsets", of: request.groupId, in: deletable.map(\.name))
+        gateway.hub.offsets.delete(keys, group: request.groupId, for: permissions, deadline: call.deadline) { error in
             var response = OffsetDeleteResponse.with { $0.errorCode = error?.coordinatorCode ?? .none }
             if response.errorCode.isError { return call.respond(response) }
             response.topics = request.topics.map { topic in
@@ -180,8 +180,8 @@ extension KafkaSession {
         let parts = zip(request.groups, committed).lazy.flatMap { $0.parts(committed: $1) }
         fill(ticket, header, from: parts) { [self] part, committed in
             try requireCoordinator()
-            // The view may have hidden the offsets from a client that has got the right since.
-            if committed.isEmpty, !rights.areUnlimited, view.rulesChangedAt != rulesChangedAt {
+            // The view may have hidden the offsets from a client that has got the permission since.
+            if committed.isEmpty, !permissions.areUnlimited, view.rulesChangedAt != rulesChangedAt {
                 throw ApiError(.coordinatorLoadInProgress, "the access rules have changed; try again")
             }
             // Offsets that the client may not see cost time, too.
@@ -199,7 +199,7 @@ extension KafkaSession {
     private func offsets(
         _ request: OffsetFetchRequest.Group, _ committed: ChunkedArray<CommittedOffset>, unstable: Tally<PartitionKey>
     ) -> OffsetFetchResponse.Group {
-        if let refusal = rights.refusal(.describe, .group, request.groupId) {
+        if let refusal = permissions.refusal(.describe, .group, request.groupId) {
             return .init(groupId: request.groupId, topics: [], errorCode: refusal)
         }
         if request.groupId.isEmpty { return .init(groupId: "", topics: [], errorCode: .invalidGroupId) }

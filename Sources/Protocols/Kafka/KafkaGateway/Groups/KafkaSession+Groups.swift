@@ -13,7 +13,8 @@ extension KafkaSession {
 
     /// Error code for a request about this group; nil if the client may send it and this node coordinates groups.
     private func refusal(of group: ByteString) -> KafkaErrorCode? {
-        rights.refusal(.read, .group, group) ?? gateway.coordinator.refusal ?? (group.isEmpty ? .invalidGroupId : nil)
+        permissions.refusal(.read, .group, group) ?? gateway.coordinator.refusal
+            ?? (group.isEmpty ? .invalidGroupId : nil)
     }
 
     /// Like `refusal`, for Heartbeat and SyncGroup. Java's consumer fails if these get COORDINATOR_LOAD_IN_PROGRESS.
@@ -38,7 +39,9 @@ extension KafkaSession {
                     return .failed(key, code, "the id must not be empty")
                 }
                 let type: AclResourceType = request.keyType == 0 ? .group : .transactionalID
-                if let error = rights.error(.describe, type, key) { return .failed(key, error.code, error.message) }
+                if let error = permissions.error(.describe, type, key) {
+                    return .failed(key, error.code, error.message)
+                }
                 guard let leader else { return .failed(key, .coordinatorNotAvailable, nil) }
                 return .with {
                     $0.key = key
@@ -46,7 +49,7 @@ extension KafkaSession {
                     $0.host = leader.host
                     $0.port = leader.port
                 }
-            default: return .failed(key, .invalidRequest, "key type \(request.keyType) is not served")
+            default: return .failed(key, .invalidRequest, "key type \(request.keyType) is not supported")
             }
         } response: { coordinators in
             FindCoordinatorResponse.with { $0.coordinators = coordinators }
@@ -63,12 +66,12 @@ extension KafkaSession {
             !gateway.hasMembers(inGroup: group)
         else { return nil }
         let reason =
-            "group \(group) has retries that only RocketMQ's consumers get; let them finish, reset the group to the "
+            "group \(group) has retries that only RocketMQ consumers receive; let them finish, reset the group to the "
             + "end of its retry topic, or use another group"
         // The response to JoinGroup has no text.
         if now >= gateway.nextJoinWarning {
             gateway.nextJoinWarning = now + .seconds(60)
-            replica.queueEnvironment.onSubscriptionWarning?("Kafka's consumers are refused: \(reason)")
+            replica.queueEnvironment.onSubscriptionWarning?("Kafka consumers are refused: \(reason)")
         }
         return reason
     }
@@ -99,7 +102,7 @@ extension KafkaSession {
         group.user = link.client.principal
         group.join(request, version: header.apiVersion, client: client, now: now) { [weak self] response in
             // The rules may have changed while the request has waited.
-            let denial = self?.rights.refusal(.read, .group, name)
+            let denial = self?.permissions.refusal(.read, .group, name)
             self?.fill(ticket, header, denial.map { JoinGroupResponse.failed($0, memberId: member) } ?? response)
         }
         coordinator.finishMigration(group)
@@ -113,7 +116,7 @@ extension KafkaSession {
         let ticket = reserve(holding: 0)
         group.user = link.client.principal
         group.sync(request, now: now) { [weak self, name = request.groupId] response in
-            let denial = self?.rights.refusal(.read, .group, name)
+            let denial = self?.permissions.refusal(.read, .group, name)
             self?.fill(ticket, header, denial.map(SyncGroupResponse.failed) ?? response)
         }
     }

@@ -46,8 +46,8 @@ final class OffsetsPublisher {
 
     init(gateway: KafkaGateway) { self.gateway = gateway }
 
-    /// The node's own rights: no client requests these copies, and no client may write them.
-    private var rights: Rights { gateway.hub.authorizer.nodeRights }
+    /// The node's own permissions: no client requests these copies, and no client may write them.
+    private var permissions: Permissions { gateway.hub.authorizer.nodePermissions }
 
     func tick(now: Instant) {
         guard gateway.settings.publishesOffsets, gateway.hub.isActiveLeader else {
@@ -58,10 +58,11 @@ final class OffsetsPublisher {
         }
         guard now >= nextRun else { return }
         nextRun = now + Self.interval
-        guard let number = rights.view.topicNumber(named: Self.topic), let grant = rights.grant(.write, onTopic: number)
+        guard let number = permissions.view.topicNumber(named: Self.topic),
+            let grant = permissions.grant(.write, onTopic: number)
         else {
             // If the creation of the topic fails, this method tries again a second later.
-            return gateway.hub.submit([creation], for: rights, by: .cluster) { _ in }
+            return gateway.hub.submit([creation], for: permissions, by: .cluster) { _ in }
         }
         // An AMQP client may have declared a queue with this name. The copies could push its messages out.
         if grant.isOnQueue { return }
@@ -77,7 +78,7 @@ final class OffsetsPublisher {
 
     /// Copies the changes in the next part of the sweep. Returns true if the sweep should go on in the next tick.
     private func publish(to partition: PartitionKey, with grant: Grant) -> Bool {
-        let view = rights.view
+        let view = permissions.view
         let time = gateway.hub.agreedMilliseconds
         let groups = view.committedOffsets
         var batch = RecordBatchBuilder()

@@ -11,9 +11,9 @@ struct SubscribedPatterns {
 
     init(_ catalog: TopicCatalog) { self.catalog = catalog }
 
-    /// Members with the same pattern have the same topics, unless their rights can differ. Nil without a pattern.
+    /// Members with the same pattern have the same topics, unless their permissions can differ. Nil without a pattern.
     private func key(of member: ConsumerMember) -> ByteString? {
-        member.pattern.map { catalog.checksRights ? member.id : $0 }
+        member.pattern.map { catalog.checksPermissions ? member.id : $0 }
     }
 
     private func find(_ member: ConsumerMember) -> TopicMatches? {

@@ -7,7 +7,7 @@ import HoldfastKafkaWire
 /// Topics as the group coordinator needs them, from the state that this node has applied.
 struct TopicCatalog {
     unowned let gateway: KafkaGateway
-    /// The coordinator's view. A group's assignment does not depend on the rights of the member that causes it.
+    /// The coordinator's view. A group's assignment does not depend on the permissions of the member that causes it.
     let view: BrokerView
 
     /// Value that changes with the topics, their partitions, and the access rules.
@@ -17,7 +17,7 @@ struct TopicCatalog {
     }
 
     var stamp: Stamp { Stamp(directory: view.directoryVersion, rulesChangedAt: view.rulesChangedAt) }
-    var checksRights: Bool { gateway.hub.settings.access.isEnforced }
+    var checksPermissions: Bool { gateway.hub.settings.access.isEnforced }
 
     func find(_ name: ByteString) -> (number: UInt32, partitions: Int)? {
         guard let number = view.topicNumber(named: name) else { return nil }

@@ -17,11 +17,11 @@ final class TopicMatches {
     private(set) var names: [ByteString]?
     /// First comparison that has exceeded the limit of steps. Such a topic does not match.
     private(set) var failure: NamePatternError?
-    /// Error if the user's share of memory was too small. Some topics may then be missing.
+    /// Error if the user's memory quota was too small. Some topics may then be missing.
     private(set) var refusal: BrokerError?
 
     private let pattern: NamePattern
-    private let rights: Rights
+    private let permissions: Permissions
     private let catalog: TopicCatalog
     private var found: [(number: UInt32, name: ByteString)] = []
     /// State of the topics and rules when the last walk began.
@@ -30,10 +30,10 @@ final class TopicMatches {
     private var rest: AnyIterator<UInt32>?
     private var memory: Reservation?
 
-    init(_ text: ByteString, _ rights: Rights, _ catalog: TopicCatalog) throws(NamePatternError) {
+    init(_ text: ByteString, _ permissions: Permissions, _ catalog: TopicCatalog) throws(NamePatternError) {
         pattern = try NamePattern(text.description)
         self.text = text
-        self.rights = rights
+        self.permissions = permissions
         self.catalog = catalog
     }
 
@@ -44,7 +44,7 @@ final class TopicMatches {
         if isCurrent { return false }
         if rest == nil { begin() }
         guard let number = rest?.next() else {
-            found = found.filter { rights.view.hasTopic($0.number) }.sorted { $0.name < $1.name }
+            found = found.filter { permissions.view.hasTopic($0.number) }.sorted { $0.name < $1.name }
             names = found.map(\.name)
             rest = nil
             catalog.gateway.hub.scans.charge(4 * found.count)
@@ -52,7 +52,7 @@ final class TopicMatches {
         }
         // As in Kafka, patterns do not match internal topics.
         guard let name = catalog.name(ofTopic: number), !InternalTopics.contains(name),
-            rights.allow(.describe, .topic, name)
+            permissions.allow(.describe, .topic, name)
         else { return true }
         do {
             let isMatch = try pattern.matches(name, charging: catalog.gateway.hub.scans)
@@ -70,7 +70,7 @@ final class TopicMatches {
             rest = AnyIterator((stamp.directory.numbers..<now.directory.numbers).makeIterator())
         } else {
             found = []
-            rest = AnyIterator(rights.view.topicNumbers.makeIterator())
+            rest = AnyIterator(permissions.view.topicNumbers.makeIterator())
             refusal = nil
         }
         stamp = now
@@ -82,7 +82,8 @@ final class TopicMatches {
         let ledger = catalog.gateway.hub.replica.ledger
         let bytes = Self.baseBytes + count * Self.topicBytes
         do {
-            memory = try ledger.reserve(bytes, of: .patternMatches, for: rights.client.principal, replacing: memory)
+            memory = try ledger.reserve(
+                bytes, of: .patternMatches, for: permissions.client.principal, replacing: memory)
             return true
         } catch {
             refusal = error
@@ -91,7 +92,7 @@ final class TopicMatches {
     }
 }
 
-/// All matches that are in use. Members with the same pattern and the same rights share one walk over the topics.
+/// All matches that are in use. Members with the same pattern and the same permissions share one walk over the topics.
 struct SharedMatches {
     private struct Entry {
         weak var matches: TopicMatches?
@@ -101,14 +102,14 @@ struct SharedMatches {
 
     /// Finds or creates the matches of a pattern. Throws if the pattern is invalid.
     mutating func matches(
-        of text: ByteString, for rights: Rights, _ catalog: TopicCatalog
+        of text: ByteString, for permissions: Permissions, _ catalog: TopicCatalog
     ) throws(NamePatternError) -> TopicMatches {
-        let client = rights.client
+        let client = permissions.client
         let key =
-            catalog.checksRights
+            catalog.checksPermissions
             ? [text, client.principal.text, client.host, ByteString(client.listener.name)] : [text]
         if let known = entries[key]?.matches { return known }
-        let new = try TopicMatches(text, rights, catalog)
+        let new = try TopicMatches(text, permissions, catalog)
         entries[key] = Entry(matches: new)
         return new
     }

@@ -16,7 +16,7 @@ extension KafkaSession {
         if let code = refusal(of: request) { return refuse(header, request, code) }
         var transaction: Grant?
         if let name = request.transactionalId {
-            do { transaction = try rights.requireGrant(.write, .transactionalID, name) } catch {
+            do { transaction = try permissions.requireGrant(.write, .transactionalID, name) } catch {
                 return refuse(header, request, error.code)
             }
         }
@@ -107,10 +107,12 @@ extension KafkaSession {
         return number
     }
 
-    /// Grant to write to the topic with this number; nil if the client lacks the right.
+    /// Grant to write to the topic with this number; nil if the client lacks the permission.
     func grantToWrite(_ number: UInt32) -> Grant? {
-        if let grant = writeGrant, grant.topic == number, grant.rights === rights, grant.isCurrent { return grant }
-        writeGrant = rights.grant(.write, onTopic: number)
+        if let grant = writeGrant, grant.topic == number, grant.permissions === permissions, grant.isCurrent {
+            return grant
+        }
+        writeGrant = permissions.grant(.write, onTopic: number)
         return writeGrant
     }
 }
@@ -142,7 +144,7 @@ extension KafkaSession {
     private func failing(_ request: ProduceRequest, _ code: KafkaErrorCode) -> ProduceResponse {
         let message =
             code == .transactionalIdAuthorizationFailed
-            ? rights.lack(of: "write", on: "the transactional id") : nil
+            ? permissions.lack(of: "write", on: "the transactional id") : nil
         var response = ProduceResponse()
         for topic in request.topics {
             let partitions = request.partitions[topic.partitions].map { partition in
@@ -169,22 +171,22 @@ extension KafkaSession {
     }
 }
 
-// MARK: - Waiting responses
+// MARK: - Pending responses
 
 extension KafkaSession: WriteTrackerDelegate {
-    package var hasWaitingWrites: Bool { responses.produceCount > 0 }
+    package var hasPendingWrites: Bool { responses.produceCount > 0 }
     package var hasWritesAwaitingFlush: Bool { responses.flushCount > 0 }
     package var nextWriteDeadline: Instant? { responses.nextDeadline }
 
     func mayAcknowledge(_ condition: AcknowledgementCondition) -> Bool {
         let state = writes.state(of: condition)
         if state == .metByLeader { gateway.metrics.leaderAcks += 1 }
-        return state != .waiting
+        return state != .pending
     }
 
     package func onWriteProgress() { link.markDirty() }
 
-    /// Fails the waiting responses whose batches were rejected when the entry at `index` was applied, because their
+    /// Fails the pending responses whose batches were rejected when the entry at `index` was applied, because their
     /// topic had been deleted.
     ///
     /// A response has only the topic's name, which a new topic may have taken by now. So every batch with the same

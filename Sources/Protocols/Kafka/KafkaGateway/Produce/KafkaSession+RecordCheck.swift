@@ -7,7 +7,8 @@ import HoldfastOperations
 
 extension KafkaSession {
     /// Holds a request until another thread has checked its records, if their topics have rules for each record.
-    /// Returns false if the request can be handled now. If settings or rights change meanwhile, the check is repeated.
+    /// Returns false if the request can be handled now. If settings or permissions change meanwhile, the check is
+    /// repeated.
     func holdForRecordCheck(_ request: ProduceRequest, frame: ByteSlice) -> Bool {
         let items = itemsToCheck(request)
         guard !items.isEmpty else {
@@ -30,7 +31,7 @@ extension KafkaSession {
     }
 
     /// Lists the partitions whose records need a check. Skips records that will be refused anyway, so that a client
-    /// without rights cannot cause any decompression.
+    /// without permissions cannot cause any decompression.
     private func itemsToCheck(_ request: ProduceRequest) -> [RecordCheck.Item] {
         var items: [RecordCheck.Item] = []
         for topic in request.topics {
@@ -38,7 +39,7 @@ extension KafkaSession {
                 guard let records = request.partitions[position].records, let number = topicNumber(topic.name),
                     let rules = RecordRules(for: records, topic: number, link.hub.replica), !link.mustLogIn,
                     !link.isForwarded,
-                    rights.allow(.write, .topic, ByteString(topic.name))
+                    permissions.allow(.write, .topic, ByteString(topic.name))
                 else { continue }
                 items.append(RecordCheck.Item(position: position, rules: rules))
             }

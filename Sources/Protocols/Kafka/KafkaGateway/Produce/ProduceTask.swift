@@ -81,7 +81,7 @@ struct ProduceTask {
         } else if let number = session.topicNumber(topic.name) {
             grant = session.grantToWrite(number)
         } else {
-            grant = session.rights.grant(.write, .topic, ByteString(topic.name))
+            grant = session.permissions.grant(.write, .topic, ByteString(topic.name))
         }
         return grant.map { .granted($0) } ?? .denied
     }
@@ -94,7 +94,7 @@ struct ProduceTask {
         switch target {
         case .unknownID: outcome = .refused(session.failure(partition.index, .unknownTopicId))
         case .denied:
-            let error = session.rights.denialOnTopic(.write)
+            let error = session.permissions.denialOnTopic(.write)
             outcome = .refused(session.failure(partition.index, error.code, message: error.message))
         case .granted(let grant):
             if let refusal = refusal(of: partition, topic.name) {
@@ -125,11 +125,11 @@ struct ProduceTask {
         }
         guard let records = partition.records else { return session.failure(partition.index, .invalidRecord) }
         if partition.index < 0 { return session.failure(partition.index, .unknownTopicOrPartition) }
-        if owner == nil, session.rights.areUnlimited { return nil }
+        if owner == nil, session.permissions.areUnlimited { return nil }
         guard let writer = BatchOrigin(transactional: records)?.producer else {
             return BatchOrigin(records).flatMap { refusal(ofProducer: $0.producer, in: partition.index) }
         }
-        // The batch is in a transaction, but the request has no transactional id for which to check the rights.
+        // The batch is in a transaction, but the request has no transactional id for which to check the permissions.
         if owner == nil { return session.failure(partition.index, .transactionalIdAuthorizationFailed) }
         if writer == owner { return refusal(ofProducer: writer, in: partition.index) }
         // The producer used up its epochs and got a new id, so this batch is from an ended transaction. Report a wrong
@@ -141,7 +141,7 @@ struct ProduceTask {
     }
 
     private func refusal(ofProducer id: Int64, in partition: Int32) -> ProduceResponse.Partition? {
-        session.rights.refusal(ofProducer: id, foreign: .clusterAuthorizationFailed, unknown: .notLeaderOrFollower)
+        session.permissions.refusal(ofProducer: id, foreign: .clusterAuthorizationFailed, unknown: .notLeaderOrFollower)
             .map { session.failure(partition, $0, message: "producer id \(id) does not belong to this user") }
     }
 

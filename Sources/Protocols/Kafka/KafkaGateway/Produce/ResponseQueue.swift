@@ -9,8 +9,8 @@ struct ResponseQueue {
     typealias Ticket = UInt64
 
     enum Slot {
-        /// Response that `fill` will provide, for example to a waiting fetch. `holding`: memory reserved, in bytes.
-        case waiting(holding: Int)
+        /// Response that `fill` will provide, for example to a pending fetch. `holding`: memory reserved, in bytes.
+        case pending(holding: Int)
         /// Produce response that waits until its records may be acknowledged.
         case produce(AcknowledgementCondition, ProduceResult)
         case ready([StoredBytes])
@@ -33,12 +33,12 @@ struct ResponseQueue {
     mutating func add(_ slot: Slot) -> Ticket {
         let ticket = nextTicket
         slots.append(slot)
-        account(slot, 1)
+        adjustTotals(slot, 1)
         return ticket
     }
 
     mutating func add(_ condition: AcknowledgementCondition, _ result: consuming ProduceResult) {
-        account(condition, result, 1)
+        adjustTotals(condition, result, 1)
         slots.append(.produce(condition, result))
     }
 
@@ -48,21 +48,21 @@ struct ResponseQueue {
         return false
     }
 
-    /// Counts the bytes of a waiting response as memory in use, as soon as its size is known.
+    /// Counts the bytes of a pending response as memory in use, as soon as its size is known.
     mutating func hold(_ ticket: Ticket, bytes: Int) {
-        guard let position = position(of: ticket), case .waiting = slots[position] else { return }
-        set(position, .waiting(holding: bytes))
+        guard let position = position(of: ticket), case .pending = slots[position] else { return }
+        set(position, .pending(holding: bytes))
     }
 
-    /// Adds `bytes` to the memory of a waiting response that is being built.
+    /// Adds `bytes` to the memory of a pending response that is being built.
     mutating func grow(_ ticket: Ticket, by bytes: Int) {
-        guard let position = position(of: ticket), case .waiting(let held) = slots[position] else { return }
-        set(position, .waiting(holding: held + bytes))
+        guard let position = position(of: ticket), case .pending(let held) = slots[position] else { return }
+        set(position, .pending(holding: held + bytes))
     }
 
-    /// Provides a waiting response. Has no effect if it was already provided.
+    /// Provides a pending response. Has no effect if it was already provided.
     mutating func fill(_ ticket: Ticket, _ pieces: [StoredBytes]) {
-        guard let position = position(of: ticket), case .waiting = slots[position] else { return }
+        guard let position = position(of: ticket), case .pending = slots[position] else { return }
         set(position, .ready(pieces))
     }
 
@@ -71,20 +71,20 @@ struct ResponseQueue {
         // Taking a slot is cheaper than looking at it, which copies it.
         while let slot = slots.popFirst() {
             switch consume slot {
-            case .waiting(let bytes): return slots.prepend(.waiting(holding: bytes))
+            case .pending(let bytes): return slots.prepend(.pending(holding: bytes))
             case .produce(let condition, let result):
                 guard isMet(condition) else { return slots.prepend(.produce(condition, result)) }
-                account(condition, result, -1)
+                adjustTotals(condition, result, -1)
                 output.append(result, more: produceCount)
             case .ready(let response):
-                account(.ready(response), -1)
+                adjustTotals(.ready(response), -1)
                 for piece in response { output.append(piece) }
             }
             firstTicket += 1
         }
     }
 
-    /// Fails each waiting produce response for which `failure` returns an error. `apply` writes the error into the
+    /// Fails each pending produce response for which `failure` returns an error. `apply` writes the error into the
     /// result.
     mutating func failProduces(
         _ failure: (AcknowledgementCondition) -> OperationError?,
@@ -102,7 +102,7 @@ struct ResponseQueue {
         }
     }
 
-    /// Changes the waiting responses to produce requests that have batches in the log entry at `index`.
+    /// Changes the pending responses to produce requests that have batches in the log entry at `index`.
     mutating func changeProduces(at index: UInt64, _ change: (inout ProduceResult) -> Void) {
         for position in slots.indices {
             guard case .produce(let condition, var result) = slots[position], condition.entries.contains(index) else {
@@ -125,20 +125,20 @@ struct ResponseQueue {
     }
 
     private mutating func set(_ position: Int, _ slot: Slot) {
-        account(slots[position], -1)
+        adjustTotals(slots[position], -1)
         slots[position] = slot
-        account(slot, 1)
+        adjustTotals(slot, 1)
     }
 
-    private mutating func account(_ slot: Slot, _ sign: Int) {
+    private mutating func adjustTotals(_ slot: Slot, _ sign: Int) {
         switch slot {
-        case .waiting(let bytes): heldBytes += sign * bytes
-        case .produce(let condition, let result): account(condition, result, sign)
+        case .pending(let bytes): heldBytes += sign * bytes
+        case .produce(let condition, let result): adjustTotals(condition, result, sign)
         case .ready(let pieces): heldBytes += sign * pieces.reduce(0) { $0 + $1.length }
         }
     }
 
-    private mutating func account(_ condition: AcknowledgementCondition, _ result: ProduceResult, _ sign: Int) {
+    private mutating func adjustTotals(_ condition: AcknowledgementCondition, _ result: ProduceResult, _ sign: Int) {
         heldBytes += sign * result.heldBytes
         produceCount += sign
         if condition.awaitsFlush { flushCount += sign }

@@ -52,7 +52,7 @@ struct SequenceGaps {
     /// Tells whether the batches before `batch` are missing or refused, as far as this connection knows.
     ///
     /// After a permanent refusal, some clients continue with the next sequence number. Other clients renumber their
-    /// waiting batches, or split the refused batch. So the batch after the gap is accepted only at its second attempt:
+    /// pending batches, or split the refused batch. So the batch after the gap is accepted only at its second attempt:
     /// by then the client has seen the refusal and has kept its sequence numbers.
     func earlier(than batch: BatchOrigin, at key: Key) -> EarlierBatches {
         guard let gap = gap(key, batch), isAhead(batch.sequence, of: gap.first) else { return .unknown }

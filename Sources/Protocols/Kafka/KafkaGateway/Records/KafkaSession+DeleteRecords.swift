@@ -20,9 +20,9 @@ extension KafkaSession {
             guard isCurrent, !isClosed, gateway.hub.isActiveLeader else {
                 return fill(ticket, header, DeleteRecordsResponse(failing: request, .notLeaderOrFollower))
             }
-            let deletion = RecordDeletion(request, gateway, rights)
+            let deletion = RecordDeletion(request, gateway, permissions)
             deletion.commands.forEach(audit)
-            gateway.hub.submit(deletion.commands, for: rights, deadline: deadline) { [self] outcomes in
+            gateway.hub.submit(deletion.commands, for: permissions, deadline: deadline) { [self] outcomes in
                 fill(ticket, header, deletion.response(outcomes))
             }
         }
@@ -40,13 +40,13 @@ private struct RecordDeletion {
     private var topics: [(name: ByteString, steps: [Step])] = []
     private(set) var commands: [Command] = []
 
-    init(_ request: DeleteRecordsRequest, _ gateway: KafkaGateway, _ rights: Rights) {
+    init(_ request: DeleteRecordsRequest, _ gateway: KafkaGateway, _ permissions: Permissions) {
         var named = 0
         for topic in request.topics {
             let refusal =
-                rights.refusal(.delete, .topic, topic.name)
+                permissions.refusal(.delete, .topic, topic.name)
                 ?? (InternalTopics.contains(topic.name) ? .invalidTopicException : nil)
-            let found = refusal == nil ? rights.view.topic(named: topic.name) : nil
+            let found = refusal == nil ? permissions.view.topic(named: topic.name) : nil
             var steps: [Step] = []
             for requested in topic.partitions {
                 named += 1

@@ -38,7 +38,7 @@ extension KafkaSession {
                 topic.partitions.parts(of: 512).lazy.map { (topic.name, $0) }
             }
             fill(ticket, header, from: parts) { [self] name, partitions -> OffsetForLeaderEpochResponse.Topic? in
-                let grant = rights.grant(.describe, .topic, name)
+                let grant = permissions.grant(.describe, .topic, name)
                 return .init(
                     name: name,
                     partitions: partitions.map { partition in

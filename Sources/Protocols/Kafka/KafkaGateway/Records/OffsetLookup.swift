@@ -8,10 +8,10 @@ import HoldfastOperations
 import HoldfastRecords
 
 /// Serves one ListOffsets request. Lookups by timestamp read the log, one at a time, because there may be many.
-/// Lookups in partitions with packs overlap, because they mostly wait for the bucket.
+/// Lookups in partitions with remote segments overlap, because they mostly wait for the bucket.
 final class OffsetLookup {
     private static let partitionsPerSlice = 512
-    /// Maximum number of open searches in partitions with packs.
+    /// Maximum number of open searches in partitions with remote segments.
     private static let maximumSearches = 16
 
     private let session: KafkaSession
@@ -26,7 +26,7 @@ final class OffsetLookup {
     private var seen: Set<PartitionKey> = []
     /// Whether a search has failed after a long wait. The request then does not wait again for each partition.
     private var isBucketSilent = false
-    /// Number of open searches. A search in a partition without packs counts as `maximumSearches`.
+    /// Number of open searches. A search in a partition without remote segments counts as `maximumSearches`.
     private var openSearches = 0
     /// Whether the loop goes on only when a search ends.
     private var awaitsSearch = false
@@ -88,7 +88,7 @@ final class OffsetLookup {
 
     private func step(_ requested: ListOffsetsRequest.Partition, of topic: ByteString) -> Step {
         let index = requested.partitionIndex
-        guard let grant = session.rights.grant(.describe, .topic, topic) else {
+        guard let grant = session.permissions.grant(.describe, .topic, topic) else {
             return .result(.init(partitionIndex: index, errorCode: .topicAuthorizationFailed))
         }
         let number = grant.topic
@@ -116,13 +116,13 @@ final class OffsetLookup {
             return .result(.init(partitionIndex: index, offset: start, leaderEpoch: epoch(at: start, state)))
         // Timestamp -5 asks for the last offset in the bucket, -6 for the first that has not moved there yet.
         case -5, -6:
-            let isTiered = session.rights.view.settings(ofTopic: key.topic)?.storesRemotely == true
-            if requested.timestamp == -5 ? state.packs.isEmpty : !isTiered {
+            let isTiered = session.permissions.view.settings(ofTopic: key.topic)?.storesRemotely == true
+            if requested.timestamp == -5 ? state.remoteSegments.isEmpty : !isTiered {
                 return .result(.init(partitionIndex: index))
             }
             let offset = state.localStartOffset - (requested.timestamp == -5 ? 1 : 0)
             return .result(.init(partitionIndex: index, offset: offset, leaderEpoch: epoch(at: offset, state)))
-        case (-3)... where isBucketSilent && !state.packs.isEmpty:
+        case (-3)... where isBucketSilent && !state.remoteSegments.isEmpty:
             return .result(.init(partitionIndex: index, errorCode: .kafkaStorageError))
         case (-3)...: return .search(key, grant, reaching: requested.timestamp == -3 ? nil : requested.timestamp)
         default: return .result(.init(partitionIndex: index, errorCode: .unsupportedVersion))
@@ -132,7 +132,7 @@ final class OffsetLookup {
     private func search(_ key: PartitionKey, _ grant: Grant, reaching timestamp: Int64?, _ loop: StepLoop) {
         let start = gateway.hub.now
         let place = (topic: topic, partition: partitions.count)
-        let weight = grant.partition(key.partition)?.packs.isEmpty == false ? 1 : Self.maximumSearches
+        let weight = grant.partition(key.partition)?.remoteSegments.isEmpty == false ? 1 : Self.maximumSearches
         openSearches += weight
         partitions.append(.init(partitionIndex: Int32(key.partition)))
         gateway.hub.batches.findRecord(

@@ -22,7 +22,9 @@ extension KafkaSession {
             fill(ticket, header, from: request.groupIds) { [self] name -> DescribedShareGroup? in
                 do throws(ApiError) {
                     var group = try describe(shareGroup: name, room: &room)
-                    if request.includeAuthorizedOperations { group.authorizedOperations = rights.groupOperations(name) }
+                    if request.includeAuthorizedOperations {
+                        group.authorizedOperations = permissions.groupOperations(name)
+                    }
                     return group
                 } catch {
                     return failed(name, error)
@@ -49,7 +51,7 @@ extension KafkaSession {
             let assignment = member.assignment ?? []
             room -= assignment.reduce(member.size) { $0 + 4 * $1.partitionCount }
             if room < 0 { throw Self.tooLarge }
-            if let error = rights.error(describingTopics: member.topics) { throw error }
+            if let error = permissions.error(describingTopics: member.topics) { throw error }
             group.members.append(
                 DescribedShareMember.with {
                     $0.memberId = member.id
@@ -116,8 +118,8 @@ extension KafkaSession {
         room -= topics.reduce(0) { $0 + 1 + $1.partitions.count }
         if room < 0 { throw Self.tooLarge }
         return topics.map { topic in
-            let grant = rights.grant(.describe, .topic, topic.name)
-            let refusal = grant == nil ? rights.denialOnTopic(.describe) : nil
+            let grant = permissions.grant(.describe, .topic, topic.name)
+            let refusal = grant == nil ? permissions.denialOnTopic(.describe) : nil
             return NamedShareTopic(
                 name: topic.name, topicId: id(grant),
                 partitions: topic.partitions.map { index in
@@ -154,7 +156,7 @@ extension KafkaSession {
 
     /// Grant for a topic that the client may read, or else the error.
     private func readable(_ name: ByteString) -> (grant: Grant?, error: ApiError?) {
-        do { return (try shareable(rights.grant(.read, .topic, name)), nil) } catch { return (nil, error) }
+        do { return (try shareable(permissions.grant(.read, .topic, name)), nil) } catch { return (nil, error) }
     }
 
     /// AlterShareGroupOffsets (key 91).
@@ -205,8 +207,8 @@ extension KafkaSession {
             }
         }
         if offsets.isEmpty { return finish(refusal) }
-        rights.auditOffsets("reset offsets", of: group.name, in: [topic.name])
-        gateway.hub.offsets.reset(offsets, group: group.name, as: .kafka, for: rights) {
+        permissions.auditOffsets("reset offsets", of: group.name, in: [topic.name])
+        gateway.hub.offsets.reset(offsets, group: group.name, as: .kafka, for: permissions) {
             finish($0.map(ApiError.init(ofCoordinator:)))
         }
     }
@@ -230,9 +232,10 @@ extension KafkaSession {
                     $0.topicId = id(topic.grant)
                 }
             }
-            rights.auditOffsets("delete offsets", of: group, in: zip(names, found).filter { $1.error == nil }.map(\.0))
+            permissions.auditOffsets(
+                "delete offsets", of: group, in: zip(names, found).filter { $1.error == nil }.map(\.0))
             let topics = found.compactMap { $0.grant?.topic }
-            gateway.hub.submit([.subscriptions(.delete(group: group, topics: topics))], for: rights) { [self] in
+            gateway.hub.submit([.subscriptions(.delete(group: group, topics: topics))], for: permissions) { [self] in
                 response.errorCode = $0[0].coordinatorCode
                 fill(ticket, header, response)
             }

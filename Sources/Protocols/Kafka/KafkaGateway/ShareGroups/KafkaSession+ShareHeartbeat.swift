@@ -7,13 +7,13 @@ import HoldfastNode
 import HoldfastOperations
 
 extension KafkaSession {
-    /// Checks the ids in a request about a share group, and the client's right on the group.
+    /// Checks the ids in a request about a share group, and the client's permission on the group.
     @discardableResult func check(
         _ operation: AclOperation, shareGroup group: ByteString, member: ByteString? = nil
     ) throws(ApiError) -> Grant {
-        let grant = try rights.requireGrant(operation, .group, group)
+        let grant = try permissions.requireGrant(operation, .group, group)
         guard 1...255 ~= group.count, 1...255 ~= member?.count ?? 1 else {
-            throw ApiError(.invalidRequest, "the ids of a share group and of its members must have 1 to 255 bytes")
+            throw ApiError(.invalidRequest, "the ids of a share group and of its members must be 1 to 255 bytes")
         }
         return grant
     }
@@ -26,10 +26,10 @@ extension KafkaSession {
 
     /// Returns the grant for a topic that the client may read through a share group. `grant` is nil if it was refused.
     func shareable(_ grant: Grant?) throws(ApiError) -> Grant {
-        guard let grant else { throw rights.denialOnTopic(.read) }
+        guard let grant else { throw permissions.denialOnTopic(.read) }
         guard let number = grant.topic else { throw .unknownTopic }
         if gateway.mayFetch?(number, "") == false {
-            throw ApiError(.topicAuthorizationFailed, "this node lets no client read the topic")
+            throw ApiError(.topicAuthorizationFailed, "this node does not let any client read the topic")
         }
         if grant.isOnQueue {
             throw ApiError(.policyViolation, "a share group cannot read a queue; use an AMQP consumer")
@@ -84,8 +84,9 @@ extension KafkaSession {
             guard let (number, count) = catalog.find(name), let id = catalog.id(ofTopic: number) else { continue }
             assignment.append(.init(id: id, name: name, partitionCount: count))
             if grant.isSubscribed(to: number) { continue }
-            // A fetch reports a missing right, as in Kafka. Java shows no words of a fetch, so other reasons come here.
-            guard let topic = rights.grant(.read, onTopic: number) else { continue }
+            // A fetch reports a missing permission, as in Kafka. Java shows no words of a fetch, so other reasons come
+            // here.
+            guard let topic = permissions.grant(.read, onTopic: number) else { continue }
             do {
                 new.append(try shareable(topic))
             } catch {
@@ -136,7 +137,7 @@ extension KafkaSession {
         guard let topics = request.subscribedTopicNames, topics.count <= ShareMember.maximumTopics else {
             throw ApiError(.invalidRequest, "a member needs a list of at most \(ShareMember.maximumTopics) topics")
         }
-        if let error = rights.error(describingTopics: topics) { throw error }
+        if let error = permissions.error(describingTopics: topics) { throw error }
         try checkNoConsumerGroup(request.groupId)
         if let reason = objection(toJoining: request.groupId) { throw ApiError(.groupIdNotFound, reason) }
         let member = ShareMember(

@@ -13,7 +13,7 @@ final class ShareCall {
     /// Position of a partition in `response`.
     private typealias Place = (topic: Int, partition: Int)
 
-    private static let notLeader = ApiError(.notLeaderOrFollower, "this node does not lead")
+    private static let notLeader = ApiError(.notLeaderOrFollower, "this node is not the leader")
     private static let notHeld = ApiError(.invalidRecordState, "the member does not hold all these records")
     private static let noRenewal = ApiError(.invalidRecordState, "the group has share.renew.acknowledge.enable=false")
 
@@ -98,14 +98,14 @@ final class ShareCall {
         guard let number = connection.view.topicNumber(id: TopicID(id)) else {
             throw ApiError(.unknownTopicId, "no topic has this id")
         }
-        return (number, try connection.shareable(connection.rights.grant(.read, onTopic: number)))
+        return (number, try connection.shareable(connection.permissions.grant(.read, onTopic: number)))
     }
 
     private func refusal(_ error: OperationError, _ group: Grant) -> ApiError {
         switch error {
         case .notLeader: Self.notLeader
-        case .refused(.notAllowed(.group)): connection.rights.denial(.read, .group, group.name)
-        case .refused(.notAllowed(.topic)): connection.rights.denialOnTopic(.read)
+        case .refused(.notAllowed(.group)): connection.permissions.denial(.read, .group, group.name)
+        case .refused(.notAllowed(.topic)): connection.permissions.denialOnTopic(.read)
         default: ApiError(error)
         }
     }
@@ -165,7 +165,10 @@ final class ShareCall {
             var start = batch.firstOffset
             guard start >= ranges.last?.offsets.upperBound ?? 0, start <= batch.lastOffset, batch.lastOffset < .max,
                 batch.types.count == 1 || Int64(batch.types.count) == batch.lastOffset - start + 1
-            else { throw ApiError(.invalidRequest, "batches must ascend, and have one type, or one for each offset") }
+            else {
+                throw ApiError(
+                    .invalidRequest, "batches must be in ascending order, and have one type, or one for each offset")
+            }
             for number in batch.types {
                 let type: AckType
                 switch ShareAcknowledgeType(rawValue: number) {

@@ -100,7 +100,7 @@ final class ShareSessions {
     func resume(_ key: ShareSession.Key, epoch: Int32) throws(ApiError) -> ShareSession {
         if epoch == 0 { throw ApiError(.invalidShareSessionEpoch, "only ShareFetch opens a share session") }
         guard let session = sessions[key] else {
-            throw ApiError(.shareSessionNotFound, "the member has no share session at this node")
+            throw ApiError(.shareSessionNotFound, "the member has no share session on this node")
         }
         guard epoch == -1 || epoch == session.epoch else {
             throw ApiError(.invalidShareSessionEpoch, "the share session has epoch \(session.epoch), not \(epoch)")
@@ -126,7 +126,7 @@ final class ShareSessions {
         guard count != before else { return }
         do {
             session.reservation =
-                count <= Self.guaranteedPartitions && !ledger.limits.hasShare(user)
+                count <= Self.guaranteedPartitions && !ledger.limits.hasQuota(user)
                 ? ledger.charge(count, of: .shareSessions, for: user)
                 : try ledger.reserve(count, of: .shareSessions, for: user, replacing: session.reservation)
         } catch {

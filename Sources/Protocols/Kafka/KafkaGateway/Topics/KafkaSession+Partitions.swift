@@ -30,7 +30,7 @@ extension KafkaSession {
     /// DescribeLogDirs (key 35). All partitions share one directory. Deleted batches count towards a partition's size
     /// until all its batches in the same log segment are deleted. As in Kafka, records in the bucket do not count.
     func describeLogDirs(_ header: KafkaRequestHeader, _ request: DescribeLogDirsRequest) {
-        if let refusal = rights.refusal(.describe) {
+        if let refusal = permissions.refusal(.describe) {
             return respond(header, DescribeLogDirsResponse.with { $0.errorCode = refusal })
         }
         let space = replica.diskSpace.lastReading?.space
@@ -42,11 +42,11 @@ extension KafkaSession {
         fill(reserve(holding: 0), header, from: requested?.indices ?? all.indices) {
             [view] position -> DescribeLogDirsResponse.Topic? in
             guard let named = requested?[position] else {
-                return view.topic(number: all[position], byClusterRight: .describe).map {
+                return view.topic(number: all[position], byClusterPermission: .describe).map {
                     .init($0, Array($0.partitions.indices))
                 }
             }
-            guard let topic = view.topic(named: named.name, byClusterRight: .describe) else { return nil }
+            guard let topic = view.topic(named: named.name, byClusterPermission: .describe) else { return nil }
             let numbers = named.partitions.map(Int.init).filter(topic.partitions.indices.contains)
             return numbers.isEmpty ? nil : .init(topic, numbers.sorted())
         } response: { topics in

@@ -20,7 +20,7 @@ extension KafkaSession {
     private func createTopics(_ request: CreateTopicsRequest, for call: DispatchedRequest) {
         let repeated = Self.repeated(request.topics.map(\.name))
         planItems(request.topics) { [self] topic -> Result<TopicPlan, ApiError> in
-            if let refusal = rights.creationError(topic.name) { return .failure(refusal) }
+            if let refusal = permissions.creationError(topic.name) { return .failure(refusal) }
             return repeated.contains(topic.name) ? .failure(.repeatedTopic) : TopicPlan.make(topic, gateway)
         } then: { [self] plans in
             submitOrValidate(plans.commands(\.command), validateOnly: request.validateOnly, for: call) {
@@ -56,7 +56,7 @@ extension KafkaSession {
         guard validateOnly else { return submit(commands, for: call, completion: completion) }
         var outcomes: [CommandBatch.Outcome] = []
         scans.run(for: link, commands) { [self] command in
-            outcomes.append(.applied(gateway.hub.preview(command, for: rights)))
+            outcomes.append(.applied(gateway.hub.preview(command, for: permissions)))
         } then: { isComplete in
             if isComplete { completion(outcomes) }
         }
@@ -98,23 +98,23 @@ extension KafkaSession {
     }
 
     private func findDeletable(_ requested: DeleteTopicsRequest.Topic) -> Result<TopicReference, ApiError> {
-        if let name = requested.name, !name.isEmpty, let error = rights.error(.delete, .topic, name) {
+        if let name = requested.name, !name.isEmpty, let error = permissions.error(.delete, .topic, name) {
             return .failure(error)
         }
         if let name = requested.name, !name.isEmpty || requested.topicId == .zero {
             if requested.topicId != .zero {
-                return .failure(ApiError(.invalidRequest, "name the topic by its name or by its id, not by both"))
+                return .failure(ApiError(.invalidRequest, "specify the topic by name or by id, not both"))
             }
             guard let topic = view.topic(named: name) else { return .failure(.unknownTopic) }
             return .success(TopicReference(topic))
         }
         if requested.topicId == .zero { return .failure(ApiError(.invalidRequest, "the topic has no name and no id")) }
-        // To learn that a topic id is unknown, a client needs no rights, because this reveals nothing.
+        // To learn that a topic id is unknown, a client needs no permissions, because this reveals nothing.
         guard let number = view.topicNumber(id: TopicID(requested.topicId)) else {
-            return .failure(ApiError(.unknownTopicId, "this node knows no topic with that id"))
+            return .failure(ApiError(.unknownTopicId, "this node has no topic with that id"))
         }
-        guard rights.grant(.delete, onTopic: number) != nil, let topic = view.topic(number: number) else {
-            return .failure(rights.denialOnTopic(.delete))
+        guard permissions.grant(.delete, onTopic: number) != nil, let topic = view.topic(number: number) else {
+            return .failure(permissions.denialOnTopic(.delete))
         }
         return .success(TopicReference(topic))
     }
@@ -166,7 +166,7 @@ extension KafkaSession {
     }
 
     private func plan(_ requested: CreatePartitionsRequest.Topic) -> Result<Command, ApiError> {
-        if let refusal = rights.error(.alter, .topic, requested.name) {
+        if let refusal = permissions.error(.alter, .topic, requested.name) {
             return .failure(refusal)
         }
         let command: Command

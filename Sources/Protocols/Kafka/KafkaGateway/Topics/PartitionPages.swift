@@ -27,9 +27,9 @@ final class PartitionPages {
         remaining = min(max(Int(request.responsePartitionLimit), 1), Self.maximumPartitions)
     }
 
-    private var rights: Rights { session.rights }
+    private var permissions: Permissions { session.permissions }
 
-    /// Builds the page in steps: the client may have the right to see only a few of very many topics.
+    /// Builds the page in steps: the client may have permission to see only a few of very many topics.
     func build(_ completion: @escaping (DescribeTopicPartitionsResponse) -> Void) {
         let start = request.cursor?.topicName ?? ""
         let requested = request.topics.map(\.name)
@@ -37,11 +37,11 @@ final class PartitionPages {
             return completion(failing(.invalidRequest))
         }
         var names = requested.filter { $0 >= start }.sorted()[...]
-        var numbers = requested.isEmpty ? rights.view.topicNumbers(from: start) : []
+        var numbers = requested.isEmpty ? permissions.view.topicNumbers(from: start) : []
         session.scans.run(for: session.link) { [self] in
             if let name = names.popFirst() { return visit(name) }
             guard let number = numbers.popFirst() else { return false }
-            guard let topic = rights.view.summary(ofTopic: number, for: .describe) else { return true }
+            guard let topic = permissions.view.summary(ofTopic: number, for: .describe) else { return true }
             return visit(topic.name)
         } then: { [self] isComplete in
             if isComplete { completion(response) }
@@ -59,12 +59,12 @@ final class PartitionPages {
     }
 
     private func add(_ name: ByteString, from first: Int) {
-        if let refusal = rights.refusal(.describe, .topic, name) {
+        if let refusal = permissions.refusal(.describe, .topic, name) {
             response.topics.append(.init(errorCode: refusal, name: name, partitions: []))
             remaining -= 1
             return
         }
-        guard let topic = rights.view.topic(named: name) else {
+        guard let topic = permissions.view.topic(named: name) else {
             let isLegal = TopicName.invalidReason(of: name) == nil
             let missing: KafkaErrorCode = isAuthoritative ? .unknownTopicOrPartition : .leaderNotAvailable
             response.topics.append(
@@ -84,7 +84,7 @@ final class PartitionPages {
             .init(
                 name: name, topicId: KafkaUUID(topic.id), isInternal: InternalTopics.contains(name),
                 partitions: range.map(partition),
-                topicAuthorizedOperations: rights.topicOperations(name)))
+                topicAuthorizedOperations: permissions.topicOperations(name)))
         remaining -= max(range.count, 1)
     }
 

@@ -15,14 +15,14 @@ extension KafkaSession {
             ? nil : ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
         if let name = request.transactionalId {
             do {
-                let grant = try rights.requireGrant(.write, .transactionalID, name)
+                let grant = try permissions.requireGrant(.write, .transactionalID, name)
                 return initTransactionalProducer(header, request, grant, expected: bumping)
             } catch {
                 return respond(header, Self.failed(error.code))
             }
         }
-        // The right to write to any topic is enough, as in Kafka (KIP-679). This node refuses without a leader, too.
-        if !rights.allowWritingSomewhere, let refusal = rights.refusal(.idempotentWrite) {
+        // Permission to write to any topic is enough, as in Kafka (KIP-679). This node refuses without a leader, too.
+        if !permissions.allowWritingSomewhere, let refusal = permissions.refusal(.idempotentWrite) {
             return respond(header, Self.failed(refusal))
         }
         runOnLeader(

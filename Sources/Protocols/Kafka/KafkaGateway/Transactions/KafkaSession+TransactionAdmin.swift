@@ -64,7 +64,7 @@ extension KafkaSession {
         let limit = gateway.settings.maximumItemsPerRequest
         fill(reserve(holding: 0), header, from: names.enumerated()) {
             [self] number, name -> DescribeTransactionsResponse.State? in
-            if let refusal = rights.refusal(.describe, .transactionalID, name) ?? gateway.coordinator.refusal {
+            if let refusal = permissions.refusal(.describe, .transactionalID, name) ?? gateway.coordinator.refusal {
                 return .failed(name, refusal)
             }
             if number >= limit { return .failed(name, .policyViolation) }
@@ -92,16 +92,16 @@ extension KafkaSession {
     /// WriteTxnMarkers (key 27), as `kafka-transactions abort` sends it: one abort for one partition. Unlike in Kafka,
     /// the whole transaction ends, so its producer cannot commit the other partitions.
     func writeTxnMarkers(_ header: KafkaRequestHeader, _ request: WriteTxnMarkersRequest) {
-        if let refusal = rights.refusal(.alter) { return respond(header, request.response(refusal)) }
+        if let refusal = permissions.refusal(.alter) { return respond(header, request.response(refusal)) }
         guard request.markers.count == 1, let marker = request.markers.first, !marker.transactionResult,
             marker.topics.count == 1, let topic = marker.topics.first, topic.partitions.count == 1
         else { return respond(header, request.response(.invalidRequest)) }
         guard gateway.hub.isActiveLeader else { return respond(header, request.response(.notLeaderOrFollower)) }
         let producer = ProducerIdentity(id: marker.producerId, epoch: marker.producerEpoch)
-        rights.auditChange("abort transaction", "producer id \(producer.id)", "epoch=\(producer.epoch)")
+        permissions.auditChange("abort transaction", "producer id \(producer.id)", "epoch=\(producer.epoch)")
         let ticket = reserve(holding: 0)
         gateway.hub.proposer.abortTransaction(
-            of: producer, inTopic: topic.name, partition: topic.partitions[0], for: rights
+            of: producer, inTopic: topic.name, partition: topic.partitions[0], for: permissions
         ) { [weak self] error in
             let code = error.map { KafkaErrorCode($0) }
             self?.fill(ticket, header, request.response(code ?? KafkaErrorCode.none))
@@ -114,7 +114,7 @@ extension KafkaSession {
         let parts = request.topics.lazy.flatMap { topic in topic.partitions.parts(of: 16).lazy.map { (topic.name, $0) }
         }
         fill(reserve(holding: 0), header, from: parts) { [self] name, indexes -> DescribeProducersResponse.Topic? in
-            let grant = rights.grant(.read, .topic, name)
+            let grant = permissions.grant(.read, .topic, name)
             return KafkaTopicIndexes(name: name, partitions: indexes).mapPartitions { index in
                 var result = DescribeProducersResponse.Partition.with { $0.partitionIndex = index }
                 left -= 1
@@ -122,7 +122,7 @@ extension KafkaSession {
                     result.errorCode = .policyViolation
                     return result
                 }
-                guard let grant else { return .failed(index, rights.denialOnTopic(.read)) }
+                guard let grant else { return .failed(index, permissions.denialOnTopic(.read)) }
                 switch gateway.find(index, of: grant, leaderEpoch: -1, ownCopy: true) {
                 case .failed(let code): result.errorCode = code
                 case .found(let state): result.activeProducers = gateway.describeProducers(of: state)

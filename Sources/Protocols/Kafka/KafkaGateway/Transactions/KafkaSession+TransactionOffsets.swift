@@ -8,7 +8,7 @@ import HoldfastOperations
 extension KafkaSession {
     /// TxnOffsetCommit (key 28): stores offsets that take effect when the transaction commits.
     func txnOffsetCommit(_ header: KafkaRequestHeader, _ request: TxnOffsetCommitRequest) {
-        let grants = rights.grants(.read, onTopics: request.topics.map(\.name))
+        let grants = permissions.grants(.read, onTopics: request.topics.map(\.name))
         let (offsets, refused) = split(request, grants)
         if let refusal = refusal(of: request, offsets.map(\.key)) {
             return respond(header, request.response { _, _ in refusal })
@@ -24,7 +24,7 @@ extension KafkaSession {
         let joins = header.apiVersion >= TxnOffsetCommitRequest.firstJoining
         var commands = [TransactionCommand.addOffsets(name: name, producer: producer, group: group, offsets: offsets)]
         if joins { commands.insert(.add(name: name, producer: producer, partitions: [], group: group), at: 0) }
-        gateway.hub.submit(commands.map { .transactions($0) }, for: rights) { [weak self] outcomes in
+        gateway.hub.submit(commands.map { .transactions($0) }, for: permissions) { [weak self] outcomes in
             guard let self else { return }
             var code = outcomes.map(\.coordinatorCode).first { $0.isError } ?? .none
             if code == .messageTooLarge { code = .invalidCommitOffsetSize }
@@ -49,8 +49,8 @@ extension KafkaSession {
     /// request names a member, which is possible from version 3 on (KIP-447).
     private func refusal(of request: TxnOffsetCommitRequest, _ keys: [PartitionKey]) -> KafkaErrorCode? {
         let refusal =
-            rights.refusal(.write, .transactionalID, request.transactionalId)
-            ?? rights.refusal(.read, .group, request.groupId) ?? gateway.coordinator.refusal
+            permissions.refusal(.write, .transactionalID, request.transactionalId)
+            ?? permissions.refusal(.read, .group, request.groupId) ?? gateway.coordinator.refusal
             ?? refusal(ofTransactionalProducer: request.producerId)
         if let refusal { return refusal }
         if request.groupId.isEmpty { return .invalidGroupId }

@@ -38,7 +38,8 @@ extension KafkaSession {
     /// AddPartitionsToTxn (key 24): adds all partitions, or none if one is refused.
     func addPartitionsToTxn(_ header: KafkaRequestHeader, _ request: AddPartitionsToTxnRequest) {
         let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
-        let grants = rights.grants(.write, onTopics: request.topics.map(\.name).filter { !InternalTopics.contains($0) })
+        let grants = permissions.grants(
+            .write, onTopics: request.topics.map(\.name).filter { !InternalTopics.contains($0) })
         var isComplete = true
         var keys: [PartitionKey] = []
         for topic in request.topics {
@@ -63,7 +64,7 @@ extension KafkaSession {
         let command = Command.transactions(
             .add(
                 name: request.transactionalId, producer: producer, partitions: keys, group: nil))
-        gateway.hub.submit([command], for: rights) { [weak self] outcomes in
+        gateway.hub.submit([command], for: permissions) { [weak self] outcomes in
             let code = outcomes[0].transactionCode(fencedFrom: 2, header)
             self?.fill(ticket, header, request.response { _, _ in code })
         }
@@ -73,13 +74,13 @@ extension KafkaSession {
         let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
         let refusal =
             transactionRefusal(request.transactionalId, producer)
-            ?? rights.refusal(.read, .group, request.groupId) ?? (request.groupId.isEmpty ? .invalidGroupId : nil)
+            ?? permissions.refusal(.read, .group, request.groupId) ?? (request.groupId.isEmpty ? .invalidGroupId : nil)
         if let refusal { return respond(header, AddOffsetsToTxnResponse.with { $0.errorCode = refusal }) }
         let ticket = reserve(holding: 0)
         let command = Command.transactions(
             .add(
                 name: request.transactionalId, producer: producer, partitions: [], group: request.groupId))
-        gateway.hub.submit([command], for: rights) { [weak self] outcomes in
+        gateway.hub.submit([command], for: permissions) { [weak self] outcomes in
             let code = outcomes[0].transactionCode(fencedFrom: 2, header)
             self?.fill(ticket, header, AddOffsetsToTxnResponse.with { $0.errorCode = code })
         }
@@ -88,7 +89,7 @@ extension KafkaSession {
     /// EndTxn (key 26): commits or aborts the transaction with one log entry.
     func endTxn(_ header: KafkaRequestHeader, _ request: EndTxnRequest) {
         let grant: Grant
-        do { grant = try rights.requireGrant(.write, .transactionalID, request.transactionalId) } catch {
+        do { grant = try permissions.requireGrant(.write, .transactionalID, request.transactionalId) } catch {
             return respond(header, EndTxnResponse.with { $0.errorCode = error.code })
         }
         let refusal = gateway.coordinator.refusal ?? refusal(ofTransactionalProducer: request.producerId)
@@ -117,12 +118,12 @@ extension KafkaSession {
 
     /// Error code if another user has the producer id. The broker checks that the id is that of the transaction.
     func refusal(ofTransactionalProducer id: Int64) -> KafkaErrorCode? {
-        rights.refusal(ofProducer: id, foreign: .invalidProducerIdMapping, unknown: .notCoordinator)
+        permissions.refusal(ofProducer: id, foreign: .invalidProducerIdMapping, unknown: .notCoordinator)
     }
 
     /// Error code for a request that adds partitions or offsets to a transaction; nil if the request is accepted.
     private func transactionRefusal(_ name: ByteString, _ producer: ProducerIdentity) -> KafkaErrorCode? {
-        if let refusal = rights.refusal(.write, .transactionalID, name) { return refusal }
+        if let refusal = permissions.refusal(.write, .transactionalID, name) { return refusal }
         if let refusal = gateway.coordinator.refusal ?? refusal(ofTransactionalProducer: producer.id) { return refusal }
         if name.isEmpty { return .invalidRequest }
         return gateway.hub.isEndingTransaction(of: producer.id) ? .concurrentTransactions : nil

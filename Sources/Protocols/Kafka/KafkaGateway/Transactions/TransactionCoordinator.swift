@@ -23,26 +23,26 @@ final class TransactionCoordinator {
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
         let name = grant.name
-        let rights = grant.rights
+        let permissions = grant.permissions
         let open = grant.transaction
         // The producer has already used its next epoch, so this request is an old one.
         if let open, let expected, expected == open.previous, gateway.hub.isOpen(open) || open.phase == .committed {
             return completion(.applied(.refused(.producerFenced)))
         }
-        let user = rights.client.principal
+        let user = permissions.client.principal
         let assign = { [unowned gateway] (expected: ProducerIdentity?) in
             let command = TransactionCommand.initialize(
                 name: name, timeoutMilliseconds: timeoutMilliseconds, expected: expected)
-            gateway.hub.submit([.transactions(command)], for: rights) { completion($0[0]) }
+            gateway.hub.submit([.transactions(command)], for: permissions) { completion($0[0]) }
         }
         guard let open, gateway.hub.isOpen(open), open.validateEpochBump(expected) == nil else {
             return assign(expected)
         }
-        guard rights.allowActing(for: open.owner) else {
+        guard permissions.allowActing(for: open.owner) else {
             return completion(.applied(.refused(.concurrentTransactions)))
         }
         let next = TransactionEnd.Next.initialize(timeoutMilliseconds: timeoutMilliseconds, expected: expected)
-        end(open, for: rights, commits: false, next: next) { outcome in
+        end(open, for: permissions, commits: false, next: next) { outcome in
             if open.owner != user, case .applied(.producer) = outcome { assign(nil) } else { completion(outcome) }
         }
     }
@@ -59,7 +59,7 @@ final class TransactionCoordinator {
             guard let found = grant.transaction, found.producer == producer,
                 gateway.hub.isOpen(found) || bumps && !commits && gateway.hub.isActiveLeader
             else { return false }
-            end(found, for: grant.rights, commits: commits, next: bumps ? .bump : .keep, completion: completion)
+            end(found, for: grant.permissions, commits: commits, next: bumps ? .bump : .keep, completion: completion)
             return true
         }
         if endIfOpen() { return }
@@ -80,7 +80,7 @@ final class TransactionCoordinator {
     }
 
     /// Holds back the success of a commit until its topics have their `min.insync.replicas`. Without the copies, the
-    /// outcome is `timedOut`: clients then repeat the request, and do not assume an abort.
+    /// outcome is `timedOut`: clients then retry the request, and do not assume an abort.
     private func awaitingCopies(
         of grant: Grant, _ completion: @escaping (CommandBatch.Outcome) -> Void
     ) -> (CommandBatch.Outcome) -> Void {
@@ -95,14 +95,14 @@ final class TransactionCoordinator {
     }
 
     private func end(
-        _ open: Transaction, for rights: Rights, commits: Bool, next: TransactionEnd.Next,
+        _ open: Transaction, for permissions: Permissions, commits: Bool, next: TransactionEnd.Next,
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
         if gateway.hub.isEndingTransaction(of: open.producer.id) {
             return completion(.applied(.refused(.concurrentTransactions)))
         }
         let end = TransactionEnd(name: open.name, producer: open.producer, commits: commits, next: next)
-        gateway.hub.submit([.transactions(.end(end))], for: rights) { [unowned gateway] outcomes in
+        gateway.hub.submit([.transactions(.end(end))], for: permissions) { [unowned gateway] outcomes in
             if case .applied(.producer) = outcomes[0] { gateway.metrics.count(end) }
             completion(outcomes[0])
         }

@@ -37,7 +37,7 @@ package struct DescribeClientQuotasResponse: KafkaResponseBody, KafkaResult {
     package var throttleTimeMs: Int32 = 0
     package var errorCode: KafkaErrorCode = .none
     package var errorMessage: String?
-    /// Quotas of the matching entities; nil on error.
+    /// Rate quotas of the matching entities; nil on error.
     package var entries: [Entry]?
 
     package init() {}
@@ -79,7 +79,7 @@ package struct DescribeClientQuotasResponse: KafkaResponseBody, KafkaResult {
     }
 }
 
-/// Part of the entity that a quota applies to: a user, a client id or an IP address (KIP-546).
+/// Part of the entity that a rate quota applies to: a user, a client id or an IP address (KIP-546).
 package struct KafkaQuotaEntity: KafkaStructure, Hashable {
     /// Type of the entity: "user", "client-id" or "ip".
     package var entityType: ByteString = ""

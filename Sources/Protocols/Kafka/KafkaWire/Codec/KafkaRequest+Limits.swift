@@ -63,9 +63,9 @@ extension ApiKey {
 }
 
 extension KafkaRequest.Body {
-    /// Removes repeated names from the requests that get one result for each name. Other requests keep their repeats,
-    /// because the protocol has an error for them, or one result for each entry.
-    mutating func removeRepeats() {
+    /// Removes duplicate names from the requests that get one result for each name. Other requests keep their
+    /// duplicates, because the protocol has an error for them, or one result for each entry.
+    mutating func removeDuplicates() {
         switch self {
         case .metadata(var request):
             request.topics = request.topics?.uniqued {
@@ -76,10 +76,10 @@ extension KafkaRequest.Body {
             request.topics = request.topics.uniqued(by: \.name)
             self = .describeTopicPartitions(request)
         case .describeLogDirs(var request):
-            request.topics = request.topics?.withoutRepeats
+            request.topics = request.topics?.withoutDuplicates
             self = .describeLogDirs(request)
         case .describeProducers(var request):
-            request.topics = request.topics.withoutRepeats
+            request.topics = request.topics.withoutDuplicates
             self = .describeProducers(request)
         case .offsetFetch(var request):
             request.groups = request.groups.uniqued(by: \.groupId)
@@ -116,7 +116,7 @@ private struct TopicKey: Hashable {
 }
 
 extension [KafkaTopicIndexes] {
-    fileprivate var withoutRepeats: Self {
+    fileprivate var withoutDuplicates: Self {
         uniqued(by: \.name).map { KafkaTopicIndexes(name: $0.name, partitions: $0.partitions.uniqued { $0 }) }
     }
 }

@@ -77,7 +77,7 @@ package struct KafkaRequest: Equatable, Sendable {
         let header = try KafkaRequestHeader(from: &reader)
         do {
             var body = try Body(header.apiKey, from: &reader, version: header.apiVersion)
-            body.removeRepeats()
+            body.removeDuplicates()
             return KafkaRequest(header: header, body: body, itemCount: .max - reader.remainingElements)
         } catch { throw .malformedBody(header, error) }
     }

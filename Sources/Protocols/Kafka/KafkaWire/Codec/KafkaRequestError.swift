@@ -18,7 +18,7 @@ extension KafkaRequestError: CustomStringConvertible {
         switch self {
         case .malformedHeader(let error): "malformed request header; this may not be a Kafka client: \(error)"
         case .unknownApi(let key, let version, _): "unknown API key \(key) (version \(version))"
-        case .unsupportedVersion(let header): "\(header.apiKey) version \(header.apiVersion) is not served"
+        case .unsupportedVersion(let header): "\(header.apiKey) version \(header.apiVersion) is not supported"
         case .malformedBody(let header, let error):
             "malformed \(header.apiKey) request, version \(header.apiVersion): \(error)"
         }

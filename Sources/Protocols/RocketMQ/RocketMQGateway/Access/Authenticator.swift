@@ -7,7 +7,8 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastRocketMQWire
 
-/// Decides whether a request's sender may use the node at all, and as which user. The handlers check the user's rights.
+/// Decides whether a request's sender may use the node at all, and as which user. The handlers check the user's
+/// permissions.
 final class Authenticator {
     /// A host and the user name that it signs with.
     private struct Attempt: Hashable {
@@ -18,7 +19,7 @@ final class Authenticator {
     /// Time after a wrong signature in which the same attempt is not checked again, on any connection.
     private static let pause = Duration.milliseconds(100)
     /// Maximum size of a frame that waits for the end of a pause, in bytes.
-    private static let maximumWaitingBytes = 64 << 10
+    private static let maximumPendingBytes = 64 << 10
     /// Secret for an unknown user, so that the check takes as long as for a known user.
     private static let decoy = ByteSlice(utf8: "no such user")
 
@@ -36,14 +37,14 @@ final class Authenticator {
     /// gRPC call. `isNew` is false for a later message of a stream: a client signs a stream only once.
     func admit(_ request: Request, headers: CallHeaders? = nil, isNew: Bool = true) -> Bool {
         let link = request.session.link
-        if link.client.listener.needsLogin { return admitSigned(request, headers, isNew: isNew) }
+        if link.client.listener.needsAuthentication { return admitSigned(request, headers, isNew: isNew) }
         if gateway.settings.allowsRemoteGuests || link.client.isOnLoopback || !link.client.isAnonymous {
             request.session.needsNoSignature = true
             return true
         }
         let reason = "guests may connect only on loopback, not from \(link.client.host); see rocketmq-remote-guests"
         request.fail(RocketMQError(.noPermission, reason))
-        link.auditRefusedLogin(of: nil, reason: reason)
+        link.auditFailedAuthentication(of: nil, reason: reason)
         link.close(reason: reason)
         return false
     }
@@ -55,7 +56,7 @@ final class Authenticator {
         let credential = headers?.credential
         // The signature of a gRPC call covers only a date, so it can be replayed until it expires.
         guard headers == nil || link.client.listener.usesTLS || link.client.isOnLoopback else {
-            return refuse(request, "gRPC clients of other hosts must use TLS to log in")
+            return refuse(request, "gRPC clients on other hosts must use TLS to log in")
         }
         guard !link.isLoginRefused, let name = credential?.user ?? fields["AccessKey"],
             (1...NameKind.user.maximumBytes).contains(name.count),
@@ -107,7 +108,7 @@ final class Authenticator {
         return !unsigned.isEmpty && matches(unsigned)
     }
 
-    /// Fields that some clients add after they have signed. No right depends on them.
+    /// Fields that some clients add after they have signed. No permission depends on them.
     private static func unsignedFields(of command: RemotingCommand) -> [ByteString] {
         switch (command.language, command.requestCode) {
         case (.go, _) where command.fields["SecurityToken"] != nil: ["SecurityToken"]
@@ -121,7 +122,7 @@ final class Authenticator {
         let link = request.session.link
         if !link.isLoginRefused {
             gateway.metrics.refusedSignatures += 1
-            link.auditRefusedLogin(of: user, reason: remark + (kind.map { "; request \($0)" } ?? ""))
+            link.auditFailedAuthentication(of: user, reason: remark + (kind.map { "; request \($0)" } ?? ""))
             link.refuseLogin()
         }
         request.fail(RocketMQError(.noPermission, remark))
@@ -130,8 +131,8 @@ final class Authenticator {
 
     /// Lets the link hold a request until the pause of its attempt has ended.
     private func wait(_ request: Request, _ attempt: Attempt) -> Bool {
-        guard request.frame.count <= Self.maximumWaitingBytes else {
-            request.fail(.unavailable("this host has just sent a wrong signature; try again"))
+        guard request.frame.count <= Self.maximumPendingBytes else {
+            request.fail(.unavailable("this host just sent an invalid signature; try again"))
             return false
         }
         request.responder.finish()

@@ -47,36 +47,37 @@ final class Admin {
 /// Runs only a few admin requests at a time, and lets clients take turns. A request begins when this node has
 /// caught up with the leader, so every node gives the leader's response.
 final class AdminQueue {
-    /// Memory of a waiting request in addition to its frame, in bytes.
+    /// Memory of a pending request in addition to its frame, in bytes.
     private static let overhead = 1024
 
     private unowned let gateway: RocketMQGateway
     private let localJobs: FairQueue
-    /// Jobs that read a topic with packs. They may wait for the bucket, and must not hold up the others.
-    private let packedJobs: FairQueue
+    /// Jobs that read a topic with remote segments. They may wait for the bucket, and must not hold up the others.
+    private let remoteJobs: FairQueue
     /// Time from a request's arrival to its deadline.
     private let timeout: Duration
 
     init(_ gateway: RocketMQGateway, concurrency: Int, timeout: Duration) {
         self.gateway = gateway
         localJobs = FairQueue(concurrency: concurrency)
-        packedJobs = FairQueue(concurrency: concurrency)
+        remoteJobs = FairQueue(concurrency: concurrency)
         self.timeout = timeout
     }
 
     /// Runs `body` when it is the client's turn. `body` either throws, or ends the job exactly once. It checks the
-    /// client's rights again, because the rules may have changed meanwhile. `topic` is the one whose records it reads.
+    /// client's permissions again, because the rules may have changed meanwhile. `topic` is the one whose records it
+    /// reads.
     func run(
         _ request: Request, reading topic: UInt32? = nil, _ body: @escaping (AdminJob) throws(RocketMQError) -> Void
     ) throws(RocketMQError) {
-        let jobs = topic.flatMap(request.rights.view.settings)?.storesRemotely == true ? packedJobs : localJobs
+        let jobs = topic.flatMap(request.permissions.view.settings)?.storesRemotely == true ? remoteJobs : localJobs
         let responder = try request.responder.holding(Self.overhead + request.frame.count)
         let link = request.session.link
         let deadline = gateway.hub.now + timeout
         jobs.add(link, outlivesLink: true) { [unowned gateway] done in
             let job = AdminJob(responder: responder, deadline: deadline, done: done)
             guard link.isOpen, gateway.hub.now < deadline else {
-                return job.fail(.unavailable("the request has waited too long for other admin requests"))
+                return job.fail(.unavailable("the request waited too long for other admin requests"))
             }
             gateway.topics.catchUp(deadline: deadline) { error in
                 if let error { return job.fail(error) }
@@ -97,7 +98,7 @@ struct AdminJob {
     let deadline: Instant
     fileprivate let done: () -> Void
 
-    var rights: Rights { responder.rights }
+    var permissions: Permissions { responder.permissions }
     var brokerName: ByteString { responder.session.gateway.routes.brokerName }
 
     /// `advice` ends the error for a body that is too large.
@@ -151,12 +152,12 @@ struct AdminJob {
         let gateway = responder.session.gateway
         let topic = AclResourceType.topic.label(call.name)
         switch call.kind {
-        case .addPartitions: rights.auditChange("add partitions", topic, "partitions=\(call.partitionCount)")
-        case .deleteTopic: rights.auditChange("delete topic", topic)
-        case .deleteGroup: rights.auditChange("delete group", AclResourceType.group.label(call.name))
+        case .addPartitions: permissions.auditChange("add partitions", topic, "partitions=\(call.partitionCount)")
+        case .deleteTopic: permissions.auditChange("delete topic", topic)
+        case .deleteGroup: permissions.auditChange("delete group", AclResourceType.group.label(call.name))
         case .checkGroupIsEmpty: break
         }
-        gateway.hub.proxy.call(call, for: rights, deadline: deadline) { result in
+        gateway.hub.proxy.call(call, for: permissions, deadline: deadline) { result in
             if let error = result.error { return fail(RocketMQError(error)) }
             gateway.topics.catchUp(deadline: deadline) { error in
                 if error == nil, let proceed { proceed() } else { end(error) }
@@ -184,8 +185,9 @@ extension RocketMQError {
 
 extension Responder {
     func requireDescribingCluster() throws(RocketMQError) {
-        guard rights.mustRefuse(.describe, .cluster, AclResource.clusterName) else { return }
-        throw RocketMQError(.noPermission, "\(rights.client.principal) lacks the right 'describe' on the cluster")
+        guard permissions.mustRefuse(.describe, .cluster, AclResource.clusterName) else { return }
+        throw RocketMQError(
+            .noPermission, "\(permissions.client.principal) lacks the permission 'describe' on the cluster")
     }
 }
 

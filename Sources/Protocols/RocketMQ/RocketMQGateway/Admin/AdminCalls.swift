@@ -6,7 +6,7 @@ import HoldfastLeaderProxy
 import HoldfastNode
 import HoldfastOperations
 
-/// Call that changes a topic or a group. It succeeds if the change is already made, and so is safe to repeat.
+/// Call that changes a topic or a group. It succeeds if the change is already made, and so is safe to retry.
 struct AdminChangeCall: ClientCall {
     typealias Response = EmptyResponse
     static let id: CallID = 140
@@ -22,7 +22,7 @@ struct AdminChangeCall: ClientCall {
     let kind: Kind
     /// Name of the group, or stored name of the topic.
     let name: ByteString
-    /// Number of the topic, so that a repeated call does not change a newer topic of the same name.
+    /// Number of the topic, so that a retried call does not change a newer topic of the same name.
     var topic: UInt32 = 0
     var partitionCount: UInt32 = 0
 }
@@ -37,30 +37,33 @@ extension AdminChangeCall {
     }
 
     /// Makes the change on the leader. `completion` gets nil on success.
-    func run(_ gateway: RocketMQGateway, for rights: Rights, completion: @escaping (OperationError?) -> Void) {
+    func run(_ gateway: RocketMQGateway, for permissions: Permissions, completion: @escaping (OperationError?) -> Void)
+    {
         let hub = gateway.hub
         gateway.consumers.members.whenComplete { [unowned hub] isLeader in
             guard isLeader else { return completion(.notLeader) }
             let type: AclResourceType = kind == .addPartitions || kind == .deleteTopic ? .topic : .group
-            if rights.mustRefuse(kind == .addPartitions ? .alter : .delete, type, name) {
+            if permissions.mustRefuse(kind == .addPartitions ? .alter : .delete, type, name) {
                 return completion(.refused(.notAllowed(type)))
             }
             switch kind {
             case .addPartitions:
-                guard let count = rights.view.partitionCount(ofTopic: topic) else { return completion(.unknownTopic) }
+                guard let count = permissions.view.partitionCount(ofTopic: topic) else {
+                    return completion(.unknownTopic)
+                }
                 if count >= partitionCount { return completion(nil) }
-                hub.submit([.topics(.addPartitions(topic: topic, total: partitionCount))], for: rights) {
-                    let isDone = rights.view.partitionCount(ofTopic: topic) ?? 0 >= partitionCount
+                hub.submit([.topics(.addPartitions(topic: topic, total: partitionCount))], for: permissions) {
+                    let isDone = permissions.view.partitionCount(ofTopic: topic) ?? 0 >= partitionCount
                     completion(isDone ? nil : OperationError($0[0]))
                 }
             case .deleteTopic:
-                guard rights.view.hasTopic(topic) else { return completion(nil) }
-                hub.proposer.submitInParts([.topics(.delete(topic))], for: rights, deadline: nil) {
-                    completion(rights.view.hasTopic(topic) ? OperationError($0[0]) : nil)
+                guard permissions.view.hasTopic(topic) else { return completion(nil) }
+                hub.proposer.submitInParts([.topics(.delete(topic))], for: permissions, deadline: nil) {
+                    completion(permissions.view.hasTopic(topic) ? OperationError($0[0]) : nil)
                 }
             case .checkGroupIsEmpty: completion(hub.offsets.hasMembers(name) ? .refused(.groupNotEmpty) : nil)
             case .deleteGroup:
-                hub.offsets.deleteGroup(name, for: rights) { completion($0 == .refused(.unknownGroup) ? nil : $0) }
+                hub.offsets.deleteGroup(name, for: permissions) { completion($0 == .refused(.unknownGroup) ? nil : $0) }
             }
         }
     }
@@ -84,8 +87,9 @@ extension ListConnectionsCall {
     }
 }
 
-/// New offsets of a group in one topic. As a call, it commits them. As a notice, it tells them to a node's consumers.
-struct OffsetReset: ClientCall, LeaderNotice {
+/// New offsets of a group in one topic. As a call, it commits them. As a notification, it tells them to a node's
+/// consumers.
+struct OffsetReset: ClientCall, LeaderNotification {
     typealias Response = EmptyResponse
     static let id: CallID = 142
 

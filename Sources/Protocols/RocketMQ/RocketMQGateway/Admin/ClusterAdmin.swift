@@ -43,7 +43,7 @@ final class ClusterAdmin {
 
     /// Handles the request for the brokers of the cluster (106). The leader is the master. A follower's broker id is
     /// its node id. Nodes that are down are left out, because tools send a change to each node in the list.
-    /// A silent shard stays in the list, so that a change of all shards fails there, and does not skip it.
+    /// An unreachable shard stays in the list, so that a change of all shards fails there, and does not skip it.
     func describeCluster(_ request: Request) {
         let listener = request.session.link.client.listener
         let brokers = gateway.routes.groups.all(partitions: 1).map { group -> (ByteString, JSONValue) in

@@ -11,7 +11,8 @@ import HoldfastRocketMQWire
 /// Carries a tool's request from the leader to a consumer on any node, and the consumer's answer back.
 ///
 /// 1. Node 2 has the tool, and makes an `AskConsumerCall`.
-/// 2. Node 1 leads. It checks the tool's rights, and sends an `AskConsumerNotice` to node 3, which has the consumer.
+/// 2. Node 1 leads. It checks the tool's permissions, and sends an `AskConsumerNotification` to node 3, which has the
+/// consumer.
 /// 3. Node 3 asks the consumer, and makes a `ConsumerAnswerCall`. Node 1 then responds to node 2.
 final class ConsumerRelay {
     private typealias Respond = (Result<ConsumerAnswer, OperationError>) -> Void
@@ -44,12 +45,12 @@ final class ConsumerRelay {
         self.proxy = proxy
         self.clients = clients
         self.members = members
-        proxy.serve(AskConsumerCall.self) { [unowned self] call, rights, _, respond in
+        proxy.serve(AskConsumerCall.self) { [unowned self] call, permissions, _, respond in
             self.members.whenComplete { [unowned self] isLeader in
-                if isLeader { route(call, for: rights, respond: respond) } else { respond(.failure(.notLeader)) }
+                if isLeader { route(call, for: permissions, respond: respond) } else { respond(.failure(.notLeader)) }
             }
         }
-        proxy.observe(AskConsumerNotice.self) { [unowned self] in ask($0.call, ticket: $0.ticket) }
+        proxy.observe(AskConsumerNotification.self) { [unowned self] in ask($0.call, ticket: $0.ticket) }
         proxy.serve(ConsumerAnswerCall.self) { [unowned self] call, _, respond in
             calls.removeValue(forKey: call.ticket)?.respond(.success(call.answer))
             respond(.success(EmptyResponse()))
@@ -62,11 +63,11 @@ final class ConsumerRelay {
 
     // MARK: On the leader
 
-    private func route(_ call: AskConsumerCall, for rights: Rights, respond: @escaping Respond) {
-        if rights.mustRefuse(call.kind.right, .group, call.group) {
+    private func route(_ call: AskConsumerCall, for permissions: Permissions, respond: @escaping Respond) {
+        if permissions.mustRefuse(call.kind.permission, .group, call.group) {
             return respond(.failure(.refused(.notAllowed(.group))))
         }
-        if call.kind == .consume, rights.mustRefuse(.read, .topic, call.topic) {
+        if call.kind == .consume, permissions.mustRefuse(.read, .topic, call.topic) {
             return respond(.failure(.refused(.notAllowed(.topic))))
         }
         let nodes = members.members(of: call.group).first { $0.id == call.clientID }?.nodes ?? []
@@ -74,14 +75,14 @@ final class ConsumerRelay {
         guard let caller = nodes.compactMap({ node in callers.first { $0.node == node } }).last else {
             return respond(.success(Self.absence(call)))
         }
-        // A full connection would drop this notice, and large ones would make it drop those of other clients.
+        // A full connection would drop this notification, and large ones would make it drop those of other clients.
         guard caller.hasRoom, calls.count < Self.maximumOpenCalls else {
             return respond(.failure(.refused(.entryFull)))
         }
         lastNumber += 1
         let ticket = RelayTicket(term: node.status.term, number: lastNumber)
         calls[ticket] = (respond, node.clock.now + Self.timeout)
-        caller.notify(AskConsumerNotice(ticket: ticket, call: call))
+        caller.notify(AskConsumerNotification(ticket: ticket, call: call))
     }
 
     // MARK: On the consumer's node
@@ -92,7 +93,8 @@ final class ConsumerRelay {
         }
         guard let session, let registration = session.registration else { return send(Self.absence(call), for: ticket) }
         guard session.grpc == nil else {
-            return send(ConsumerAnswer(.systemError, remark: "gRPC consumers take no requests of tools"), for: ticket)
+            return send(
+                ConsumerAnswer(.systemError, remark: "gRPC consumers do not accept requests from tools"), for: ticket)
         }
         if call.kind == .consume, let refusal = Self.refusal(ofMessageIn: call, to: registration) {
             return send(refusal, for: ticket)
@@ -104,7 +106,9 @@ final class ConsumerRelay {
         ]
         let code: RequestCode = call.kind == .consume ? .consumeMessageDirectly : .getConsumerRunningInfo
         guard let opaque = session.ask(code, fields: fields, body: call.message) else {
-            return send(ConsumerAnswer(.serviceNotAvailable, remark: "the consumer does not read"), for: ticket)
+            return send(
+                ConsumerAnswer(.serviceNotAvailable, remark: "the consumer is not reading from its connection"),
+                for: ticket)
         }
         questions[Question(session: session.number, opaque: opaque)] = (
             ticket, session.link, node.clock.now + Self.timeout
@@ -117,7 +121,8 @@ final class ConsumerRelay {
         guard let topic = RocketMQTopic(storedName: call.topic),
             topic.group == call.group || consumer.groups[call.group]?.filters[topic.name] != nil
         else { return ConsumerAnswer(.systemError, remark: "the consumer does not subscribe to the message's topic") }
-        if consumer.rights.allow(.read, .group, call.group), consumer.rights.allow(.read, .topic, call.topic) {
+        if consumer.permissions.allow(.read, .group, call.group), consumer.permissions.allow(.read, .topic, call.topic)
+        {
             return nil
         }
         return ConsumerAnswer(.noPermission, remark: "the consumer's user may not read the group or the topic")
@@ -129,19 +134,19 @@ final class ConsumerRelay {
         guard let ticket = questions.removeValue(forKey: question)?.ticket else { return }
         guard response.responseCode == .success else {
             let remark =
-                "the consumer answers with code \(response.code): \(ByteString(response.remark).clipped(to: 1024))"
+                "the consumer responded with code \(response.code): \(ByteString(response.remark).clipped(to: 1024))"
             return send(ConsumerAnswer(.systemError, remark: remark), for: ticket)
         }
         guard response.body.count <= Self.maximumAnswerBytes else {
-            let remark = "the consumer's answer has more than \(Self.maximumAnswerBytes) bytes"
+            let remark = "the consumer's response exceeds \(Self.maximumAnswerBytes) bytes"
             return send(ConsumerAnswer(.systemError, remark: remark), for: ticket)
         }
-        send(ConsumerAnswer(code: .success, content: response.body), for: ticket, charging: session.link.account)
+        send(ConsumerAnswer(code: .success, content: response.body), for: ticket, charging: session.link.quotaUsage)
     }
 
-    private func send(_ answer: ConsumerAnswer, for ticket: RelayTicket, charging account: LedgerAccount? = nil) {
+    private func send(_ answer: ConsumerAnswer, for ticket: RelayTicket, charging usage: QuotaUsage? = nil) {
         let call = ConsumerAnswerCall(ticket: ticket, answer: answer)
-        proxy.call(call, for: account, deadline: node.clock.now + Self.timeout) { _ in }
+        proxy.call(call, for: usage, deadline: node.clock.now + Self.timeout) { _ in }
     }
 
     // MARK: Events
@@ -149,11 +154,12 @@ final class ConsumerRelay {
     func tick(now: Instant) {
         if calls.isEmpty, questions.isEmpty { return }
         for ticket in calls.filter({ $0.value.expiry <= now }).keys.sorted() {
-            let remark = "the consumer has not answered in \(Self.timeout.wholeSeconds) s; it may still do the work"
+            let remark = "the consumer did not respond within \(Self.timeout.wholeSeconds) s; it may still do the work"
             calls.removeValue(forKey: ticket)?.respond(.success(ConsumerAnswer(.systemError, remark: remark)))
         }
         for ticket in questions.values.filter({ !$0.link.isOpen }).map(\.ticket).sorted() {
-            send(ConsumerAnswer(.consumerNotOnline, remark: "the consumer has left without an answer"), for: ticket)
+            send(
+                ConsumerAnswer(.consumerNotOnline, remark: "the consumer disconnected without responding"), for: ticket)
         }
         questions = questions.filter { $0.value.link.isOpen && $0.value.expiry > now }
     }

@@ -16,8 +16,8 @@ struct AskConsumerCall: ClientCall {
         /// The consumer handles `message`.
         case consume
 
-        /// The right on the group that the tool needs.
-        var right: AclOperation { self == .state ? .describe : .read }
+        /// The permission on the group that the tool needs.
+        var permission: AclOperation { self == .state ? .describe : .read }
     }
 
     let kind: Kind
@@ -71,15 +71,15 @@ extension RelayTicket {
     }
 }
 
-/// Notice that brings a request to the consumer's node.
-struct AskConsumerNotice: LeaderNotice {
+/// Notification that brings a request to the consumer's node.
+struct AskConsumerNotification: LeaderNotification {
     static let id: CallID = 151
 
     let ticket: RelayTicket
     let call: AskConsumerCall
 }
 
-extension AskConsumerNotice {
+extension AskConsumerNotification {
     func encode(into writer: inout ByteWriter) { writer.write(ticket, call) }
 
     init(from reader: inout ByteReader) throws(DecodeError) {

@@ -16,7 +16,7 @@ final class ConsumerRequests {
     /// These requests have a queue of their own, because each may take seconds.
     private let queue: AdminQueue
     /// Number of requests that wait for a consumer, by user.
-    private var waiting: [Principal: Int] = [:]
+    private var pending: [Principal: Int] = [:]
 
     init(proxy: LeaderProxy, messages: MessageFinder, queue: AdminQueue) {
         self.proxy = proxy
@@ -42,7 +42,7 @@ final class ConsumerRequests {
                     return job.fail(RocketMQError(.systemError, reason))
                 }
                 grant.charge(bytes: message.count)
-                job.rights.auditChange(
+                job.permissions.auditChange(
                     "resend message", AclResourceType.group.label(call.group), "topic=\(grant.name) id=\(id)")
                 var call = call
                 call.topic = grant.name
@@ -56,20 +56,21 @@ final class ConsumerRequests {
         -> AskConsumerCall
     {
         let group = try GroupName.parse(try GroupRequest(request.command.fields).group)
-        try request.require(kind.right, group: group)
+        try request.require(kind.permission, group: group)
         let clientID: ByteString = try request.command.fields.required("clientId")
         try ClientRegistry.check(clientID: clientID)
         return AskConsumerCall(kind: kind, group: group, clientID: clientID)
     }
 
     private func forward(_ call: AskConsumerCall, _ job: AdminJob) {
-        let user = job.rights.client.principal
-        guard waiting[user, default: 0] < Self.maximumPerUser else {
-            return job.fail(.unavailable("\(Self.maximumPerUser) requests of this user already wait for consumers"))
+        let user = job.permissions.client.principal
+        guard pending[user, default: 0] < Self.maximumPerUser else {
+            return job.fail(
+                .unavailable("\(Self.maximumPerUser) requests of this user are already waiting for consumers"))
         }
-        waiting[user, default: 0] += 1
-        proxy.call(call, for: job.rights, deadline: job.deadline) { [unowned self] result in
-            waiting[user] = waiting[user].flatMap { $0 > 1 ? $0 - 1 : nil }
+        pending[user, default: 0] += 1
+        proxy.call(call, for: job.permissions, deadline: job.deadline) { [unowned self] result in
+            pending[user] = pending[user].flatMap { $0 > 1 ? $0 - 1 : nil }
             // All of these requests may have begun before the first large answer has come.
             guard job.responder.session.responseRoom > 0 else { return job.fail(AdminJob.unreadResponses) }
             switch result {

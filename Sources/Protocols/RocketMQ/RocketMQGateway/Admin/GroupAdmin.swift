@@ -27,12 +27,14 @@ final class GroupAdmin {
         proxy = gateway.hub.proxy
         self.gateway = gateway
         self.queue = queue
-        gateway.hub.proxy.serve(ListConnectionsCall.self) { [unowned self] call, rights, _, respond in
+        gateway.hub.proxy.serve(ListConnectionsCall.self) { [unowned self] call, permissions, _, respond in
             self.gateway.consumers.members.whenComplete { [unowned self] isLeader in
                 guard isLeader else { return respond(.failure(.notLeader)) }
                 let (type, name) =
                     call.isProducerGroup ? (AclResourceType.cluster, AclResource.clusterName) : (.group, call.group)
-                if rights.mustRefuse(.describe, type, name) { return respond(.failure(.refused(.notAllowed(type)))) }
+                if permissions.mustRefuse(.describe, type, name) {
+                    return respond(.failure(.refused(.notAllowed(type))))
+                }
                 respond(.success((call.isProducerGroup ? producers(of: call.group) : consumers(of: call.group))?.body))
             }
         }
@@ -53,9 +55,11 @@ final class GroupAdmin {
         }
         try queue.run(request) { [unowned gateway] job throws(RocketMQError) in
             try job.responder.require(.read, group: group)
-            job.rights.auditChange("create group", AclResourceType.group.label(group))
+            job.permissions.auditChange("create group", AclResourceType.group.label(group))
             let topic = RocketMQTopic(retriesOf: group)
-            let create = { gateway.topics.create(topic, by: job.rights, deadline: job.deadline) { job.end($0.error) } }
+            let create = {
+                gateway.topics.create(topic, by: job.permissions, deadline: job.deadline) { job.end($0.error) }
+            }
             if isOrdered == Self.isOrdered(group, job) { return create() }
             SetOrderCall(name: group, topic: nil, isOrdered: isOrdered).run(in: job, then: create)
         }
@@ -85,8 +89,9 @@ final class GroupAdmin {
             table: "subscriptionGroupTable", positionField: "groupSeq", sizeField: "maxGroupNum",
             totalField: "totalGroupNum")
         try list.serve(request, in: queue) { number, job in
-            // The right to describe a retry topic is that to describe its group.
-            guard let name = job.rights.view.describe(topic: number)?.name, let topic = RocketMQTopic(storedName: name),
+            // Describing a retry topic needs permission to describe its group.
+            guard let name = job.permissions.view.describe(topic: number)?.name,
+                let topic = RocketMQTopic(storedName: name),
                 topic.holdsRetries, let group = topic.group
             else { return nil }
             return (group, Self.config(of: group, job))
@@ -108,7 +113,7 @@ final class GroupAdmin {
     }
 
     private static func isOrdered(_ group: ByteString, _ job: AdminJob) -> Bool {
-        job.rights.view.configs(ofGroup: group).contains(SubscriptionSettings.orderedGroup)
+        job.permissions.view.configs(ofGroup: group).contains(SubscriptionSettings.orderedGroup)
     }
 
     /// Handles the request for a group's offsets and lag (208). Without named topics, it covers all with a position.
@@ -123,11 +128,11 @@ final class GroupAdmin {
         for topic in wanted { try request.require(.describe, topic) }
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
             try job.responder.require(.describe, group: group)
-            let view = job.rights.view
+            let view = job.permissions.view
             let record = view.record(ofGroup: group)
             let numbers =
                 wanted.isEmpty
-                ? record?.topics ?? [] : wanted.compactMap { gateway.topics.find($0, for: job.rights)?.number }
+                ? record?.topics ?? [] : wanted.compactMap { gateway.topics.find($0, for: job.permissions)?.number }
             var table = OffsetTable()
             for number in Set(numbers).sorted() {
                 guard let name = view.describe(topic: number)?.name, let topic = RocketMQTopic(storedName: name),
@@ -179,7 +184,7 @@ final class GroupAdmin {
 
     private func list(_ call: ListConnectionsCall, _ request: Request) throws(RocketMQError) {
         try queue.run(request) { [unowned self] job in
-            proxy.call(call, for: job.rights, deadline: job.deadline) { result in
+            proxy.call(call, for: job.permissions, deadline: job.deadline) { result in
                 switch result {
                 case .success(let body?): job.respond(body: body)
                 case .success(nil): job.fail(RocketMQError(.consumerNotOnline, "group \(call.group) has no clients"))

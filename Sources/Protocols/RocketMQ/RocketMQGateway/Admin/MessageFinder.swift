@@ -30,16 +30,17 @@ final class MessageFinder {
         }
     }
 
-    /// Reads and encodes one message with the job's rights. A failure ends the job. The default host is the master.
+    /// Reads and encodes one message with the job's permissions. A failure ends the job. The default host is the
+    /// master.
     func read(
         _ locator: Locator?, host: MessageHost? = nil, _ job: AdminJob,
         then use: @escaping (_ message: ByteSlice, Grant) -> Void
     ) throws(RocketMQError) {
         let missing = RocketMQError(.systemError, "no message has this id; find a delayed or half message by its key")
-        guard let locator, job.rights.view.hasNamedTopic(locator.key.topic) else { throw missing }
+        guard let locator, job.permissions.view.hasNamedTopic(locator.key.topic) else { throw missing }
         // Locators are easy to guess, so the refusal must not name the topic.
-        guard let grant = job.rights.grant(.read, onTopic: locator.key.topic) else {
-            throw RocketMQError(.noPermission, job.rights.lack(of: "read", on: "the message's topic"))
+        guard let grant = job.permissions.grant(.read, onTopic: locator.key.topic) else {
+            throw RocketMQError(.noPermission, job.permissions.lack(of: "read", on: "the message's topic"))
         }
         guard let partition = grant.partition(locator.key.partition), let topic = RocketMQTopic(storedName: grant.name)
         else { throw missing }
@@ -70,13 +71,13 @@ final class MessageFinder {
         try request.require(.read, topic)
         let host = gateway.admin.cluster.masterHost(for: request.session)
         let query = try KeyQuery(request.command.fields, topic, host)
-        if let other = gateway.routes.otherSearcher(of: topic, for: request.rights) {
+        if let other = gateway.routes.otherSearcher(of: topic, for: request.permissions) {
             throw RocketMQError(.queryNotFound, "only one node searches by key; it is at \(other)")
         }
-        let number = request.rights.view.topicNumber(named: topic.storedName)
+        let number = request.permissions.view.topicNumber(named: topic.storedName)
         try searches.run(request, reading: number) { [unowned self] job throws(RocketMQError) in
             let grant = try job.responder.grant(.read, topic)
-            let stored = try topic.readableState(in: job.rights.view)
+            let stored = try topic.readableState(in: job.permissions.view)
             guard let (locator, host) = query.offsetID(inTopic: stored.number) else {
                 return KeyResponse(gateway, query, in: stored, grant, job).fill()
             }
@@ -172,7 +173,7 @@ private final class KeyResponse {
     private var output = ByteWriter()
     private var hasUnreadableParts = false
     /// Whether the bucket has failed. The search may then succeed later.
-    private var lacksPacks = false
+    private var lacksRemoteSegments = false
 
     init(_ gateway: RocketMQGateway, _ query: KeyQuery, in topic: Topic, _ grant: Grant, _ job: AdminJob) {
         replica = gateway.hub.replica
@@ -212,8 +213,8 @@ private final class KeyResponse {
                 continue
             }
             hasUnreadableParts = true
-            guard let partition = grant.partition(key.partition), !partition.packs.isEmpty else { continue }
-            if rest.offsets.lowerBound < partition.localStartOffset { lacksPacks = true }
+            guard let partition = grant.partition(key.partition), !partition.remoteSegments.isEmpty else { continue }
+            if rest.offsets.lowerBound < partition.localStartOffset { lacksRemoteSegments = true }
         }
         for message in page.messages where output.count == 0 || output.count + message.encodedSize <= Self.maximumBytes
         {
@@ -226,8 +227,8 @@ private final class KeyResponse {
 
     private func send() {
         if output.count > 0 { return job.respond(found: output.finish(), with: grant) }
-        if lacksPacks { return job.fail(RocketMQError(OperationError.unreadable)) }
+        if lacksRemoteSegments { return job.fail(RocketMQError(OperationError.unreadable)) }
         let part = !unsearched.isEmpty ? "newest messages" : hasUnreadableParts ? "readable messages" : "messages"
-        job.fail(RocketMQError(.queryNotFound, "none of the \(part) in that time has the key"))
+        job.fail(RocketMQError(.queryNotFound, "none of the \(part) in that time range has the key"))
     }
 }

@@ -33,8 +33,10 @@ final class OffsetResets {
         self.gateway = gateway
         self.queue = queue
         gateway.hub.proxy.observe(OffsetReset.self) { [unowned self] in tellConsumers($0) }
-        gateway.hub.proxy.serve(OffsetReset.self) { [unowned self] reset, rights, caller, respond in
-            commit(reset, from: caller.node, rights) { respond($0.map { .failure($0) } ?? .success(EmptyResponse())) }
+        gateway.hub.proxy.serve(OffsetReset.self) { [unowned self] reset, permissions, caller, respond in
+            commit(reset, from: caller.node, permissions) {
+                respond($0.map { .failure($0) } ?? .success(EmptyResponse()))
+            }
         }
     }
 
@@ -50,10 +52,10 @@ final class OffsetResets {
         let partition: Int32 = try fields.optional("queueId") ?? -1
         let given: Int64 = try fields.optional("offset") ?? -1
         let mayAdvance: Bool = try fields.optional("isForce") ?? false
-        let number = request.rights.view.topicNumber(named: topic.storedName)
+        let number = request.permissions.view.topicNumber(named: topic.storedName)
         try queue.run(request, reading: number) { [unowned self] job throws(RocketMQError) in
             let grant = try job.responder.grantConsuming(topic, group: group)
-            let stored = try topic.readableState(in: job.rights.view)
+            let stored = try topic.readableState(in: job.permissions.view)
             var reset = OffsetReset(group: group, timestamp: timestamp, topic: stored.name)
             var keys = stored.partitions.indices.map { PartitionKey(topic: stored.number, partition: UInt32($0)) }
             if partition >= 0 { keys = [try topic.readableKey(partition, in: grant.topic.shape)] }
@@ -90,7 +92,7 @@ final class OffsetResets {
         let partition = header.partition
         let isUpper = header.isUpperBoundary
         let timestamp = min(max(header.timestamp, 0), .max - 1) + (isUpper ? 1 : 0)
-        let number = request.rights.view.topicNumber(named: topic.storedName)
+        let number = request.permissions.view.topicNumber(named: topic.storedName)
         try queue.run(request, reading: number) { [unowned self] job throws(RocketMQError) in
             let grant = try job.responder.grant(.describe, topic)
             let key = try topic.readableKey(partition, in: grant.shape)
@@ -118,8 +120,8 @@ final class OffsetResets {
     }
 
     private func send(_ reset: OffsetReset, _ job: AdminJob) {
-        job.rights.auditChange("reset offsets", AclResourceType.group.label(reset.group), "topics=\(reset.topic)")
-        proxy.call(reset, for: job.rights, deadline: job.deadline) { result in
+        job.permissions.auditChange("reset offsets", AclResourceType.group.label(reset.group), "topics=\(reset.topic)")
+        proxy.call(reset, for: job.permissions, deadline: job.deadline) { result in
             switch result {
             case .success: job.respond(body: Self.table(of: reset, at: job.brokerName).body)
             case .failure(.refused(.groupNotEmpty)):
@@ -130,9 +132,10 @@ final class OffsetResets {
         }
     }
 
-    /// Resets the group on the leader. POP and gRPC consumers follow the reset without a notice.
+    /// Resets the group on the leader. POP and gRPC consumers follow the reset without a notification.
     private func commit(
-        _ reset: OffsetReset, from node: NodeID, _ rights: Rights, _ completion: @escaping (OperationError?) -> Void
+        _ reset: OffsetReset, from node: NodeID, _ permissions: Permissions,
+        _ completion: @escaping (OperationError?) -> Void
     ) {
         gateway.consumers.members.whenComplete { [unowned self] isLeader in
             guard isLeader else { return completion(.notLeader) }
@@ -140,7 +143,7 @@ final class OffsetResets {
             guard members.allSatisfy({ $0.consumer.kind != .pull }),
                 !protocols.hasMembers(inGroup: reset.group, besides: gateway)
             else { return completion(.refused(.groupNotEmpty)) }
-            offsetOperations.resetRunning(reset.offsets, group: reset.group, for: rights) { [unowned self] error in
+            offsetOperations.resetRunning(reset.offsets, group: reset.group, for: permissions) { [unowned self] error in
                 if let error { return completion(error == .refused(.unknownPartition) ? .unknownTopic : error) }
                 announce(reset, from: node)
                 completion(nil)
@@ -148,7 +151,7 @@ final class OffsetResets {
         }
     }
 
-    /// Tells all nodes of a reset. A second notice would make the consumers go back twice.
+    /// Tells all nodes of a reset. A second notification would make the consumers go back twice.
     private func announce(_ reset: OffsetReset, from node: NodeID) {
         if let last = announced.take(), last.node != node, clock.now - last.time < Self.repeatTime,
             last.reset.group == reset.group, last.reset.timestamp == reset.timestamp,
@@ -173,7 +176,7 @@ final class OffsetResets {
             let body = session.registration?.client.language == .cpp ? bodies.cpp : bodies.common
             if session.send(oneway: .resetConsumerClientOffset, fields: fields, body: body) { continue }
             gateway.onWarning?(
-                "a RocketMQ consumer does not read, and was not told of the reset of its offsets",
+                "a RocketMQ consumer is not reading, and was not told that its offsets were reset",
                 [("host", session.link.client.host.description), ("group", reset.group.description)])
         }
     }

@@ -36,7 +36,9 @@ struct PagedList {
         else {
             return try queue.run(request) { job in
                 let advice = "use a recent RocketMQ client, which asks for pages, or the admin API"
-                job.respond(table, isTable: true, from: job.rights.view.topicNumbers, advice: advice) { row($0, job) }
+                job.respond(table, isTable: true, from: job.permissions.view.topicNumbers, advice: advice) {
+                    row($0, job)
+                }
             }
         }
         var version: Int64?
@@ -62,13 +64,17 @@ struct PagedList {
             start = session.listings.all.remove(at: found).nextName
         }
         let version = known ?? session.listings.lastVersion
-        var rest = job.rights.view.topicNumbers(from: start)
+        var rest = job.permissions.view.topicNumbers(from: start)
         var rows = [Row]()
         var nextName: ByteString?
         session.link.hub.scans.run(for: session.link) {
             guard let number = rest.popFirst() else { return false }
             guard let next = row(number, job) else { return true }
-            if rows.count < size { rows.append(next) } else { nextName = job.rights.view.describe(topic: number)?.name }
+            if rows.count < size {
+                rows.append(next)
+            } else {
+                nextName = job.permissions.view.describe(topic: number)?.name
+            }
             return nextName == nil
         } then: { isComplete in
             guard isComplete else { return job.fail(.unavailable("the connection is closed")) }

@@ -7,7 +7,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastRocketMQWire
 
-/// Call that makes a topic a FIFO topic or a group an orderly group, or takes that back. It is safe to repeat.
+/// Call that makes a topic a FIFO topic or a group an orderly group, or takes that back. It is safe to retry.
 struct SetOrderCall: ClientCall {
     typealias Response = EmptyResponse
     static let id: CallID = 163
@@ -33,11 +33,11 @@ extension SetOrderCall {
     }
 
     static func serve(on proxy: LeaderProxy, proposer: Proposer) {
-        proxy.serve(SetOrderCall.self) { call, rights, _, respond in
+        proxy.serve(SetOrderCall.self) { call, permissions, _, respond in
             let command: Command =
                 call.topic.map { .topics(.configure(topic: $0, changes: [call.change], replacesAll: false)) }
                 ?? .configuration(.set(.group(call.name), changes: [call.change], replacesAll: false))
-            proposer.submitInParts([command], for: rights, deadline: nil) {
+            proposer.submitInParts([command], for: permissions, deadline: nil) {
                 respond(OperationError($0[0]).map { .failure($0) } ?? .success(EmptyResponse()))
             }
         }
@@ -47,8 +47,8 @@ extension SetOrderCall {
     func run(in job: AdminJob, then proceed: @escaping () -> Void) {
         let gateway = job.responder.session.gateway
         let type = topic == nil ? AclResourceType.group : .topic
-        job.rights.auditChange("configure \(type)", type.label(name), "\(change.name)=\(change.value ?? "")")
-        gateway.hub.proxy.call(self, for: job.rights, deadline: job.deadline) { result in
+        job.permissions.auditChange("configure \(type)", type.label(name), "\(change.name)=\(change.value ?? "")")
+        gateway.hub.proxy.call(self, for: job.permissions, deadline: job.deadline) { result in
             if let error = result.error { return job.fail(RocketMQError(error)) }
             gateway.topics.catchUp(deadline: job.deadline) { error in
                 if let error { job.fail(error) } else { proceed() }

@@ -27,10 +27,10 @@ final class StatisticsAdmin {
     init(proxy: LeaderProxy, members: MemberDirectory, queue: AdminQueue) {
         self.proxy = proxy
         self.queue = queue
-        proxy.serve(ListProducersCall.self) { [unowned members] _, rights, _, respond in
+        proxy.serve(ListProducersCall.self) { [unowned members] _, permissions, _, respond in
             members.whenComplete { [unowned members] isLeader in
                 guard isLeader else { return respond(.failure(.notLeader)) }
-                if rights.mustRefuse(.describe, .cluster, AclResource.clusterName) {
+                if permissions.mustRefuse(.describe, .cluster, AclResource.clusterName) {
                     return respond(.failure(.refused(.notAllowed(.cluster))))
                 }
                 respond(.success(Self.producers(members.clients { !$0.heartbeat.producerGroups.isEmpty })?.body))
@@ -51,7 +51,9 @@ final class StatisticsAdmin {
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
             var key = FlowKey(kind: statistic.kind)
             if let (topic, group) = try Self.topicAndGroup(in: subject, of: statistic, for: job.responder) {
-                guard let number = job.rights.view.topicNumber(named: topic.storedName) else { throw .unknown(topic) }
+                guard let number = job.permissions.view.topicNumber(named: topic.storedName) else {
+                    throw .unknown(topic)
+                }
                 key.topic = number
                 key.group = group
             }
@@ -66,14 +68,14 @@ final class StatisticsAdmin {
 
     /// Responds with a group's progress, and with the rate at which the group has got messages of these topics.
     func respond(progress: OffsetTable, of group: ByteString, topics: [UInt32], _ job: AdminJob) {
-        let visible = Set(topics).sorted().filter { job.rights.view.name(ofTopic: $0) != nil }
+        let visible = Set(topics).sorted().filter { job.permissions.view.name(ofTopic: $0) != nil }
         sum(visible.map { FlowKey(kind: .delivered, topic: $0, group: group) }, job) { sums in
             let rate = sums.rate(of: sums.counts.first?.messages ?? 0, in: .minute)
             job.respond(body: progress.body(rate: rate > 0 ? .double(rate) : nil))
         }
     }
 
-    /// Reads a statistic's key, and checks the client's rights on it. Returns nil for the whole cluster.
+    /// Reads a statistic's key, and checks the client's permissions on it. Returns nil for the whole cluster.
     private static func topicAndGroup(in subject: ByteString, of statistic: Statistic, for responder: Responder)
         throws(RocketMQError) -> (topic: RocketMQTopic, group: ByteString)?
     {
@@ -119,7 +121,7 @@ final class StatisticsAdmin {
     func listProducers(_ request: Request) throws(RocketMQError) {
         try request.responder.requireDescribingCluster()
         try queue.run(request) { [unowned self] job in
-            proxy.call(ListProducersCall(), for: job.rights, deadline: job.deadline) { result in
+            proxy.call(ListProducersCall(), for: job.permissions, deadline: job.deadline) { result in
                 switch result {
                 case .success(let body?): job.respond(body: body)
                 case .success(nil): job.fail(AdminJob.tooManyRows)

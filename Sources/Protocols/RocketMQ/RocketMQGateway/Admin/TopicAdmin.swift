@@ -20,8 +20,8 @@ final class TopicAdmin {
         self.gateway = gateway
         self.queue = queue
         SetOrderCall.serve(on: gateway.hub.proxy, proposer: gateway.hub.proposer)
-        gateway.hub.proxy.serve(AdminChangeCall.self) { [unowned gateway] call, rights, _, respond in
-            call.run(gateway, for: rights) { respond($0.map { .failure($0) } ?? .success(EmptyResponse())) }
+        gateway.hub.proxy.serve(AdminChangeCall.self) { [unowned gateway] call, permissions, _, respond in
+            call.run(gateway, for: permissions) { respond($0.map { .failure($0) } ?? .success(EmptyResponse())) }
         }
     }
 
@@ -32,14 +32,14 @@ final class TopicAdmin {
         let topic = try RocketMQTopic(try request.command.fields.required("topic"))
         let count = try Self.partitionCount(in: request.command.fields, of: topic)
         let isFIFO = try Self.wantsFIFO(request.command.fields)
-        if !request.rights.allowCreating(topic: topic.storedName) { try request.require(.alter, topic) }
+        if !request.permissions.allowCreating(topic: topic.storedName) { try request.require(.alter, topic) }
         try queue.run(request) { [unowned self] job throws(RocketMQError) in
-            if job.rights.view.topicNumber(named: topic.storedName) == nil {
-                if !job.rights.allowCreating(topic: topic.storedName) { try job.responder.require(.create, topic) }
-                job.rights.auditCreation(of: topic)
+            if job.permissions.view.topicNumber(named: topic.storedName) == nil {
+                if !job.permissions.allowCreating(topic: topic.storedName) { try job.responder.require(.create, topic) }
+                job.permissions.auditCreation(of: topic)
                 return gateway.topics.create(
                     topic, partitions: count, adding: isFIFO == true ? SubscriptionSettings.fifoTopic : nil,
-                    by: job.rights, deadline: job.deadline
+                    by: job.permissions, deadline: job.deadline
                 ) { result in
                     switch result {
                     // Another client may have created the topic first.
@@ -48,8 +48,8 @@ final class TopicAdmin {
                     }
                 }
             }
-            if !job.rights.allowCreating(topic: topic.storedName) { try job.responder.require(.alter, topic) }
-            let found = try topic.readable(gateway.topics.find(topic, for: job.rights))
+            if !job.permissions.allowCreating(topic: topic.storedName) { try job.responder.require(.alter, topic) }
+            let found = try topic.readable(gateway.topics.find(topic, for: job.permissions))
             if found.partitionCount == count { return Self.setType(of: topic, found, isFIFO, job) { job.respond() } }
             try job.responder.require(.alter, topic)
             guard found.partitionCount < count else {
@@ -68,7 +68,7 @@ final class TopicAdmin {
         of topic: RocketMQTopic, _ shape: TopicShape, _ isFIFO: Bool?, _ job: AdminJob,
         then proceed: @escaping () -> Void
     ) {
-        guard let isFIFO, isFIFO != job.rights.view.isFIFO(topic: topic.storedName) else { return proceed() }
+        guard let isFIFO, isFIFO != job.permissions.view.isFIFO(topic: topic.storedName) else { return proceed() }
         SetOrderCall(name: topic.storedName, topic: shape.number, isOrdered: isFIFO).run(in: job, then: proceed)
     }
 
@@ -106,8 +106,8 @@ final class TopicAdmin {
     /// Handles the request that deletes a topic (215). Tools repeat it at each node, so a missing topic is no error.
     func delete(_ request: Request) throws(RocketMQError) {
         try run(request, needing: .delete) { topic, job throws(RocketMQError) in
-            if job.rights.view.topicNumber(named: topic.storedName) == nil { return job.respond() }
-            let found = try topic.readableState(in: job.rights.view)
+            if job.permissions.view.topicNumber(named: topic.storedName) == nil { return job.respond() }
+            let found = try topic.readableState(in: job.permissions.view)
             job.change(.init(kind: .deleteTopic, name: found.name, topic: found.number))
         }
     }
@@ -115,7 +115,7 @@ final class TopicAdmin {
     /// Handles the request that removes a topic's route (216). As in RocketMQ, it deletes no message.
     func deleteRoute(_ request: Request) throws(RocketMQError) {
         try run(request, needing: .delete) { [unowned self] topic, job throws(RocketMQError) in
-            if gateway.topics.find(topic, for: job.rights) == nil { return job.respond() }
+            if gateway.topics.find(topic, for: job.permissions) == nil { return job.respond() }
             throw RocketMQError(.systemError, "topic \(topic.name) still exists, or a client has created it again")
         }
     }
@@ -125,12 +125,12 @@ final class TopicAdmin {
     /// Handles the request for the names of all topics (206). Tools ask one name server for those of all shards.
     func list(_ request: Request) throws(RocketMQError) {
         try queue.run(request) { [unowned self] job in
-            let own = job.rights.view.topicNumbers
+            let own = job.permissions.view.topicNumbers
             let others = (gateway.hub.shards?.others ?? []).flatMap(\.topics.all)
             job.respond("topicList", isTable: false, from: Array(0..<own.count + others.count)) { position in
                 if position < own.count { return Self.visibleTopic(own[position], job).map { ($0.topic.name, .null) } }
                 let name = others[position - own.count].name
-                guard job.rights.allow(.describe, .topic, name) else { return nil }
+                guard job.permissions.allow(.describe, .topic, name) else { return nil }
                 return RocketMQTopic(storedName: name).map { ($0.name, .null) }
             }
         }
@@ -139,7 +139,7 @@ final class TopicAdmin {
     /// Handles the request for the names of the system topics (304). It lists those that exist.
     func listSystemTopics(_ request: Request) throws(RocketMQError) {
         try queue.run(request) { [unowned self] job in
-            let topics = [RocketMQTopic.traces, .parked].filter { gateway.topics.find($0, for: job.rights) != nil }
+            let topics = [RocketMQTopic.traces, .parked].filter { gateway.topics.find($0, for: job.permissions) != nil }
             job.respond(.object([("topicList", .array(topics.map { .name($0.name) }))]))
         }
     }
@@ -156,7 +156,7 @@ final class TopicAdmin {
     /// Handles the request for the settings of one topic (351).
     func config(_ request: Request) throws(RocketMQError) {
         try run(request, needing: .describe) { [unowned self] topic, job throws(RocketMQError) in
-            guard let found = gateway.topics.find(topic, for: job.rights) else { throw .unknown(topic) }
+            guard let found = gateway.topics.find(topic, for: job.permissions) else { throw .unknown(topic) }
             job.respond(Self.config(of: topic, partitions: found.partitionCount, job))
         }
     }
@@ -165,7 +165,7 @@ final class TopicAdmin {
     func status(_ request: Request) throws(RocketMQError) {
         try run(request, needing: .describe) { topic, job throws(RocketMQError) in
             var table = OffsetTable()
-            for (number, partition) in try topic.readableState(in: job.rights.view).partitions.enumerated() {
+            for (number, partition) in try topic.readableState(in: job.permissions.view).partitions.enumerated() {
                 table.add(
                     MessageQueue(topic, partition: number, brokerName: job.brokerName),
                     .object([
@@ -181,10 +181,10 @@ final class TopicAdmin {
     /// Handles the request for the RocketMQ groups that have positions in a topic (300).
     func listGroups(_ request: Request) throws(RocketMQError) {
         try run(request, needing: .describe) { topic, job throws(RocketMQError) in
-            let number = try topic.readableState(in: job.rights.view).number
-            job.respond("groupList", isTable: false, from: job.rights.view.listedGroups) { listed in
-                guard let group = job.rights.view.name(of: listed) else { return nil }
-                let kind = job.rights.view.record(ofGroup: group)?.kind(inTopic: number)
+            let number = try topic.readableState(in: job.permissions.view).number
+            job.respond("groupList", isTable: false, from: job.permissions.view.listedGroups) { listed in
+                guard let group = job.permissions.view.name(of: listed) else { return nil }
+                let kind = job.permissions.view.record(ofGroup: group)?.kind(inTopic: number)
                 guard kind == .pull || kind == .pop, GroupName.isValid(group) else { return nil }
                 return (group, .null)
             }
@@ -192,19 +192,19 @@ final class TopicAdmin {
     }
 
     private func run(
-        _ request: Request, needing right: AclOperation,
+        _ request: Request, needing permission: AclOperation,
         _ body: @escaping (RocketMQTopic, AdminJob) throws(RocketMQError) -> Void
     ) throws(RocketMQError) {
         let topic = try RocketMQTopic(try TopicRequest(request.command.fields).topic)
-        try request.require(right, topic)
+        try request.require(permission, topic)
         try queue.run(request) { job throws(RocketMQError) in
-            try job.responder.require(right, topic)
+            try job.responder.require(permission, topic)
             try body(topic, job)
         }
     }
 
     private static func visibleTopic(_ number: UInt32, _ job: AdminJob) -> (topic: RocketMQTopic, partitions: Int)? {
-        guard let (name, shape) = job.rights.view.describe(topic: number), !shape.isQueue else { return nil }
+        guard let (name, shape) = job.permissions.view.describe(topic: number), !shape.isQueue else { return nil }
         return RocketMQTopic(storedName: name).map { ($0, shape.partitionCount) }
     }
 
@@ -215,7 +215,7 @@ final class TopicAdmin {
             ("writeQueueNums", count),
         ]
         // Clients take a topic without the attribute for a normal one.
-        if job.rights.view.isFIFO(topic: topic.storedName) {
+        if job.permissions.view.isFIFO(topic: topic.storedName) {
             members.append(("attributes", .object([("message.type", .string("FIFO"))])))
         }
         return .object(members)

@@ -19,8 +19,8 @@ struct Registration {
 
     let client: ClientDescription
     let groups: [ByteString: Group]
-    /// Rights of the heartbeat's signer.
-    let rights: Rights
+    /// Permissions of the heartbeat's signer.
+    let permissions: Permissions
     /// Size of the heartbeat, in bytes.
     let bytes: Int
     fileprivate var expiry: Instant
@@ -37,7 +37,7 @@ struct Registration {
 /// The producers and consumers of this node's connections. It reports them to the leader, gets the member lists from
 /// there, and tells consumers when their group has changed.
 final class ClientRegistry {
-    /// Size of a heartbeat that a user without a share may have even if the node has reached its limit, in bytes.
+    /// Size of a heartbeat that a user without a quota may have even if the node has reached its limit, in bytes.
     private static let guaranteedBytes = 16 << 10
     /// Size of heartbeats from which a report takes no more connections, in bytes.
     private static let reportBytes = 256 << 10
@@ -72,7 +72,7 @@ final class ClientRegistry {
         turns = gateway.hub.turns
         proxy = gateway.hub.proxy
         settings = gateway.settings.consumers
-        proxy.observe(MembersChangedNotice.self) { [unowned self] in
+        proxy.observe(MembersChangedNotification.self) { [unowned self] in
             guard consumers[$0.group] != nil else { return }
             changedGroups.insert($0.group)
             turns.request?()
@@ -88,7 +88,7 @@ final class ClientRegistry {
 
     static func check(clientID: ByteString) throws(RocketMQError) {
         guard (1...maximumClientIDBytes).contains(clientID.count) else {
-            throw .malformed("the client id must have 1 to \(maximumClientIDBytes) bytes")
+            throw .malformed("the client id must be 1 to \(maximumClientIDBytes) bytes")
         }
     }
 
@@ -139,7 +139,7 @@ final class ClientRegistry {
         let asker = registration?.groups[group] == nil ? nil : registration?.client.heartbeat.clientID
         report()
         let deadline = clock.now + settings.queryTimeout
-        proxy.call(ListMembersCall(group: group), for: request.rights, deadline: deadline) { result in
+        proxy.call(ListMembersCall(group: group), for: request.permissions, deadline: deadline) { result in
             if let error = result.error, error.isForbidden { return responder.fail(RocketMQError(error)) }
             if case .success(let ids) = result, !ids.isEmpty, asker.map(ids.contains) != false {
                 let session = responder.session
@@ -187,13 +187,14 @@ final class ClientRegistry {
         guard size <= JSONValue.maximumBodyBytes else {
             throw .unavailable("the node has no room for a heartbeat of \(size) bytes")
         }
-        let memory = try reserve(size, for: request.rights.client.principal, replacing: old?.memory)
+        let memory = try reserve(size, for: request.permissions.client.principal, replacing: old?.memory)
         let expiry = clock.now + settings.memberLifetime
         let new = Registration(
-            client: client, groups: groups, rights: request.rights, bytes: size, expiry: expiry, memory: memory)
+            client: client, groups: groups, permissions: request.permissions, bytes: size, expiry: expiry,
+            memory: memory)
         set(new, of: session)
         for consumer in reported where consumer.model == .clustering {
-            gateway.routes.addShardToRoute(ofGroup: consumer.group, for: request.rights)
+            gateway.routes.addShardToRoute(ofGroup: consumer.group, for: request.permissions)
         }
     }
 
@@ -201,7 +202,7 @@ final class ClientRegistry {
         -> Reservation
     {
         let ledger = replica.ledger
-        if size <= Self.guaranteedBytes, !ledger.limits.hasShare(user) {
+        if size <= Self.guaranteedBytes, !ledger.limits.hasQuota(user) {
             return ledger.charge(size, of: .heartbeats, for: user)
         }
         do { return try ledger.reserve(size, of: .heartbeats, for: user, replacing: old) } catch {

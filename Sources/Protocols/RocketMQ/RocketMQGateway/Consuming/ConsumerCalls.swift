@@ -65,14 +65,14 @@ extension ListMembersCall {
     init(from reader: inout ByteReader) throws(DecodeError) { self.init(group: try reader.read()) }
 }
 
-/// Notice that a group has gained or lost a member.
-struct MembersChangedNotice: LeaderNotice {
+/// Notification that a group has gained or lost a member.
+struct MembersChangedNotification: LeaderNotification {
     static let id: CallID = 122
 
     let group: ByteString
 }
 
-extension MembersChangedNotice {
+extension MembersChangedNotification {
     func encode(into writer: inout ByteWriter) { writer.write(group) }
     init(from reader: inout ByteReader) throws(DecodeError) { self.init(group: try reader.read()) }
 }

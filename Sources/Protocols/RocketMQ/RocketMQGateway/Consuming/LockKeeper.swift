@@ -43,7 +43,7 @@ final class LockKeeper {
         let end: Instant
         /// The node that has passed on the last renewal; nil if there was none in this term.
         var node: NodeID?
-        /// User of the last call. The lease counts in its share.
+        /// User of the last call. The lease counts in its quota.
         var owner = Principal.anonymous
     }
 
@@ -78,8 +78,8 @@ final class LockKeeper {
         self.settings = settings
         self.members = members
         onRoleChange()
-        proxy.serve(LockCall.self) { [unowned self] call, rights, caller, respond in
-            guard let grant = rights.grant(.read, .group, call.group) else {
+        proxy.serve(LockCall.self) { [unowned self] call, permissions, caller, respond in
+            guard let grant = permissions.grant(.read, .group, call.group) else {
                 return respond(.failure(.refused(.notAllowed(.group))))
             }
             if call.releases { return release(call, from: caller.node, grant, respond) }
@@ -87,8 +87,8 @@ final class LockKeeper {
         }
     }
 
-    /// Rights for the count of all locks, and for the end of expired ones.
-    private var nodeRights: Rights { authorizer.nodeRights }
+    /// Permissions for the count of all locks, and for the end of expired ones.
+    private var nodePermissions: Permissions { authorizer.nodePermissions }
 
     /// The lease that holds now; nil if the partition is free.
     private func lease(_ key: Key, _ logged: GroupLocks?) -> Lease? {
@@ -98,8 +98,8 @@ final class LockKeeper {
 
     private func lock(_ call: LockCall, at node: NodeID, _ grant: Grant, _ respond: @escaping Respond) {
         let logged = grant.groupLocks
-        let owner = grant.rights.client.principal
-        let forbidden = Set(grant.rights.unreadableTopics(of: call.keys))
+        let owner = grant.permissions.client.principal
+        let forbidden = Set(grant.permissions.unreadableTopics(of: call.keys))
         var granted: [PartitionKey] = []
         var taken: [PartitionKey] = []
         var refusal: BrokerError?
@@ -110,7 +110,7 @@ final class LockKeeper {
             if holder == nil, leases[key] == nil {
                 // Locks from earlier terms have no known owner, and count only in the total.
                 var inherited = Tally<Principal>()
-                inherited.add(max(nodeRights.view.lockCount + taken.count - leases.count, 0), to: .cluster)
+                inherited.add(max(nodePermissions.view.lockCount + taken.count - leases.count, 0), to: .cluster)
                 if let error = replica.ledger.refusal(1, of: .locks, for: owner, besides: inherited) {
                     refusal = error
                     continue
@@ -129,7 +129,7 @@ final class LockKeeper {
         // A deposed leader must not renew: its successor lets the lock end.
         if taken.isEmpty { return replica.readBarrier { $0 ? confirm() : respond(.failure(.notLeader)) } }
         let command = GroupCommand.lock(group: call.group, client: call.client, taken: taken, released: [])
-        proposer.submit([.groups(command)], for: grant.rights) {
+        proposer.submit([.groups(command)], for: grant.permissions) {
             if let error = OperationError($0[0]) { respond(.failure(error)) } else { confirm() }
         }
     }
@@ -138,7 +138,7 @@ final class LockKeeper {
     /// was cut off, while the client has taken the lock again.
     private func release(_ call: LockCall, from node: NodeID, _ grant: Grant, _ respond: @escaping Respond) {
         let logged = grant.groupLocks
-        let owner = grant.rights.client.principal
+        let owner = grant.permissions.client.principal
         let released = call.keys.filter {
             let lease = lease(Key(group: call.group, partition: $0), logged)
             return lease?.client == call.client && lease?.node ?? node == node
@@ -148,7 +148,7 @@ final class LockKeeper {
             let key = Key(group: call.group, partition: partition)
             set(Lease(client: nil, end: clock.now + settings.lockLifetime, owner: owner), key)
         }
-        free(released, group: call.group, client: call.client, for: grant.rights) {
+        free(released, group: call.group, client: call.client, for: grant.permissions) {
             respond($0.map { .failure($0) } ?? .success([]))
         }
     }
@@ -160,11 +160,11 @@ final class LockKeeper {
     }
 
     private func free(
-        _ keys: [PartitionKey], group: ByteString, client: ByteString, for rights: Rights,
+        _ keys: [PartitionKey], group: ByteString, client: ByteString, for permissions: Permissions,
         _ completion: @escaping (OperationError?) -> Void
     ) {
         let command = GroupCommand.lock(group: group, client: client, taken: [], released: keys)
-        proposer.submit([.groups(command)], for: rights) { [members] in
+        proposer.submit([.groups(command)], for: permissions) { [members] in
             // A Java consumer that was refused would try again only after 20 s.
             members.requestRebalance(of: group)
             completion(OperationError($0[0]))
@@ -186,19 +186,19 @@ final class LockKeeper {
         guard replica.isLeader else { return }
         if unswept == 0, now >= nextSweep {
             nextSweep = now + settings.lockLifetime / 6
-            unswept = nodeRights.view.allLocks.count
+            unswept = nodePermissions.view.allLocks.count
             for (key, lease) in leases where lease.end <= now { set(nil, key) }
         }
         var count = 0
         while unswept > 0, count < Self.sweptPerTick {
             unswept -= 1
-            guard let group = nodeRights.view.allLocks.dropFirst(unswept).first else { continue }
+            guard let group = nodePermissions.view.allLocks.dropFirst(unswept).first else { continue }
             let expired = group.locks.filter { lease(Key(group: group.name, partition: $0.key), group) == nil }
             let byClient = Dictionary(grouping: expired, by: \.client)
             count += group.locks.count + 100 * byClient.count
             for (client, locks) in byClient.sorted(by: { $0.key < $1.key }) {
                 // After a failure, the next search finds these locks again.
-                free(locks.map(\.key), group: group.name, client: client, for: nodeRights) { _ in }
+                free(locks.map(\.key), group: group.name, client: client, for: nodePermissions) { _ in }
             }
         }
     }

@@ -36,10 +36,10 @@ final class LockRequests {
         // An unlock that still waits must not free what the client locks again.
         unlocking[holder]?.subtract(keys)
         let settings = gateway.settings.consumers
-        // C++ repeats a refused request at once.
+        // C++ retries a refused request at once.
         let due = clock.now + (request.command.language == .cpp ? settings.lockRefusalHold : .zero)
         let call = LockCall(group: holder.group, client: holder.client, keys: keys.sorted(), releases: false)
-        proxy.call(call, for: responder.rights, deadline: clock.now + settings.lockTimeout) {
+        proxy.call(call, for: responder.permissions, deadline: clock.now + settings.lockTimeout) {
             [unowned self] result in
             var granted: Set<PartitionKey> = []
             if case .success(let keys) = result { granted = Set(keys) }
@@ -56,12 +56,12 @@ final class LockRequests {
     func unlock(_ request: Request) throws(RocketMQError) {
         let (holder, queues, responder) = try read(request)
         unlocking[holder, default: []].formUnion(queues.map(\.key))
-        committer.whenStored(group: holder.group, of: request.rights.client.principal) { [unowned self] _ in
+        committer.whenStored(group: holder.group, of: request.permissions.client.principal) { [unowned self] _ in
             let keys = queues.compactMap { unlocking[holder]?.remove($0.key) }
             if unlocking[holder]?.isEmpty == true { unlocking[holder] = nil }
             let call = LockCall(group: holder.group, client: holder.client, keys: keys, releases: true)
             let deadline = clock.now + gateway.settings.consumers.queryTimeout
-            proxy.call(call, for: responder.rights, deadline: deadline) {
+            proxy.call(call, for: responder.permissions, deadline: deadline) {
                 if case .failure(let error) = $0 { responder.fail(RocketMQError(error)) } else { responder.respond() }
             }
         }
@@ -77,7 +77,7 @@ final class LockRequests {
         var queues: [(name: MessageQueue, key: PartitionKey)] = []
         for queue in body.queues {
             let topic = try RocketMQTopic(queue.topic)
-            let grant = request.rights.grant(.read, .topic, topic.storedName)
+            let grant = request.permissions.grant(.read, .topic, topic.storedName)
             guard let key = topic.matching(grant?.shape)?.key(queue.partition) else { continue }
             queues.append((queue, key))
         }

@@ -43,12 +43,12 @@ final class MemberDirectory {
     private var reports: [NodeID: Report] = [:]
     /// Members of each group, sorted by id.
     private var groups: [ByteString: [Member]] = [:]
-    /// Groups whose members have changed since the last notice.
+    /// Groups whose members have changed since the last notification.
     private var changed: Set<ByteString> = []
     /// Time until which this leader waits for the first reports; nil if it no longer waits.
     private var waitsUntil: Instant?
     /// Calls that wait for these reports.
-    private var waiting: [() -> Void] = []
+    private var pending: [() -> Void] = []
 
     init(
         replica: Replica, clock: any Clock, turns: Turns, authorizer: Authorizer, proxy: LeaderProxy,
@@ -66,10 +66,10 @@ final class MemberDirectory {
             respond(.success(EmptyResponse()))
             if !changed.isEmpty { turns.request?() }
         }
-        proxy.serve(ListMembersCall.self) { [unowned self] call, rights, _, respond in
+        proxy.serve(ListMembersCall.self) { [unowned self] call, permissions, _, respond in
             whenComplete { [unowned self] isLeader in
                 guard isLeader else { return respond(.failure(.notLeader)) }
-                if let error = rights.refusal(ofQueryAbout: .group, call.group) { return respond(.failure(error)) }
+                if let error = permissions.refusal(ofQueryAbout: .group, call.group) { return respond(.failure(error)) }
                 // Pulling members would leave partitions to the others, which have a position of their own.
                 let pulling = members(of: call.group).filter { $0.consumer.kind != .pop }
                 respond(.success(pulling.map(\.id)))
@@ -94,7 +94,7 @@ final class MemberDirectory {
     func hasMembers(inGroup name: ByteString) -> Bool {
         if groups[name] != nil { return true }
         guard waitsUntil != nil else { return false }
-        return authorizer.nodeRights.view.offsets(ofGroup: name).contains {
+        return authorizer.nodePermissions.view.offsets(ofGroup: name).contains {
             $0.metadata == CommittedOffset.permanentMetadata
         }
     }
@@ -103,7 +103,7 @@ final class MemberDirectory {
     /// does not lead.
     func whenComplete(_ completion: @escaping (Bool) -> Void) {
         guard waitsUntil != nil else { return replica.readBarrier(completion) }
-        waiting.append { [unowned self] in replica.readBarrier(completion) }
+        pending.append { [unowned self] in replica.readBarrier(completion) }
     }
 
     /// Tells the group's consumers to divide the partitions again.
@@ -172,7 +172,7 @@ final class MemberDirectory {
     /// member stands for all.
     private func checkConflicts(of consumer: Heartbeat.Consumer, id: ByteString, with other: Member?) {
         let group = consumer.group
-        if authorizer.nodeRights.view.group(named: group)?.memberCount ?? 0 > 0 {
+        if authorizer.nodePermissions.view.group(named: group)?.memberCount ?? 0 > 0 {
             warn(.protocols, "group \(group) has Kafka and RocketMQ members; they overwrite each other's offsets")
         }
         guard let other else { return }
@@ -193,9 +193,9 @@ final class MemberDirectory {
     // MARK: Events
 
     private func endWait() {
-        let calls = waiting
+        let calls = pending
         waitsUntil = nil
-        waiting = []
+        pending = []
         for call in calls { call() }
     }
 
@@ -222,12 +222,12 @@ final class MemberDirectory {
         guard !changed.isEmpty, waitsUntil == nil else { return }
         let callers = proxy.callers
         for group in changed.sorted() {
-            for caller in callers where groups[group] != nil { caller.notify(MembersChangedNotice(group: group)) }
+            for caller in callers where groups[group] != nil { caller.notify(MembersChangedNotification(group: group)) }
         }
         changed = []
     }
 
-    func abandon() { waiting = [] }
+    func abandon() { pending = [] }
 }
 
 /// A state of a consumer group that clients accept, but in which the group may miss messages.

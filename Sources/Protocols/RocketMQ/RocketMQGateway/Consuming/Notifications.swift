@@ -10,7 +10,7 @@ import HoldfastRocketMQWire
 /// Handles the requests that wait until a POP would get a message (200054). They take nothing.
 ///
 /// The response is only a hint, so this node gives it from its own state. The node first catches up with the leader,
-/// because the client may just have popped the last message. Then the waiting requests take turns at each tick.
+/// because the client may just have popped the last message. Then the pending requests take turns at each tick.
 final class Notifications {
     private struct Waiter {
         let responder: Responder

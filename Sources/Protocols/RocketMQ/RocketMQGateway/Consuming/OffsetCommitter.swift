@@ -16,8 +16,8 @@ final class OffsetCommitter {
 
     private struct Offset {
         var value: CommitOffsetsCall.Offset
-        /// Rights of the client that has committed the offset. Those of one user may differ by host and listener.
-        let rights: Rights
+        /// Permissions of the client that has committed the offset. Those of one user may differ by host and listener.
+        let permissions: Permissions
         /// Time after which the offset is dropped, because another node may have committed a newer one.
         let deadline: Instant
     }
@@ -39,7 +39,7 @@ final class OffsetCommitter {
     private final class Batch {
         var offsets: [PartitionKey: Offset] = [:]
         var waiters: [Waiter] = []
-        /// Topics whose offsets the leader has refused for lack of a right.
+        /// Topics whose offsets the leader has refused for lack of a permission.
         var forbidden: Set<UInt32> = []
         /// Number of send-backs that must end before this batch and all later ones are sent.
         var holds = 0
@@ -92,27 +92,27 @@ final class OffsetCommitter {
         _ offset: Int64, of key: PartitionKey, with grant: ConsumerGrant, isExplicit: Bool, delay: Duration = .zero
     ) -> Bool {
         let name = grant.group.name
-        let user = grant.rights.client.principal
+        let user = grant.permissions.client.principal
         let earlier = groups[Key(group: name, user: user)]?.open.offsets[key]?.value
         if let earlier, earlier.offset > offset, !isExplicit { return true }
         if earlier == nil {
-            guard ledger.refusal(1, of: .waitingOffsets, for: user) == nil else {
+            guard ledger.refusal(1, of: .pendingOffsets, for: user) == nil else {
                 gateway.metrics.droppedOffsets += 1
                 return false
             }
-            ledger.add(1, of: .waitingOffsets, for: user)
+            ledger.add(1, of: .pendingOffsets, for: user)
         }
         let group = group(named: name, of: user)
         group.open.offsets[key] = Offset(
             value: .init(key: key, offset: offset, mayDecrease: isExplicit || earlier?.mayDecrease == true),
-            rights: grant.rights,
+            permissions: grant.permissions,
             deadline: clock.now + (settings.offsetLifetime - delay))
         if isExplicit || gateway.isStopping { hurry(group) }
         return true
     }
 
     /// Calls `completion` when the group's offsets that this node has taken so far are stored or dropped. A lost
-    /// right is an error only if it concerns `topic`.
+    /// permission is an error only if it concerns `topic`.
     func whenStored(
         group name: ByteString, of user: Principal, topic: UInt32? = nil, _ completion: @escaping Completion
     ) {
@@ -142,7 +142,7 @@ final class OffsetCommitter {
         }
     }
 
-    /// Lowers the waiting offsets of a partition that are beyond `ceiling`.
+    /// Lowers the pending offsets of a partition that are beyond `ceiling`.
     func lower(_ key: PartitionKey, group name: ByteString, of user: Principal, to ceiling: Int64) {
         let group = groups[Key(group: name, user: user)]
         for case let batch? in [group?.open, group?.sealed] {
@@ -199,22 +199,22 @@ final class OffsetCommitter {
         let now = clock.now
         let fresh = batch.offsets.values.filter { $0.deadline > now }.sorted { $0.value.key < $1.value.key }
         guard let deadline = fresh.map(\.deadline).min() else { return finish(group, stored: 0, .timedOut) }
-        var parts: [(rights: Rights, offsets: [CommitOffsetsCall.Offset])] = []
+        var parts: [(permissions: Permissions, offsets: [CommitOffsetsCall.Offset])] = []
         var positions: [ClientIdentity: Int] = [:]
         for offset in fresh {
-            let position = positions[offset.rights.client] ?? parts.count
+            let position = positions[offset.permissions.client] ?? parts.count
             if position == parts.count {
-                positions[offset.rights.client] = position
-                parts.append((offset.rights, []))
+                positions[offset.permissions.client] = position
+                parts.append((offset.permissions, []))
             }
             parts[position].offsets.append(offset.value)
         }
         var open = parts.count
         var stored = 0
         var failure = OperationError?.none
-        for (rights, offsets) in parts {
+        for (permissions, offsets) in parts {
             let call = CommitOffsetsCall(group: group.key.group, offsets: offsets)
-            proxy.call(call, for: rights, isCharged: false, deadline: deadline) { [unowned self] result in
+            proxy.call(call, for: permissions, isCharged: false, deadline: deadline) { [unowned self] result in
                 switch result {
                 case .success(let topics):
                     let forbidden = Set(topics)
@@ -234,7 +234,7 @@ final class OffsetCommitter {
 
     private func finish(_ group: Group, stored: Int, _ error: OperationError?) {
         guard let batch = group.sealed.take() else { return }
-        ledger.add(-batch.offsets.count, of: .waitingOffsets, for: group.key.user)
+        ledger.add(-batch.offsets.count, of: .pendingOffsets, for: group.key.user)
         ledger.add(-batch.waiters.count, of: .offsetWaiters, for: group.key.user)
         gateway.metrics.droppedOffsets += UInt64(batch.offsets.count - stored)
         removeIfIdle(group)

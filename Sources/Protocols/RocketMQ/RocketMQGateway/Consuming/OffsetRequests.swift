@@ -49,12 +49,13 @@ final class OffsetRequests {
         call.group = group
         let responder = request.responder
         let language = request.command.language
-        if let key = gateway.topics.find(try RocketMQTopic(header.topic), for: request.rights)?.key(header.partition),
+        if let key = gateway.topics.find(try RocketMQTopic(header.topic), for: request.permissions)?.key(
+            header.partition),
             let readers = Rewinds.key(key, group: group, of: request)
         {
             gateway.consumers.rewinds.onQuery(readers, by: request.session)
         }
-        findAfterCommits(call, for: request.rights) { result in
+        findAfterCommits(call, for: request.permissions) { result in
             switch result {
             case .success(let offset?): responder.respond(fields: OffsetResponse(offset: offset).fields)
             case .success(nil), .failure(.unknownTopic): responder.respond(.queryNotFound)
@@ -69,15 +70,15 @@ final class OffsetRequests {
     /// Asks the leader after the offsets that this node has taken. A Java consumer commits a reset without waiting for
     /// a response, and queries at once. If its offset waits for an earlier call, the leader is asked twice.
     private func findAfterCommits(
-        _ call: FindOffsetCall, for rights: Rights,
+        _ call: FindOffsetCall, for permissions: Permissions,
         _ completion: @escaping (Result<Int64?, OperationError>) -> Void
     ) {
         let deadline = deadline
-        let isFlushed = committer.flush(group: call.group, of: rights.client.principal)
-        proxy.call(call, for: rights, deadline: deadline) { [unowned self] result in
+        let isFlushed = committer.flush(group: call.group, of: permissions.client.principal)
+        proxy.call(call, for: permissions, deadline: deadline) { [unowned self] result in
             guard !isFlushed, case .success = result else { return completion(result) }
-            _ = committer.flush(group: call.group, of: rights.client.principal)
-            proxy.call(call, for: rights, deadline: deadline, completion: completion)
+            _ = committer.flush(group: call.group, of: permissions.client.principal)
+            proxy.call(call, for: permissions, deadline: deadline, completion: completion)
         }
     }
 
@@ -91,7 +92,7 @@ final class OffsetRequests {
         let responder = request.responder
         // Clients commit a negative offset for a partition whose offset they do not know.
         if header.offset < 0 { return request.respond() }
-        // A late oneway request is not refused, because nobody repeats it. But it no longer sets the group back.
+        // A late oneway request is not refused, because nobody retries it. But it no longer sets the group back.
         if !responder.isOneway { try request.refuseIfLate() }
         // A tool waits for its response. A consumer does not, and its commit may come first on a new connection.
         if !responder.isOneway, request.session.registration?.groups[group] == nil, !request.session.pulling.hasPulled,
@@ -110,7 +111,7 @@ final class OffsetRequests {
             throw RocketMQError(.refused(.entryFull))
         }
         if responder.isOneway { return responder.finish() }
-        committer.whenStored(group: group, of: grant.rights.client.principal, topic: key.topic) { error in
+        committer.whenStored(group: group, of: grant.permissions.client.principal, topic: key.topic) { error in
             if let error { responder.fail(RocketMQError(error)) } else { responder.respond() }
         }
     }
@@ -119,7 +120,7 @@ final class OffsetRequests {
     private func reset(to offset: Int64, _ key: PartitionKey, _ grant: ConsumerGrant, _ responder: Responder) {
         let offsets = [CommitOffsetsCall.Offset(key: key, offset: offset, mayDecrease: true)]
         let call = CommitOffsetsCall(group: grant.group.name, offsets: offsets, isReset: true)
-        proxy.call(call, for: grant.rights, deadline: deadline) { result in
+        proxy.call(call, for: grant.permissions, deadline: deadline) { result in
             switch result {
             case .success([]): responder.respond()
             case .success: responder.fail(RocketMQError(.refused(.notAllowed(.topic))))
@@ -133,7 +134,7 @@ final class OffsetRequests {
         let header = try PartitionRequest(request.command.fields)
         let responder = request.responder
         let call = try makeCall(kind, header.topic, header.partition, request)
-        proxy.call(call, for: request.rights, deadline: deadline) { result in
+        proxy.call(call, for: request.permissions, deadline: deadline) { result in
             switch result {
             case .success(let offset): responder.respond(fields: OffsetResponse(offset: offset ?? 0).fields)
             case .failure(let error): responder.fail(RocketMQError(error))

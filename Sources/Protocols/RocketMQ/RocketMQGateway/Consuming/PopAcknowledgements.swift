@@ -12,7 +12,7 @@ import HoldfastRocketMQWire
 /// Handles the requests that return the receipts of popped messages.
 struct PopAcknowledgements {
     private static let invalid = RocketMQError(
-        .noMessage, "the receipt is not that of the message's newest delivery, or an earlier message must come first")
+        .noMessage, "the receipt is not from the message's latest delivery, or an earlier message must come first")
 
     let request: Request
 
@@ -69,7 +69,7 @@ struct PopAcknowledgements {
         fields: HeaderFields
     ) throws(RocketMQError) {
         let responder = try request.responder.holding(512 + receipts.count * MemoryLayout<TakeReceipt>.stride)
-        // Java does not repeat an acknowledgement, so the call gets time for an election.
+        // Java does not retry an acknowledgement, so the call gets time for an election.
         let end = request.session.gateway.hub.now + .seconds(10)
         request.session.gateway.hub.subscriptions.settle(
             receipts, topic: topic, type, milliseconds: milliseconds, with: grant, deadline: end
@@ -96,11 +96,11 @@ extension PopReceipt {
 }
 
 extension ConsumerGrant {
-    /// Token of an orderly POP with this `attemptId`; nil if the id is empty. A repeat has the same token at every
-    /// node, and so gets the same messages.
+    /// Token of an orderly POP with this `attemptId`; nil if the id is empty. A repeated POP has the same token at
+    /// every node, and so gets the same messages.
     func token(ofAttempt id: ByteSlice, partition: Int32) -> UInt64? {
         if id.isEmpty { return nil }
-        let names = [rights.client.principal.text, group.name, topic.name, "\(partition)", ByteString(id)]
+        let names = [permissions.client.principal.text, group.name, topic.name, "\(partition)", ByteString(id)]
         return max(Digest.sha256.hash(ByteSlice(names.joined(separator: "\n"))).uint64(at: 0) >> 1, 1)
     }
 }

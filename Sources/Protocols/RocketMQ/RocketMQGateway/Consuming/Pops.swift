@@ -14,7 +14,7 @@ import HoldfastRocketMQWire
 final class Pops {
     /// Range of the wait for messages, in milliseconds. A group's first request needs time to subscribe.
     private static let waits: ClosedRange<Int64> = 200...60_000
-    private static let maximumWaitingOfSession = 1_024
+    private static let maximumPendingOfSession = 1_024
     /// Maximum size of the messages in a response, in bytes. The first message may be larger.
     private static let maximumBytes = 256 << 10
     /// Size of records above which another thread encodes them, in bytes.
@@ -24,8 +24,8 @@ final class Pops {
     private let node: Node
     private let proxy: LeaderProxy
     private let subscriptions: SubscriptionOperations
-    /// Grants of the waiting requests, by session and token.
-    private var waiting: [UInt64: [UInt64: ConsumerGrant]] = [:]
+    /// Grants of the pending requests, by session and token.
+    private var pending: [UInt64: [UInt64: ConsumerGrant]] = [:]
 
     init(_ gateway: RocketMQGateway) {
         self.gateway = gateway
@@ -36,7 +36,7 @@ final class Pops {
 
     private var deadline: Instant { node.clock.now + gateway.settings.sendTimeout }
 
-    /// Checks the client's rights, and finds the partition.
+    /// Checks the client's permissions, and finds the partition.
     private func open(
         _ topic: RocketMQTopic, _ partition: Int32 = 0, for group: ByteString, _ responder: Responder
     ) throws(RocketMQError) -> (key: PartitionKey, grant: ConsumerGrant) {
@@ -59,7 +59,7 @@ final class Pops {
         let client = try body.requiredText("clientId")
         let grant = try open(topic, for: group, request.responder).grant
         let responder = try request.responder.holding(512 + client.count)
-        let groups = gateway.routes.groups.with(topic, for: grant.rights)
+        let groups = gateway.routes.groups.with(topic, for: grant.permissions)
         let respond = { (mode: ByteString, partitions: (BrokerGroup) -> Range<Int>) in
             let queues = groups.flatMap { group in
                 partitions(group).map { MessageQueue(topic, partition: $0, brokerName: group.name) }
@@ -69,7 +69,7 @@ final class Pops {
         }
         guard topic.holdsRetries else { return respond("POP") { _ in -1..<0 } }
         // The first member pulls the retries, like the members of a group that does not pop.
-        proxy.call(ListMembersCall(group: group), for: grant.rights, deadline: deadline) { result in
+        proxy.call(ListMembersCall(group: group), for: grant.permissions, deadline: deadline) { result in
             switch result {
             case .success(let ids): respond("PULL") { 0..<(ids.first == client ? $0.partitionCount : 0) }
             case .failure(let error): responder.fail(RocketMQError(error))
@@ -105,13 +105,13 @@ final class Pops {
         take.wantsRetries = session.popsRetries(with: topic, of: group)
         take.acceptsForeignRetries = session.popsForeignRetries(of: group)
         take.filter = try MessageFilter(type: header.expressionType, header.expression)
-        guard waiting[session.number]?.count ?? 0 < Self.maximumWaitingOfSession, session.responseRoom > 0 else {
-            throw .unavailable("the connection has too many waiting POP requests or unread responses")
+        guard pending[session.number]?.count ?? 0 < Self.maximumPendingOfSession, session.responseRoom > 0 else {
+            throw .unavailable("the connection has too many pending POP requests or unread responses")
         }
         let responder = try request.responder.holding(take.filter?.memoryBytes ?? 0)
-        waiting[session.number, default: [:]][take.token] = grant
+        pending[session.number, default: [:]][take.token] = grant
         let finish = { [unowned self, take] (result: Result<[TakenMessages], OperationError>) in
-            waiting[session.number]?[take.token] = nil
+            pending[session.number]?[take.token] = nil
             switch result {
             case .success(let taken): deliver(taken, of: topic, for: take, responder)
             case .failure(let error): responder.fail(RocketMQError(error))
@@ -163,7 +163,7 @@ final class Pops {
     }
 
     func onEnd(_ session: RocketMQSession) {
-        guard let grants = waiting.removeValue(forKey: session.number) else { return }
+        guard let grants = pending.removeValue(forKey: session.number) else { return }
         for (token, grant) in grants.sorted(by: { $0.key < $1.key }) {
             subscriptions.cancel(token: token, with: grant)
         }

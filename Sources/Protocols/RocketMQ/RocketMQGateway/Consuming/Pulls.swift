@@ -47,7 +47,7 @@ final class Pulls {
         let pull = Pull(self, request.responder, header, topic, key, grant, try Self.ownFilter(of: header))
         _ = try pull.filter()
         let ledger = gateway.hub.replica.ledger
-        let user = request.rights.client.principal
+        let user = request.permissions.client.principal
         let readers = Rewinds.key(key, group: group, of: request)
         if let readers { rewinds.onPull(header, readers, grant, by: session) }
         if header.flags.contains(.commitsOffset), header.commitOffset >= 0, !grant.group.mayHaveStaleOffsets(in: key),
@@ -57,7 +57,7 @@ final class Pulls {
         }
         guard ledger.refusal(pull.weight, of: .pulls, for: user) == nil,
             session.pulling.weights.total + pull.weight <= ledger.limits[.pulls] / 10
-        else { throw .unavailable("too many pulls wait on this node") }
+        else { throw .unavailable("too many pulls are waiting on this node") }
         count(pull.weight, for: user, in: session)
         session.pulling.hasPulled = true
         let wait = header.flags.contains(.suspends) ? min(header.suspendMilliseconds, Self.maximumWaitMilliseconds) : 0
@@ -65,7 +65,7 @@ final class Pulls {
         guard let readers else { return pull.start(deadline: deadline) }
         if rewinds.lacksReturnAddress(readers, grant, session) {
             let reason = "C++ push consumers would lose failed messages, because this node advertises no IPv4 address"
-            gateway.consumers.warn("group \(group) gets no messages: \(reason)")
+            gateway.consumers.warn("group \(group) cannot receive messages: \(reason)")
             return rewinds.pause { pull.fail(.unavailable(reason)) }
         }
         pull.rewindable = (readers, header.offset)
@@ -163,7 +163,7 @@ private final class Pull: LongPollRequest {
         guard namesSQL || sql != nil else { return .all }
         throw RocketMQError(
             known == nil ? .subscriptionNotExist : .subscriptionNotLatest,
-            "no heartbeat has brought the consumer's SQL92 filter yet")
+            "no heartbeat has provided the consumer's SQL92 filter yet")
     }
 
     func start(deadline: Instant) {
@@ -219,7 +219,7 @@ private final class Pull: LongPollRequest {
         let call = FindOffsetCall(kind: kind, topic: topic.storedName, partition: key.partition, group: group)
         let timeout = session.gateway.settings.consumers.queryTimeout
         session.link.hub.proxy.call(
-            call, for: grant.rights, deadline: session.link.hub.now + timeout, completion: completion)
+            call, for: grant.permissions, deadline: session.link.hub.now + timeout, completion: completion)
     }
 
     /// Whether the partition exists, and has nothing to read at `offset`.
@@ -243,7 +243,7 @@ private final class Pull: LongPollRequest {
         advance()
     }
 
-    /// A change of leader ends the wait, too. The pull then begins another.
+    /// A failover ends the wait, too. The pull then begins another.
     func onExpired(_ watch: PartitionWatch) { advance() }
 
     private func read(done: @escaping () -> Void) {
@@ -253,7 +253,7 @@ private final class Pull: LongPollRequest {
             return done()
         }
         do throws(RocketMQError) {
-            guard grant.rights.view.hasTopic(key.topic) else { throw .unknown(topic) }
+            guard grant.permissions.view.hasTopic(key.topic) else { throw .unknown(topic) }
             // The rules may have changed while the pull has waited.
             if let error = grant.refusal(onTopic: key.topic) { throw RocketMQError(.refused(error)) }
             limits.filter = try filter()
@@ -310,7 +310,7 @@ private final class Pull: LongPollRequest {
     /// Returns false if the connection has ended, which has ended its pulls.
     private func end() -> Bool {
         if session.link.isClosed { return false }
-        pulls.count(-weight, for: grant.rights.client.principal, in: session)
+        pulls.count(-weight, for: grant.permissions.client.principal, in: session)
         return true
     }
 }

@@ -66,7 +66,7 @@ final class Rewinds {
     /// Key for a request; nil if its client needs no rewinds.
     static func key(_ partition: PartitionKey, group: ByteString, of request: Request) -> Key? {
         guard request.command.language == .cpp else { return nil }
-        return Key(principal: request.rights.client.principal, group: group, partition: partition)
+        return Key(principal: request.permissions.client.principal, group: group, partition: partition)
     }
 
     /// Whether the group's offset may move to `offset`.
@@ -134,7 +134,7 @@ final class Rewinds {
         }
         // Pull consumers and broadcasting consumers may read anywhere.
         guard commits || isLocked else { return completion(.success(nil)) }
-        findStart(key, of: topic, for: grant.rights) { [unowned self] result in
+        findStart(key, of: topic, for: grant.permissions) { [unowned self] result in
             guard case .success(let found) = result else { return completion(result) }
             let start = min(max(found ?? offset, partitions[key]?.reach[session.number] ?? 0), offset)
             extend(key, of: session, to: start)
@@ -209,9 +209,9 @@ final class Rewinds {
         !isLocked(key, grant) && session.registration?.groups[key.group]?.consumer.kind != .pull
     }
 
-    /// Finds the group's offset after this node's waiting offsets are stored, so that few messages repeat.
+    /// Finds the group's offset after this node's pending offsets are stored, so that few messages repeat.
     private func findStart(
-        _ key: Key, of topic: RocketMQTopic, for rights: Rights,
+        _ key: Key, of topic: RocketMQTopic, for permissions: Permissions,
         _ completion: @escaping (Result<Int64?, OperationError>) -> Void
     ) {
         let call = FindOffsetCall(
@@ -219,7 +219,7 @@ final class Rewinds {
         committer.whenStored(group: key.group, of: key.principal) { [unowned self] error in
             if let error { return completion(.failure(error)) }
             let deadline = clock.now + gateway.settings.consumers.queryTimeout
-            proxy.call(call, for: rights, deadline: deadline, completion: completion)
+            proxy.call(call, for: permissions, deadline: deadline, completion: completion)
         }
     }
 

@@ -18,7 +18,7 @@ final class SendBacks {
         let header: SendBackRequest
         let locator: Locator
         let responder: Responder
-        let rights: Rights
+        let permissions: Permissions
         /// Lets the group's offsets go on.
         let releaseOffsets: () -> Void
         /// Whether this node has applied all that was committed when the request came.
@@ -33,7 +33,7 @@ final class SendBacks {
             self.header = header
             self.locator = locator
             self.responder = responder
-            rights = responder.session.link.rights
+            permissions = responder.session.link.permissions
             releaseOffsets = release
         }
     }
@@ -50,7 +50,7 @@ final class SendBacks {
     private let replica: Replica
     private let proxy: LeaderProxy
     private let delays: DelayOperations
-    private let quotas: ClientQuotas
+    private let rateQuotas: RateQuotas
     private let reader: RecordReader
     private let committer: OffsetCommitter
     /// Number of send-backs that have not ended.
@@ -64,7 +64,7 @@ final class SendBacks {
         replica = gateway.hub.replica
         proxy = gateway.hub.proxy
         delays = gateway.hub.delays
-        quotas = gateway.hub.quotas
+        rateQuotas = gateway.hub.rateQuotas
         self.reader = reader
         self.committer = committer
     }
@@ -76,7 +76,7 @@ final class SendBacks {
         let group = try GroupName.parse(header.group)
         guard let locator = Locator(rawValue: header.locator) else { throw .missingOriginal }
         let readers = Rewinds.key(locator.key, group: group, of: request)
-        let user = request.rights.client.principal
+        let user = request.permissions.client.principal
         let responder: Responder
         do throws(RocketMQError) {
             try request.require(.read, group: group)
@@ -97,9 +97,10 @@ final class SendBacks {
 
     /// The topic for a send. A consumer that sends its own copy to the retry topic has counted the failure already. An
     /// orderly consumer does that only after its last attempt.
-    func destination(of header: SendRequest, to topic: RocketMQTopic, for rights: Rights) -> RocketMQTopic {
+    func destination(of header: SendRequest, to topic: RocketMQTopic, for permissions: Permissions) -> RocketMQTopic {
         guard topic.holdsRetries, let group = topic.group, header.reconsumeTimes > 0,
-            header.reconsumeTimes > Self.retries(header.maxReconsumeTimes) || rights.view.locks(ofGroup: group) != nil
+            header.reconsumeTimes > Self.retries(header.maxReconsumeTimes)
+                || permissions.view.locks(ofGroup: group) != nil
         else { return topic }
         return RocketMQTopic(deadLettersOf: group)
     }
@@ -110,9 +111,9 @@ final class SendBacks {
 
     // MARK: Reading the original
 
-    /// Whether the quota of the consumer's user is used up. The consumer may have gone.
+    /// Whether the rate quota of the consumer's user is used up. The consumer may have gone.
     private func mustWait(_ sendBack: SendBack) -> Bool {
-        quotas.isUsedUp(.producerByteRate, of: sendBack.rights.client.user)
+        rateQuotas.isUsedUp(.producerByteRate, of: sendBack.permissions.client.user)
     }
 
     private func begin(_ sendBack: SendBack) {
@@ -131,7 +132,7 @@ final class SendBacks {
                 case .success(let (records, _)) where records.first?.offset == offset:
                     store(records[0], of: topic, sendBack)
                 case .failure(.unreadable): paused.append(sendBack)
-                // The client must keep its message, so a lost right must not pass for a missing original.
+                // The client must keep its message, so a lost permission must not pass for a missing original.
                 case .failure(let error) where error.isForbidden: end(sendBack, RocketMQError(error))
                 default: end(sendBack, .missingOriginal)
                 }
@@ -145,9 +146,9 @@ final class SendBacks {
         let key = sendBack.locator.key
         let group = sendBack.header.group
         // A forged locator may name a queue, also an internal one.
-        if sendBack.rights.view.hasNamedTopic(key.topic) {
-            guard let grant = sendBack.rights.grant(.read, onTopic: key.topic),
-                !sendBack.rights.mustRefuse(.read, .group, group)
+        if sendBack.permissions.view.hasNamedTopic(key.topic) {
+            guard let grant = sendBack.permissions.grant(.read, onTopic: key.topic),
+                !sendBack.permissions.mustRefuse(.read, .group, group)
             else {
                 end(sendBack, RocketMQError(.noPermission, "the client may not read the message's topic or the group"))
                 return nil
@@ -182,18 +183,19 @@ final class SendBacks {
             || retries >= Self.retries(header.maxReconsumeTimes)
         let target = isDead ? RocketMQTopic(deadLettersOf: header.group) : RocketMQTopic(retriesOf: header.group)
         // The consumer could never read its copy.
-        guard let read = sendBack.rights.grant(.read, .topic, target.storedName) else {
+        guard let read = sendBack.permissions.grant(.read, .topic, target.storedName) else {
             return end(sendBack, RocketMQError(.noPermission, "the client may not read all sources of \(target.name)"))
         }
         guard let key = target.matching(read.shape)?.key(0) else {
-            // The original is read again afterwards, so that waiting takes little memory.
-            return gateway.topics.create(target, by: sendBack.rights, deadline: .distantFuture) {
+            // The original is read again afterwards, so that pending takes little memory.
+            return gateway.topics.create(target, by: sendBack.permissions, deadline: .distantFuture) {
                 [unowned self] result in
                 guard case .failure(let error) = result else { return paused.append(sendBack) }
                 onRefused(sendBack, isDead: isDead, error)
             }
         }
-        guard let sources = sendBack.rights.view.missingSources(of: key.topic, forCopyFrom: topic.storedName) else {
+        guard let sources = sendBack.permissions.view.missingSources(of: key.topic, forCopyFrom: topic.storedName)
+        else {
             return end(sendBack, RocketMQError(.refused(.notAllowed(.topic))))
         }
         guard sources.isEmpty else { return add(sources, to: key.topic, sendBack, isDead: isDead) }
@@ -219,7 +221,7 @@ final class SendBacks {
         }
         // The copy counts as the client's own write. With the node's grant, no later change of the rules drops it.
         let grant = gateway.topics.grantCopying(after: read)
-        let payer = sendBack.rights
+        let payer = sendBack.permissions
         if isDead || !copy.fitsDelayQueue {
             return proxy.append([copy], to: key, with: grant, by: payer, deadline: .distantFuture) {
                 finish($0.error)
@@ -234,10 +236,10 @@ final class SendBacks {
 
     /// Adds sources to the target. The send-back then begins again.
     private func add(_ sources: [ByteString], to topic: UInt32, _ sendBack: SendBack, isDead: Bool) {
-        proxy.addSources(sources, to: topic, for: sendBack.rights, deadline: .distantFuture) {
+        proxy.addSources(sources, to: topic, for: sendBack.permissions, deadline: .distantFuture) {
             [unowned self] error in
             guard let error, error != .refused(.unknownTopic) else { return paused.append(sendBack) }
-            // A lost right is no reason for a dead letter.
+            // A lost permission is no reason for a dead letter.
             if error.isForbidden { return end(sendBack, RocketMQError(error)) }
             onRefused(sendBack, isDead: isDead, RocketMQError(error))
         }
@@ -273,7 +275,7 @@ final class SendBacks {
             let locator = sendBack.locator
             let group = sendBack.header.group
             if let ceiling = onFailed(locator, group: group, sendBack.readers, error) {
-                committer.lower(locator.key, group: group, of: sendBack.rights.client.principal, to: ceiling)
+                committer.lower(locator.key, group: group, of: sendBack.permissions.client.principal, to: ceiling)
             }
         }
         sendBack.releaseOffsets()

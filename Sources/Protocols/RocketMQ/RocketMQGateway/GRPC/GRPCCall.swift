@@ -5,7 +5,7 @@ import HoldfastRocketMQWire
 /// One call of a gRPC client. Its handler either throws, or ends it exactly once: with `respond`, or through
 /// `responder`. A call does not refer to its frame, so it keeps no receive buffer in memory.
 final class GRPCCall {
-    /// Memory that a waiting call counts beside its message, in bytes.
+    /// Memory that a pending call counts beside its message, in bytes.
     private static let ownBytes = 1 << 10
 
     let session: GRPCSession

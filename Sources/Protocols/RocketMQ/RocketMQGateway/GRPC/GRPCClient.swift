@@ -24,27 +24,29 @@ struct GRPCClient {
         let call = call
         let topics = gateway.topics
         let queues = try GRPCQueues(id: 0, of: message, endpoints: 2, call, clientID: headers[.clientID])
-        let rights = request.rights
+        let permissions = request.permissions
         let finish = { (error: RocketMQError?) in
             let groups = call.gateway.routes.groups
-            let found = queues.encode(groups.with(topic, for: rights))
+            let found = queues.encode(groups.with(topic, for: permissions))
             if found.isEmpty { return call.responder.fail(error ?? groups.absence(of: topic)) }
             call.respond { for queue in found { $0.bytes(2, queue) } }
         }
         let groups = gateway.routes.groups
-        if topics.find(topic, for: rights) != nil || groups.isInOtherShard(topic) { return finish(nil) }
+        if topics.find(topic, for: permissions) != nil || groups.isInOtherShard(topic) { return finish(nil) }
         let creates =
             gateway.settings.autoCreateTopics && topic.group == nil && topic != .template && topic != .parked
-            && request.rights.allowCreating(topic: topic.storedName) && groups.allowsAutoCreation(of: topic)
+            && request.permissions.allowCreating(topic: topic.storedName) && groups.allowsAutoCreation(of: topic)
         let lookUp = {
             guard creates else { return topics.catchUp(deadline: call.leaderDeadline, completion: finish) }
             let deadline = call.leaderDeadline
-            topics.create(topic, partitions: Self.newPartitions, adding: .notSpread, by: rights, deadline: deadline) {
+            topics.create(
+                topic, partitions: Self.newPartitions, adding: .notSpread, by: permissions, deadline: deadline
+            ) {
                 finish($0.error)
             }
         }
         try call.hold(message)
-        if creates { request.rights.auditCreation(of: topic) }
+        if creates { request.permissions.auditCreation(of: topic) }
         if let spool = gateway.spool { spool.findTopic(topic.storedName, lookUp) } else { lookUp() }
     }
 
@@ -54,7 +56,7 @@ struct GRPCClient {
         try request.require(.read, group: try message.group(2))
         let queues = try GRPCQueues(id: -1, of: message, endpoints: 3, call, clientID: headers[.clientID])
         let groups = gateway.routes.groups
-        let found = groups.with(topic, for: request.rights)
+        let found = groups.with(topic, for: request.permissions)
         let assigned = queues.encode(found.isEmpty ? [groups.own(partitions: 1)] : found)
         call.respond { writer in
             for queue in assigned { writer.message(2) { $0.bytes(1, queue) } }
@@ -111,7 +113,7 @@ struct GRPCClient {
                 if filter.integer(1) == 2 { subscription.expressionType = "SQL92" }
                 return subscription
             })
-        let numbers = topics.compactMap { gateway.topics.find($0, for: request.rights)?.number }
+        let numbers = topics.compactMap { gateway.topics.find($0, for: request.permissions)?.number }
         let rules = try request.responder.grantReading(group: group).rocketMQSettings(topics: numbers)
         // A consumer may take its settings from any shard.
         let isOrdered = rules.isOrdered || topics.contains(where: gateway.routes.groups.isFIFOInOtherShard)

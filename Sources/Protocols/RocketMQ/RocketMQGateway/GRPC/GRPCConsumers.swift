@@ -16,15 +16,15 @@ final class GRPCConsumers {
     private static let waits = Duration.milliseconds(200)...Duration.seconds(120)
     /// Unread output of a connection from which it gets no messages, in bytes.
     private static let maximumUnsentBytes = 32 << 20
-    /// Memory of a connection's waiting calls from which it can add no receive, in bytes.
-    private static let maximumWaitingBytes = 1 << 20
+    /// Memory of a connection's pending calls from which it can add no receive, in bytes.
+    private static let maximumPendingBytes = 1 << 20
 
     let renewals: Renewals
     private unowned let gateway: RocketMQGateway
     private let node: Node
     private let subscriptions: SubscriptionOperations
-    /// The newest waiting call of each token, with the end of its wait.
-    private var waiting: [UInt64: (call: GRPCCall, end: Instant)] = [:]
+    /// The newest pending call of each token, with the end of its wait.
+    private var pending: [UInt64: (call: GRPCCall, end: Instant)] = [:]
     /// Calls whose wait a new leader has begun again, latest end first. This node ends them in time.
     private var repeated: [(call: GRPCCall, end: Instant)] = []
 
@@ -35,9 +35,9 @@ final class GRPCConsumers {
         renewals = Renewals(gateway)
     }
 
-    var waitingCount: Int { waiting.count }
+    var pendingCount: Int { pending.count }
 
-    /// Checks the client's rights, and returns the topic's number.
+    /// Checks the client's permissions, and returns the topic's number.
     private func open(
         _ topic: RocketMQTopic, for group: ByteString, _ call: GRPCCall
     ) throws(RocketMQError) -> (number: UInt32, grant: ConsumerGrant) {
@@ -67,11 +67,11 @@ final class GRPCConsumers {
         let attempt = message.bytes(8)
         guard message.integer(4) > 0 else { throw GRPCStatus(.badRequest, "the batch size must be at least 1") }
         try requireRoom(call, renews: renews)
-        guard call.session.base.heldBytes < Self.maximumWaitingBytes else {
-            throw GRPCStatus(.tooManyRequests, "too many calls of this connection wait")
+        guard call.session.base.heldBytes < Self.maximumPendingBytes else {
+            throw GRPCStatus(.tooManyRequests, "too many calls are waiting on this connection")
         }
         let time = renews ? gateway.settings.grpc.renewalTime : try message.duration(5)
-        let user = call.responder.rights.client.principal
+        let user = call.responder.permissions.client.principal
         let token = token(attempt, of: [user.text, clientID, group, topic.name])
         let mayRepeat = !attempt.isEmpty
         var take = TakeRequest(
@@ -88,14 +88,14 @@ final class GRPCConsumers {
         take.waitMilliseconds = wait.wholeMilliseconds
         try call.hold(message, besides: take.filter?.memoryBytes ?? 0)
         let delay = call.session.link.delay
-        waiting[token] = (call, node.clock.now + wait)
+        pending[token] = (call, node.clock.now + wait)
         call.onCancel = { [unowned self, id = ObjectIdentifier(call)] in
-            // A repeat with the same token may have replaced this call.
-            guard let newest = waiting[token]?.call, ObjectIdentifier(newest) == id else { return }
+            // A repeated call with the same token may have replaced this call.
+            guard let newest = pending[token]?.call, ObjectIdentifier(newest) == id else { return }
             subscriptions.cancel(token: token, with: grant)
         }
         subscriptions.take(take, with: grant, deadline: call.leaderDeadline + wait) { [unowned self, take] result in
-            if waiting[token]?.call === call { waiting[token] = nil }
+            if pending[token]?.call === call { pending[token] = nil }
             var receipts: [TakeReceipt] = []
             do {
                 let taken = try result.mapError { RocketMQError($0) }.get()
@@ -103,7 +103,7 @@ final class GRPCConsumers {
                     part.deliveries.ranges.flatMap(\.offsets).map { TakeReceipt(part, offset: $0, token: token) }
                 }
                 if taken.isEmpty { return call.respond(GRPCStatus(.messageNotFound, "no new message")) { _ in } }
-                guard call.isOpen else { throw GRPCStatus(.unavailable, "the client has gone") }
+                guard call.isOpen else { throw GRPCStatus(.unavailable, "the client has disconnected") }
                 try requireRoom(call, renews: renews)
                 try deliver(taken, of: topic, in: namespace, answering: take, for: time, to: call)
                 // After its deadline the client drops the response, and a proxy may not pass on its cancellation.
@@ -135,7 +135,7 @@ final class GRPCConsumers {
         let text = try message.text(2)
         do { return try MessageFilter(message.integer(1) == 2 ? .sql92 : .tags, text) } catch {
             // A push consumer shows the error only in its own log file.
-            gateway.consumers.warn("a consumer of group \(group) gets no messages: \(error.description)")
+            gateway.consumers.warn("a consumer of group \(group) cannot receive messages: \(error.description)")
             throw GRPCStatus(.illegalFilter, error.description)
         }
     }
@@ -241,7 +241,7 @@ final class GRPCConsumers {
         subscriptions.settle(
             receipts, topic: topic, type, milliseconds: milliseconds, with: grant, deadline: call.leaderDeadline
         ) { result in
-            let invalid = GRPCStatus(.invalidReceipt, "the receipt is not that of the message's newest delivery")
+            let invalid = GRPCStatus(.invalidReceipt, "the receipt is not from the message's latest delivery")
             do { respond(try result.mapError { RocketMQError($0) }.get().map { $0 ? .ok : invalid }) } catch {
                 call.fail(error)
             }
@@ -253,7 +253,7 @@ final class GRPCConsumers {
     func onProxyConnected() {
         // The new leader needs a moment to find the messages that the old one has given to a token.
         let earliest = node.clock.now + .milliseconds(500)
-        repeated = waiting.sorted { ($0.value.end, $0.key) > ($1.value.end, $1.key) }
+        repeated = pending.sorted { ($0.value.end, $0.key) > ($1.value.end, $1.key) }
             .map { ($0.value.call, max($0.value.end, earliest)) }
     }
 
@@ -265,7 +265,7 @@ final class GRPCConsumers {
     }
 
     func abandon() {
-        waiting = [:]
+        pending = [:]
         repeated = []
         renewals.abandon()
     }

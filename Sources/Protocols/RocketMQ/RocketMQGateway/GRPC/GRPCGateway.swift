@@ -57,10 +57,10 @@ package final class GRPCGateway: Gateway {
     }
 
     package func report(to page: inout MetricsPage, listeners: ListenerMetrics) {
-        page.gauge("holdfast_rocketmq_grpc_connections", "open connections of gRPC clients", sessions.count)
-        page.gauge("holdfast_rocketmq_grpc_receives", "calls that wait for messages", consumers.waitingCount)
-        page.gauge("holdfast_rocketmq_grpc_renewing", "messages that push consumers hold", consumers.renewals.count)
-        page.counter("holdfast_rocketmq_grpc_calls_total", "calls of gRPC clients", callCount)
+        page.gauge("holdfast_rocketmq_grpc_connections", "open gRPC connections", sessions.count)
+        page.gauge("holdfast_rocketmq_grpc_receives", "pending receive calls", consumers.pendingCount)
+        page.gauge("holdfast_rocketmq_grpc_renewing", "messages held by push consumers", consumers.renewals.count)
+        page.counter("holdfast_rocketmq_grpc_calls_total", "gRPC calls received", callCount)
         page.counter("holdfast_rocketmq_grpc_malformed_total", "calls with malformed protobuf", malformedCount)
     }
 }

@@ -35,7 +35,7 @@ struct GRPCProducer {
         header.partition = -1
         header.bornTimestamp = first.bornTime
         header.systemFlags.rawValue = first.isCompressed ? 1 : 0
-        if !first.group.isEmpty, let count = gateway.topics.find(topic, for: request.rights)?.partitionCount {
+        if !first.group.isEmpty, let count = gateway.topics.find(topic, for: request.permissions)?.partitionCount {
             header.partition = Int32(Partitioner.partition(forKey: first.group, count: count))
         }
         if messages.count == 1 {
@@ -77,7 +77,7 @@ struct GRPCProducer {
             bodyBytes = bodyBytes + fields.bytes(4).count
             bytes = bytes + encoded.count
             guard bodyBytes <= SendDecoder.maximumBodyBytes else {
-                throw GRPCStatus(.bodyTooLarge, "the body has more than \(SendDecoder.maximumBodyBytes) bytes")
+                throw GRPCStatus(.bodyTooLarge, "the body exceeds \(SendDecoder.maximumBodyBytes) bytes")
             }
             guard bytes - bodyBytes <= GRPCSession.maximumRequestBytes else {
                 throw GRPCStatus(.payloadTooLarge, "the properties exceed \(GRPCSession.maximumRequestBytes) bytes")
@@ -113,7 +113,7 @@ struct GRPCProducer {
         try call.hold(message)
         call.gateway.transactions.end(header, topic: topic.storedName, for: call.responder) { result in
             switch result {
-            // Before the first check, only this producer can have ended the message: the call is a repeat.
+            // Before the first check, only this producer can have ended the message: the call is a retry.
             case .success(.notFound) where call.gateway.hub.agreedMilliseconds < checkTime:
                 call.responder.respond()
             case .success(.notFound), .success(.mismatch):

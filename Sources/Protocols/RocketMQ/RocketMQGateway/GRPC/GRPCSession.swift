@@ -6,8 +6,8 @@ import HoldfastNode
 import HoldfastRocketMQWire
 
 /// One connection of a gRPC client. It makes each call a request of `base`, so that both protocols have the same
-/// logins, quotas, sends and bounds. No call depends on an earlier one, because a client may change its node at any
-/// time.
+/// authentication, rate quotas, sends and bounds. No call depends on an earlier one, because a client may change its
+/// node at any time.
 final class GRPCSession: ClientSession {
     /// Maximum size of a request without the bodies of messages, in bytes.
     static let maximumRequestBytes = 256 << 10
@@ -88,22 +88,22 @@ final class GRPCSession: ClientSession {
             return
         }
         if method == .sendMessage || method == .receiveMessage,
-            request.holdForQuota(method == .sendMessage ? .producerByteRate : .consumerByteRate)
+            request.holdForRateQuota(method == .sendMessage ? .producerByteRate : .consumerByteRate)
         {
             return
         }
         if link.summary.name == nil { link.summary.setName(headers[.clientID]) }
-        link.rights.beginRequest()
-        link.beginQuotas(clientID: nil)
+        link.permissions.beginRequest()
+        link.beginRateQuotas(clientID: nil)
         do {
             guard method == .sendMessage || input.message.count <= Self.maximumRequestBytes else {
-                throw GRPCStatus(.payloadTooLarge, "the request has more than \(Self.maximumRequestBytes) bytes")
+                throw GRPCStatus(.payloadTooLarge, "the request exceeds \(Self.maximumRequestBytes) bytes")
             }
             if try gateway.bodies.admit(request) { try handle(call, ProtobufMessage(input.message), request, headers) }
         } catch {
             call.fail(error)
         }
-        link.endQuotas()
+        link.endRateQuotas()
     }
 
     private func handle(

@@ -8,8 +8,8 @@ import HoldfastPorts
 import HoldfastQueues
 
 /// Keeps the messages of this node's push consumers invisible while they work on them. The renewals of a message end
-/// when its consumer decides, gives up the call, disconnects, falls silent or loses its rights, and when the leader
-/// refuses one.
+/// when its consumer decides, gives up the call, disconnects, falls silent or loses its permissions, and when the
+/// leader refuses one.
 final class Renewals {
     /// The undecided messages of one response.
     private struct Delivery {
@@ -24,7 +24,7 @@ final class Renewals {
         var due: Instant
     }
 
-    /// Number of messages from which only connections with few get more, if the clients have no logins.
+    /// Number of messages from which only connections with few get more, if the clients are not authenticated.
     private static let crowdedCount = 100_000
     /// Work of one tick. A message counts 1, and a call to the leader 8.
     private static let workPerTick = 8192
@@ -49,8 +49,8 @@ final class Renewals {
     /// Clients keep 1,024 messages by default.
     func hasRoom(for call: GRPCCall) -> Bool {
         let ledger = replica.ledger
-        let user = call.responder.rights.client.principal
-        let isCrowded = count >= Self.crowdedCount && !ledger.limits.hasShare(user)
+        let user = call.responder.permissions.client.principal
+        let isCrowded = count >= Self.crowdedCount && !ledger.limits.hasQuota(user)
         return call.session.renewalCount < (isCrowded ? 32 : 32_768)
             && ledger.refusal(1, of: .renewals, for: user) == nil
     }
@@ -63,7 +63,7 @@ final class Renewals {
         let new = Delivery(
             session: session, stream: call.stream, grant: grant, topic: topic,
             end: clock.now + settings.maximumRenewalAge,
-            charge: replica.ledger.charge(receipts.count, of: .renewals, for: grant.rights.client.principal),
+            charge: replica.ledger.charge(receipts.count, of: .renewals, for: grant.permissions.client.principal),
             receipts: Set(receipts), due: clock.now + settings.renewalInterval)
         deliveries[token] = new
         session.renewedTokens[call.stream] = token
@@ -102,7 +102,7 @@ final class Renewals {
             let receipts = delivery.receipts.sorted { ($0.partition, $0.offset) < ($1.partition, $1.offset) }
             let session = delivery.session
             work += 8 + receipts.count
-            // A quota keeps the node from reading the client's heartbeats.
+            // A rate quota keeps the node from reading the client's heartbeats.
             let isAlive = session.link.isMuted || now - session.lastCall < settings.maximumSilence
             guard session.link.isOpen, isAlive, now < delivery.end else {
                 remove(receipts, of: session)

@@ -156,7 +156,7 @@ extension ReportFlowsCall {
     }
 }
 
-/// Call for the sum of some flows. The calling node has checked its client's rights.
+/// Call for the sum of some flows. The calling node has checked its client's permissions.
 struct SumFlowsCall: LeaderCall {
     typealias Response = FlowSums
     static let id: CallID = 154

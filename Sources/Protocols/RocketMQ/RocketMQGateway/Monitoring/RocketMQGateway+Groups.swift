@@ -13,7 +13,7 @@ extension RocketMQGateway {
 
     package func report(ofGroup name: ByteString) -> GroupReport? {
         guard GroupName.isValid(name) else { return nil }
-        let view = hub.authorizer.nodeRights.view
+        let view = hub.authorizer.nodePermissions.view
         let memberCount = consumers.members.members(of: name).count
         let offsets = view.offsets(ofGroup: name)
         let retries = view.topic(named: RocketMQTopic(retriesOf: name).storedName)
@@ -26,8 +26,8 @@ extension RocketMQGateway {
             topic.partitions.enumerated().reduce(0) { sum, partition in
                 let (number, state) = partition
                 let key = PartitionKey(topic: topic.number, partition: UInt32(number))
-                let waiting = view.record(ofGroup: name)?.position(in: key)?.waitingCount(in: state)
-                return sum + (waiting ?? state.endOffset - state.logStartOffset)
+                let backlog = view.record(ofGroup: name)?.position(in: key)?.backlog(in: state)
+                return sum + (backlog ?? state.endOffset - state.logStartOffset)
             }
         }
         return GroupReport(

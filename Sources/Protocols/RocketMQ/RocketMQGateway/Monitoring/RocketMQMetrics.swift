@@ -36,12 +36,12 @@ extension RocketMQGateway {
     package func report(to page: inout MetricsPage, listeners: ListenerMetrics) {
         page.gauge("holdfast_rocketmq_connections", "open RocketMQ connections to this node", listeners.connections)
         grpc.report(to: &page, listeners: listeners)
-        page.gauge("holdfast_rocketmq_pulls", "pulls that wait for their response", consumers.pulls.weight)
-        page.gauge("holdfast_rocketmq_send_backs", "send-backs that are not stored yet", consumers.sendBacks.count)
+        page.gauge("holdfast_rocketmq_pulls", "pending pull requests", consumers.pulls.weight)
+        page.gauge("holdfast_rocketmq_send_backs", "send-backs not yet stored", consumers.sendBacks.count)
         for (name, help, count) in [
             ("requests", "requests received", metrics.requests),
-            ("failed_requests", "requests that ended with an error", metrics.failedRequests),
-            ("failed_oneway_requests", "oneway requests that ended with an error", metrics.failedOnewayRequests),
+            ("failed_requests", "failed requests", metrics.failedRequests),
+            ("failed_oneway_requests", "failed oneway requests", metrics.failedOnewayRequests),
             ("malformed_frames", "connections closed because of a malformed frame", metrics.malformedFrames),
             ("refused_signatures", "connections closed for a wrong or missing signature", metrics.refusedSignatures),
             ("sent", "messages stored for producers", totalTraffic.recordsIn),
@@ -50,11 +50,11 @@ extension RocketMQGateway {
             ("pulled_bytes", "bytes of messages sent to consumers", totalTraffic.bytesOut),
             ("filter_conflicts", "consumers whose tag filter differed from their group's", metrics.filterConflicts),
             ("protocol_conflicts", "consumers that joined a group with Kafka members", metrics.protocolConflicts),
-            ("dropped_offsets", "offsets of consumers that were not stored in time", metrics.droppedOffsets),
+            ("dropped_offsets", "consumer offsets that were not stored in time", metrics.droppedOffsets),
             ("retries", "send-backs that were stored for a retry", metrics.retries),
             ("dead_letters", "send-backs that were stored as dead letters", metrics.deadLetters),
-            ("failed_send_backs", "send-backs that ended without a copy", metrics.failedSendBacks),
-            ("rewinds", "pulls of C++ consumers that were set back to an earlier offset", metrics.rewinds),
+            ("failed_send_backs", "send-backs that could not be stored", metrics.failedSendBacks),
+            ("rewinds", "pulls of C++ consumers rewound to an earlier offset", metrics.rewinds),
         ] {
             page.counter("holdfast_rocketmq_\(name)_total", help, count)
         }

@@ -24,7 +24,7 @@ struct DecodedSend: Sendable {
 
 /// Turns a send into records. It uses no state of the node, so any thread can run it.
 struct SendDecoder: Sendable {
-    /// Maximum size of a body, also after decompression, in bytes. The messages of a batch count together.
+    /// Maximum size of a body, before and after decompression, in bytes. The messages of a batch count together.
     static let maximumBodyBytes = 4 << 20
     /// Maximum number of messages in a batch. Clients give each message an id, so their largest batch has fewer.
     private static let maximumMessages = 1 << 16
@@ -70,7 +70,7 @@ struct SendDecoder: Sendable {
     func decode() -> Result<DecodedSend, RocketMQError> {
         do {
             return try decode(limit: Self.maximumBodyBytes).map { .success($0) }
-                ?? .failure(.illegal("the body has more than \(Self.maximumBodyBytes) bytes"))
+                ?? .failure(.illegal("the body exceeds \(Self.maximumBodyBytes) bytes"))
         } catch {
             return .failure(error)
         }
@@ -116,10 +116,10 @@ struct SendDecoder: Sendable {
                 headers.append(RecordHeader(name: "TRAN_MSG", value: value))
             } else if !name.equals("WAIT") || !value.equals("true") {
                 guard let text = ByteString.parse(name.unsafeBytes, slice: { name }) else {
-                    throw .illegal("names of properties must be UTF-8")
+                    throw .illegal("property names must be UTF-8")
                 }
                 guard !text.hasPrefix(MessageEnvelope.reservedPrefix) else {
-                    throw .illegal("names of properties must not begin with '\(MessageEnvelope.reservedPrefix)'")
+                    throw .illegal("property names must not begin with '\(MessageEnvelope.reservedPrefix)'")
                 }
                 headers.append(RecordHeader(name: text, value: value))
                 if let delay = try Self.timer(name, value) { send.delay = delay }

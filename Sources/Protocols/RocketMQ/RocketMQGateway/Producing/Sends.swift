@@ -86,19 +86,19 @@ final class Sends {
         if header.topic != lastNamed.name { lastNamed = try RocketMQTopic(header.topic) }
         let session = request.session
         if let error = session.sending.sourceError.take() { throw RocketMQError(error) }
-        let rights = request.rights
+        let permissions = request.permissions
         let isRetry = lastNamed.holdsRetries
         let topic =
-            isRetry ? gateway.consumers.sendBacks.destination(of: header, to: lastNamed, for: rights) : lastNamed
-        var grant = try grant(toSendTo: topic, request, rights)
+            isRetry ? gateway.consumers.sendBacks.destination(of: header, to: lastNamed, for: permissions) : lastNamed
+        var grant = try grant(toSendTo: topic, request, permissions)
         if topic == .template || topic == .parked {
-            throw RocketMQError(.noPermission, "topic \(topic.name) takes no messages from clients")
+            throw RocketMQError(.noPermission, "topic \(topic.name) does not accept messages from clients")
         }
         if request.responder.isOneway { session.link.note(.oneway, at: .topic(topic.storedName)) }
         // After a refusal, the client's retry at another node makes no duplicate. A oneway send has no retry.
-        if gateway.isStopping, !request.responder.isOneway { throw .unavailable("the node stops") }
+        if gateway.isStopping, !request.responder.isOneway { throw .unavailable("the node is shutting down") }
         if !request.responder.isOneway { try request.refuseIfLate() }
-        guard let key = partition(header.partition, of: topic, rights), let target = recent else {
+        guard let key = partition(header.partition, of: topic, permissions), let target = recent else {
             return try lookUp(topic, header, request)
         }
         if replica.leaderID == nil { try refuseIfSpread(topic, request) }
@@ -106,7 +106,7 @@ final class Sends {
             throw .unavailable("topic \(topic.name) is in several shards, and has FIFO or deduplication in one of them")
         }
         if isFIFO, !target.isFIFO { return try lookUp(topic, header, request, refusal: .notFIFO(topic)) }
-        // A oneway send may be stored late, because no client repeats it. A FIFO topic refuses it to keep its order.
+        // A oneway send may be stored late, because no client retries it. A FIFO topic refuses it to keep its order.
         let mayBeLate = request.responder.isOneway && !target.isFIFO
         if request.responder.isOneway, !mayBeLate { try request.refuseIfLate() }
         // A grant from before the topic's creation is valid, but slower to check.
@@ -116,7 +116,7 @@ final class Sends {
         try gateway.spool?.check(send, to: topic)
         if topic.belongsToGroup, try holdForSources(of: send, in: key.topic, request) { return }
         if send.isHalf || send.delay != nil, target.shape.isQueue {
-            throw .illegal("the topic is an AMQP queue, which takes no delayed or half messages")
+            throw .illegal("the topic is an AMQP queue, which does not accept delayed or half messages")
         }
         if send.isHalf || send.delay != nil, target.isFIFO,
             send.records[0].headers.contains(where: { $0.name == "__SHARDINGKEY" })
@@ -135,11 +135,12 @@ final class Sends {
         throw .unavailable("this node has no leader; send to another shard")
     }
 
-    /// A consumer writes its own copy of a failed message if its send-back has failed. That needs the right to read.
-    private func grant(toSendTo topic: RocketMQTopic, _ request: Request, _ rights: Rights) throws(RocketMQError)
+    /// A consumer writes its own copy of a failed message if its send-back has failed. That needs permission to read.
+    private func grant(toSendTo topic: RocketMQTopic, _ request: Request, _ permissions: Permissions)
+        throws(RocketMQError)
         -> Grant
     {
-        if let last = request.session.sending.grant, last.rights === rights, last.name == topic.storedName,
+        if let last = request.session.sending.grant, last.permissions === permissions, last.name == topic.storedName,
             last.isCurrent
         {
             return last
@@ -153,7 +154,7 @@ final class Sends {
         _ send: DecodedSend, _ header: SendRequest, to key: PartitionKey, with grant: Grant, _ responder: Responder,
         mayBeLate: Bool
     ) throws(RocketMQError) {
-        let payer = responder.rights
+        let payer = responder.permissions
         let deadline = clock.now + timeLeft(for: responder, mayBeLate: mayBeLate)
         let receipt = Receipt(responder: responder, target: key, count: send.records.count, bytes: send.bytes)
         if send.isHalf {
@@ -169,7 +170,7 @@ final class Sends {
                 if case .failure(.refused(.timestampOutOfRange)) = result {
                     return receipt.responder.fail(.unavailable("the clocks of the nodes differ"))
                 }
-                receipt.send(result.map { WaitingPosition(key: key, offset: $0.baseOffset) }, transactionID: nil)
+                receipt.send(result.map { PendingPosition(key: key, offset: $0.baseOffset) }, transactionID: nil)
             }
         }
         let due: DelayOperations.Due =
@@ -192,14 +193,14 @@ final class Sends {
     // MARK: Topics
 
     /// Key of the partition that a send names; nil if this node does not know it. Otherwise `recent` is its topic.
-    private func partition(_ partition: Int32, of topic: RocketMQTopic, _ rights: Rights) -> PartitionKey? {
+    private func partition(_ partition: Int32, of topic: RocketMQTopic, _ permissions: Permissions) -> PartitionKey? {
         if let recent, recentName == topic.name, let key = recent.shape.key(partition) { return key }
-        guard let found = gateway.topics.find(topic, for: rights),
-            let settings = rights.view.settings(ofTopic: found.number)
+        guard let found = gateway.topics.find(topic, for: permissions),
+            let settings = permissions.view.settings(ofTopic: found.number)
         else { return nil }
         let limits = settings.usesLogAppendTime ? nil : settings.timestampLimits
         let hasConflict = gateway.hub.shards.map {
-            rights.view.topic(number: found.number)?.spreadMark == .conflictMark
+            permissions.view.topic(number: found.number)?.spreadMark == .conflictMark
                 || $0.spreadTopics.statusesShowConflict(of: topic.storedName, now: clock.now)
         }
         recent = Target(
@@ -225,16 +226,16 @@ final class Sends {
             guard claimed.count == 1 else { throw .illegal("the messages of a send must have the same RETRY_TOPIC") }
             let origin = try RocketMQTopic(name)
             try request.require(.read, origin)
-            guard gateway.topics.find(origin, for: request.rights) != nil else { continue }
-            missing.formUnion(request.rights.view.missingSources(of: target, forCopyFrom: origin.storedName) ?? [])
+            guard gateway.topics.find(origin, for: request.permissions) != nil else { continue }
+            missing.formUnion(request.permissions.view.missingSources(of: target, forCopyFrom: origin.storedName) ?? [])
         }
         if missing.isEmpty { return false }
         let session = request.session
         let responder = try request.responder.holding(request.frame.count)
         session.link.hold(request.frame)
-        let rights = request.rights
+        let permissions = request.permissions
         let deadline = clock.now + gateway.settings.sendTimeout
-        proxy.addSources(missing.sorted(), to: target, for: rights, deadline: deadline) { error in
+        proxy.addSources(missing.sorted(), to: target, for: permissions, deadline: deadline) { error in
             responder.finish()
             session.sending.sourceError = error
             session.link.release()
@@ -248,8 +249,8 @@ final class Sends {
         _ topic: RocketMQTopic, _ header: SendRequest, _ request: Request, refusal: RocketMQError? = nil
     ) throws(RocketMQError) {
         let session = request.session
-        let exists = gateway.topics.find(topic, for: request.rights) != nil
-        let creates = !exists && (topic.belongsToGroup || mayCreate(topic, header, request.rights))
+        let exists = gateway.topics.find(topic, for: request.permissions) != nil
+        let creates = !exists && (topic.belongsToGroup || mayCreate(topic, header, request.permissions))
         if let lookup = session.sending.lookup, lookup.topic == topic, lookup.creates == creates,
             clock.now < lookup.end
         {
@@ -267,15 +268,16 @@ final class Sends {
         let deadline = clock.now + gateway.settings.sendTimeout
         guard creates else { return gateway.topics.catchUp(deadline: deadline, completion: resume) }
         let count = min(max(Int(header.defaultPartitionCount), 1), Routes.templatePartitions)
-        request.rights.auditCreation(of: topic)
-        gateway.topics.create(topic, partitions: count, adding: .notSpread, by: request.rights, deadline: deadline) {
+        request.permissions.auditCreation(of: topic)
+        gateway.topics.create(topic, partitions: count, adding: .notSpread, by: request.permissions, deadline: deadline)
+        {
             resume($0.error)
         }
     }
 
-    private func mayCreate(_ topic: RocketMQTopic, _ header: SendRequest, _ rights: Rights) -> Bool {
+    private func mayCreate(_ topic: RocketMQTopic, _ header: SendRequest, _ permissions: Permissions) -> Bool {
         gateway.settings.autoCreateTopics && ByteString(header.defaultTopic) == RocketMQTopic.template.name
-            && rights.allowCreating(topic: topic.storedName) && gateway.routes.groups.allowsAutoCreation(of: topic)
+            && permissions.allowCreating(topic: topic.storedName) && gateway.routes.groups.allowsAutoCreation(of: topic)
     }
 
     // MARK: Decoding
@@ -332,7 +334,7 @@ private struct Receipt {
     let bytes: Int
 
     /// `result` has the position of the first message: in `target`, or in the internal queue where it waits.
-    func send(_ result: Result<WaitingPosition, OperationError>, transactionID: ByteString?) {
+    func send(_ result: Result<PendingPosition, OperationError>, transactionID: ByteString?) {
         let session = responder.session
         switch result {
         case .failure(let error): responder.fail(RocketMQError(error))

@@ -39,7 +39,7 @@ package final class SpoolRequests {
     private func route(_ request: Request) throws(RocketMQError) -> Bool {
         let topic = try RocketMQTopic(try TopicRequest(request.command.fields).topic)
         if topic.group != nil { throw Self.onlyProducers }
-        if topic == .template || request.rights.view.topicNumber(named: topic.storedName) != nil { return false }
+        if topic == .template || request.permissions.view.topicNumber(named: topic.storedName) != nil { return false }
         findTopic(topic.storedName) { [unowned gateway] in
             do throws(RocketMQError) { try gateway.routes.route(request) } catch { request.fail(error) }
         }

@@ -6,7 +6,7 @@ import HoldfastRocketMQWire
 /// Limits the JSON that the event loop handles in heartbeats, locks and all other requests but sends.
 ///
 /// Each connection has a small allowance of its own, so ordinary clients never wait. Beyond it, all connections share
-/// a rate, and take turns. The link holds a waiting request and all later ones.
+/// a rate, and take turns. The link holds a pending request and all later ones.
 final class BodyBudget {
     /// The rest of one connection's allowance.
     struct Allowance {

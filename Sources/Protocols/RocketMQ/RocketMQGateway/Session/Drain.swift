@@ -10,7 +10,7 @@ import HoldfastRocketMQWire
 ///
 /// Newer Java clients get GO_AWAY. The connections of the others are closed when no request is under way or likely.
 final class Drain {
-    /// The recent requests of a session, apart from long polls. Clients repeat those without an error.
+    /// The recent requests of a session, apart from long polls. Clients retry those without an error.
     struct Pace {
         fileprivate var lastRequest = Instant.zero
         /// Number of requests in a row that have each followed a pause.
@@ -18,7 +18,7 @@ final class Drain {
     }
 
     /// Longest time that a load balancer gets to notice. Kubernetes needs three probes, which are 2 seconds apart.
-    private static let longestNotice = Duration.seconds(10)
+    private static let longestGracePeriod = Duration.seconds(10)
     /// Time between two requests that is long enough for a client to see the end of its connection.
     private static let pause = Duration.milliseconds(20)
     /// Number of pauses in a row after which another one is likely.
@@ -43,7 +43,7 @@ final class Drain {
 
     init(_ gateway: RocketMQGateway) { self.gateway = gateway }
 
-    /// Notes a request while `isMoving`. Returns true if the client repeats the request on a new connection instead.
+    /// Notes a request while `isMoving`. Returns true if the client retries the request on a new connection instead.
     func redirects(_ request: Request) -> Bool {
         let command = request.command
         let session = request.session
@@ -71,7 +71,7 @@ final class Drain {
         let replica = gateway.hub.replica
         guard replica.membership.isLeaving(replica.node), now >= nextCheck else { return }
         nextCheck = now + Self.checkInterval
-        let start = self.start ?? now + min(Self.longestNotice, gateway.settings.drainTime / 4)
+        let start = self.start ?? now + min(Self.longestGracePeriod, gateway.settings.drainTime / 4)
         self.start = start
         isMoving = now >= start
         guard isMoving else { return }
@@ -85,7 +85,7 @@ final class Drain {
         guard session.openRequests == session.openLongPolls, !session.link.isPaused, session.link.arrivingBytes == 0,
             mustConnectAgain(session)
         else { return }
-        let reason = "this node stops, and the client can reach another one at the same address"
+        let reason = "this node is shutting down, and the client can reach another one at the same address"
         // Without a response, older Java consumers wait for their timeout of 30 s. After an error they pause for 3 s,
         // so their next pull does not cross the close. The C++ client would pull at once, and then stall for 2 minutes.
         for (opaque, format) in session.longPollFormats.sorted(by: { $0.key < $1.key }) {

@@ -14,7 +14,7 @@ struct Request {
     let responder: Responder
 
     var session: RocketMQSession { responder.session }
-    var rights: Rights { session.link.rights }
+    var permissions: Permissions { session.link.permissions }
 
     func respond(_ code: ResponseCode = .success, fields: HeaderFields = [:], body: ByteSlice = .empty) {
         responder.respond(code, fields: fields, body: body)
@@ -32,12 +32,12 @@ struct Request {
     func refuseIfLate() throws(RocketMQError) {
         guard isLate else { return }
         session.link.hub.countLateRequest()
-        throw .unavailable("the request has waited too long at this node, and was not carried out")
+        throw .unavailable("the request waited too long on this node, and was not carried out")
     }
 
-    /// Returns true if the request has ended for now. The session receives its frame again when the quota allows.
-    func holdForQuota(_ kind: QuotaKind?) -> Bool {
-        guard let kind, session.link.holdForQuota(kind, frame) else { return false }
+    /// Returns true if the request has ended for now. The session receives its frame again when the rate quota allows.
+    func holdForRateQuota(_ kind: RateQuotaKind?) -> Bool {
+        guard let kind, session.link.holdForRateQuota(kind, frame) else { return false }
         responder.finish()
         return true
     }
@@ -51,9 +51,9 @@ struct Request {
     }
 }
 
-extension Rights {
-    /// Error for a call on the leader that tells about a topic or a group. Consumers make such calls, too, so the right
-    /// to read is enough even if a rule denies describing.
+extension Permissions {
+    /// Error for a call on the leader that tells about a topic or a group. Consumers make such calls, too, so the
+    /// permission to read is enough even if a rule denies describing.
     func refusal(ofQueryAbout type: AclResourceType, _ name: ByteString) -> OperationError? {
         allow(.read, type, name) || !mustRefuse(.describe, type, name) ? nil : .refused(.notAllowed(type))
     }
@@ -76,28 +76,30 @@ extension Rights {
 }
 
 extension Responder {
-    var rights: Rights { heldRights ?? session.link.rights }
-    var account: LedgerAccount { heldAccount ?? session.link.account }
+    var permissions: Permissions { heldPermissions ?? session.link.permissions }
+    var quotaUsage: QuotaUsage { heldUsage ?? session.link.quotaUsage }
 
-    /// Throws unless the client has this right. The topics of a group follow the group's rules.
+    /// Throws unless the client has this permission. The topics of a group follow the group's rules.
     func require(_ operation: AclOperation, _ topic: RocketMQTopic) throws(RocketMQError) {
-        if rights.mustRefuse(operation, .topic, topic.storedName) { throw refusal(operation, "topic \(topic.name)") }
+        if permissions.mustRefuse(operation, .topic, topic.storedName) {
+            throw refusal(operation, "topic \(topic.name)")
+        }
     }
 
     func require(_ operation: AclOperation, group: ByteString) throws(RocketMQError) {
-        if rights.mustRefuse(operation, .group, group) { throw refusal(operation, "group \(group)") }
+        if permissions.mustRefuse(operation, .group, group) { throw refusal(operation, "group \(group)") }
     }
 
     /// Like `require`, for a request that goes on to an operation.
     func grant(_ operation: AclOperation, _ topic: RocketMQTopic) throws(RocketMQError) -> Grant {
-        guard let grant = rights.grant(operation, .topic, topic.storedName) else {
+        guard let grant = permissions.grant(operation, .topic, topic.storedName) else {
             throw refusal(operation, "topic \(topic.name)")
         }
         return grant
     }
 
     func grantReading(group: ByteString) throws(RocketMQError) -> Grant {
-        guard let grant = rights.grant(.read, .group, group) else { throw refusal(.read, "group \(group)") }
+        guard let grant = permissions.grant(.read, .group, group) else { throw refusal(.read, "group \(group)") }
         return grant
     }
 
@@ -106,11 +108,11 @@ extension Responder {
     }
 
     private func refusal(_ operation: AclOperation, _ resource: String) -> RocketMQError {
-        RocketMQError(.noPermission, rights.lack(of: "\(operation)", on: resource))
+        RocketMQError(.noPermission, permissions.lack(of: "\(operation)", on: resource))
     }
 }
 
-/// Handle that ends a request. It does not refer to the frame, so a waiting request keeps no receive buffer in memory.
+/// Handle that ends a request. It does not refer to the frame, so a pending request keeps no receive buffer in memory.
 /// Responses may leave in any order. A oneway request and a closed connection get none.
 struct Responder {
     /// Size up to which a session holds little, in bytes.
@@ -126,10 +128,10 @@ struct Responder {
     let opaque: Int32
     let format: RemotingCommand.Format
     private var heldBytes = 0
-    /// Rights of a request that waits. A later request on the connection may have another signer.
-    private var heldRights: Rights?
-    /// Account that is charged for `heldBytes`.
-    private var heldAccount: LedgerAccount?
+    /// Permissions of a request that waits. A later request on the connection may have another signer.
+    private var heldPermissions: Permissions?
+    /// Quota usage that is charged for `heldBytes`.
+    private var heldUsage: QuotaUsage?
 
     init(_ session: RocketMQSession, _ command: borrowing RemotingCommand) {
         self.session = session
@@ -147,21 +149,21 @@ struct Responder {
     }
 
     /// Returns a responder to use instead of this one. `bytes` count as held until it ends the request. Above a fifth
-    /// of the user's share, its sessions that hold memory stop reading. Above two fifths, this method throws, unless
-    /// the session holds little. So the large requests of some clients do not fail the small requests of others.
+    /// of the user's memory quota, its sessions that hold memory stop reading. Above two fifths, this method throws,
+    /// unless the session holds little. So the large requests of some clients do not fail the small requests of others.
     func holding(_ bytes: Int) throws(RocketMQError) -> Responder {
         // Small requests have a limit, too, because they may outlive their connections.
         let fifths = session.heldBytes + bytes <= Self.littleBytes ? 5 : 2
-        let account = account
-        guard account[.waitingRequests] < fifths * account.share(of: .waitingRequests) / 5 else {
+        let quotaUsage = quotaUsage
+        guard quotaUsage[.pendingRequests] < fifths * quotaUsage.quota(of: .pendingRequests) / 5 else {
             throw RocketMQError(.refused(.entryFull))
         }
         var responder = self
         responder.heldBytes += bytes
-        responder.heldRights = rights
-        responder.heldAccount = account
+        responder.heldPermissions = permissions
+        responder.heldUsage = quotaUsage
         session.heldBytes += bytes
-        account.add(bytes, of: .waitingRequests)
+        quotaUsage.add(bytes, of: .pendingRequests)
         return responder
     }
 
@@ -177,7 +179,7 @@ struct Responder {
         // C++ and Python producers report each refusal as "No route info of this topic", so the log names the reason.
         if isOneway || error.code == .noPermission || error.code == .messageIllegal {
             gateway.onWarning?(
-                isOneway ? "a oneway request of a RocketMQ client has failed" : "a RocketMQ request was refused",
+                isOneway ? "a oneway request from a RocketMQ client failed" : "a RocketMQ request was refused",
                 [("host", session.link.client.host.description), ("reason", error.description)])
         }
         if hidesErrors, error != .missingOriginal { return finish() }
@@ -191,7 +193,7 @@ struct Responder {
         if isLongPoll, !isOneway { session.longPollFormats[opaque] = nil }
         if heldBytes > 0 {
             session.heldBytes -= heldBytes
-            account.add(-heldBytes, of: .waitingRequests)
+            quotaUsage.add(-heldBytes, of: .pendingRequests)
         }
         if session.link.isPaused { session.link.markDirty() }
     }

@@ -8,10 +8,10 @@ extension RocketMQError {
         switch error {
         case .unknownTopic, .refused(.unknownTopic), .refused(.unknownPartition):
             self.init(.topicNotExist, "the topic does not exist")
-        case .refused(.entryFull): self = .unavailable("too many requests wait for the leader")
+        case .refused(.entryFull): self = .unavailable("too many requests are waiting for the leader")
         case .refused(let reason):
             switch reason {
-            case .queueFull, .tooMany, .exhausted, .levelTooLow, .originalInTransaction, .shardSilent:
+            case .queueFull, .tooMany, .exhausted, .levelTooLow, .originalInTransaction, .shardUnreachable:
                 self = .unavailable(reason.description)
             case .messageTooLarge, .headersTooLarge, .keyMissing, .timestampOutOfRange:
                 self.init(.messageIllegal, reason.description)
@@ -19,9 +19,9 @@ extension RocketMQError {
             default: self.init(.systemError, reason.description)
             }
         case .reservedTopic(let reason): self.init(.noPermission, reason)
-        case .emptyGroupName: self.init(.systemError, "the name of the group is empty")
+        case .emptyGroupName: self.init(.systemError, "the group name is empty")
         case .notLeader, .timedOut:
-            self = .unavailable("no majority of the nodes has confirmed the request in time; it may still take effect")
+            self = .unavailable("no majority of the nodes confirmed the request in time; it may still take effect")
         case .writesBlocked: self = .unavailable("messages are refused because disks are low on space")
         case .notEnoughReplicas: self = .unavailable("fewer nodes are reachable than min.insync.replicas requires")
         case .notEnoughReplicasAfterAppend:
@@ -50,6 +50,7 @@ extension RocketMQError {
 }
 
 extension OperationError {
-    /// Whether the client lacks a right. The leader, or a later check, may refuse what this node has allowed before.
+    /// Whether the client lacks a permission. The leader, or a later check, may refuse what this node has allowed
+    /// before.
     var isForbidden: Bool { if case .refused(.notAllowed) = self { true } else { false } }
 }

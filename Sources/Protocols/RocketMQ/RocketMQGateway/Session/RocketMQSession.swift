@@ -23,7 +23,7 @@ final class RocketMQSession: ClientSession {
     let storeHost: MessageHost
     /// The session that translates for a gRPC client; nil for a remoting client, and after the end.
     var grpc: GRPCSession?
-    /// Whether the client is admitted on a listener without logins.
+    /// Whether the client is admitted on a listener without authentication.
     var needsNoSignature = false
     /// Whether a remoting client uses this node as its broker, and not only as its name server.
     private var followsRoutes = false { didSet { gateway.drain.sessions[number] = followsRoutes ? self : nil } }
@@ -78,10 +78,10 @@ final class RocketMQSession: ClientSession {
         guard needsNoSignature || gateway.authenticator.admit(request) else { return }
         if !followsRoutes, request.command.requestCode != .getRouteInfoByTopic { followsRoutes = true }
         if gateway.drain.isMoving, gateway.drain.redirects(request) { return }
-        link.rights.beginRequest()
-        link.beginQuotas(clientID: nil)
+        link.permissions.beginRequest()
+        link.beginRateQuotas(clientID: nil)
         do { try handle(request) } catch { request.fail(error) }
-        link.endQuotas()
+        link.endRateQuotas()
     }
 
     func onDropped(_ frame: ByteSlice) {
@@ -97,8 +97,8 @@ final class RocketMQSession: ClientSession {
     /// Whether a producer or a consumer must connect again, so that its load balancer chooses a node that works.
     private func mustChangeNode(for command: RemotingCommand) -> Bool {
         guard link.hub.timeWithoutLeader >= gateway.settings.maximumTimeWithoutLeader else { return false }
-        // A send-back waits for a leader, also after its connection has ended.
-        return command.requestCode?.quota != nil && command.requestCode != .consumerSendMessageBack
+        // A send-back waits for a leader, even after its connection has ended.
+        return command.requestCode?.rateQuota != nil && command.requestCode != .consumerSendMessageBack
             && gateway.routes.sharesAddress(of: link.client.listener)
     }
 
@@ -115,7 +115,8 @@ final class RocketMQSession: ClientSession {
     }
 
     private func handle(_ request: Request) throws(RocketMQError) {
-        guard !request.holdForQuota(request.command.requestCode?.quota), try gateway.bodies.admit(request) else {
+        guard !request.holdForRateQuota(request.command.requestCode?.rateQuota), try gateway.bodies.admit(request)
+        else {
             return
         }
         try refuseNamespace(of: request.command)
@@ -268,10 +269,10 @@ final class RocketMQSession: ClientSession {
     func onSent() { if gateway.drain.isMoving { gateway.drain.onResponded(self) } }
 
     var backlog: SessionBacklog {
-        let account = link.account
-        let holdsTooMuch = heldBytes > 0 && account[.waitingRequests] > account.share(of: .waitingRequests) / 5
+        let usage = link.quotaUsage
+        let holdsTooMuch = heldBytes > 0 && usage[.pendingRequests] > usage.quota(of: .pendingRequests) / 5
         return SessionBacklog(
-            isEmpty: openRequests == 0, isFull: holdsTooMuch || proxy.isFull(for: account),
+            isEmpty: openRequests == 0, isFull: holdsTooMuch || proxy.isFull(for: usage),
             bytes: pieceBytes + output.count)
     }
 
@@ -316,7 +317,7 @@ extension RequestCode {
     }
 
     /// Quota for the messages that the request stores or reads; nil if it has none.
-    fileprivate var quota: QuotaKind? {
+    fileprivate var rateQuota: RateQuotaKind? {
         switch self {
         case .sendMessage, .sendMessageV2, .sendBatchMessage, .consumerSendMessageBack: .producerByteRate
         case .pullMessage, .litePullMessage, .popMessage, .viewMessageByID, .queryMessage, .consumeMessageDirectly:

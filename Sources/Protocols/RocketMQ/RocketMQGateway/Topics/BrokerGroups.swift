@@ -15,7 +15,7 @@ struct BrokerGroup {
     let partitionCount: Int
     /// Status of another shard; nil for this node's own.
     var status: ShardStatus?
-    var isSilent = false
+    var isUnreachable = false
     /// Whether the topic may have a second broker name there. A spread topic has none: a producer would retry in the
     /// same shard, and use up its time if that shard hangs.
     var allowsSecondName = false
@@ -42,12 +42,13 @@ struct BrokerGroups {
 
     func own(partitions: Int) -> BrokerGroup {
         BrokerGroup(
-            shard: shards?.settings.own ?? 0, partitionCount: partitions, isSilent: shards?.isOwnSilent ?? false)
+            shard: shards?.settings.own ?? 0, partitionCount: partitions,
+            isUnreachable: shards?.isOwnUnreachable ?? false)
     }
 
     private func group(_ watch: ShardWatch, partitions: Int) -> BrokerGroup {
         BrokerGroup(
-            shard: watch.shard, partitionCount: partitions, status: watch.status, isSilent: !watch.works(now: now))
+            shard: watch.shard, partitionCount: partitions, status: watch.status, isUnreachable: !watch.works(now: now))
     }
 
     /// This shard and all that have sent a status, by ascending number.
@@ -56,10 +57,10 @@ struct BrokerGroups {
         return (others + [own(partitions: partitions)]).sorted { $0.shard < $1.shard }
     }
 
-    /// The shards that have a topic, by ascending number. Silent ones are left out while another works. The caller
+    /// The shards that have a topic, by ascending number. Unreachable ones are left out while another works. The caller
     /// checks that the client may describe the topic.
-    func with(_ topic: RocketMQTopic, for rights: Rights) -> [BrokerGroup] {
-        let local = topics.find(topic, for: rights)
+    func with(_ topic: RocketMQTopic, for permissions: Permissions) -> [BrokerGroup] {
+        let local = topics.find(topic, for: permissions)
         let holders = shards?.holders(of: topic.storedName) ?? []
         var groups = holders.map { group($0.watch, partitions: $0.topic.partitionCount) }
         if let local, !local.isQueue { groups.append(own(partitions: local.partitionCount)) }
@@ -87,9 +88,9 @@ struct BrokerGroups {
         topic.belongsToGroup ? [] : shards?.holders(ofQueue: topic.storedName) ?? []
     }
 
-    /// The groups that are not silent; all of them if none works.
+    /// The groups that are reachable; all of them if none works.
     static func working(_ groups: [BrokerGroup]) -> [BrokerGroup] {
-        groups.allSatisfy(\.isSilent) ? groups : groups.filter { !$0.isSilent }
+        groups.allSatisfy(\.isUnreachable) ? groups : groups.filter { !$0.isUnreachable }
     }
 
     func isInOtherShard(_ topic: RocketMQTopic) -> Bool { shards?.holders(of: topic.storedName).isEmpty == false }
@@ -103,14 +104,16 @@ struct BrokerGroups {
     /// The consumers of a queue in another shard would miss its messages.
     func allowsAutoCreation(of topic: RocketMQTopic) -> Bool {
         guard let shards else { return true }
-        return shards.settings.own == 0 && shards.unheard == nil && !isInOtherShard(topic)
+        return shards.settings.own == 0 && shards.firstUnreachable == nil && !isInOtherShard(topic)
             && holders(ofQueue: topic).isEmpty
     }
 
     /// Error for a topic that this shard lacks.
     func absence(of topic: RocketMQTopic) -> RocketMQError {
         guard let shards else { return .unknown(topic) }
-        if let shard = shards.unheard { return RocketMQError(.refused(.shardSilent(shard, topic: topic.name))) }
+        if let shard = shards.firstUnreachable {
+            return RocketMQError(.refused(.shardUnreachable(shard, topic: topic.name)))
+        }
         return RocketMQError(.topicNotExist, "topic \(topic.name) does not exist in shard \(shards.settings.own)")
     }
 }

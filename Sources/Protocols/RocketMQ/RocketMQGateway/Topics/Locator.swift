@@ -1,7 +1,7 @@
 import HoldfastBroker
 
 /// The number that clients know as a message's `commitLogOffset`. It must find the message alone, because C++ clients
-/// name no topic in a send-back. A client can forge it, so its user checks the topic and the client's rights.
+/// name no topic in a send-back. A client can forge it, so its user checks the topic and the client's permissions.
 ///
 /// A locator has the whole topic number and the whole partition. Topic numbers are never reused, so a locator never
 /// means another partition. The remaining bits have the low part of the offset: 43 bits in a young cluster.

@@ -35,7 +35,7 @@ final class Routes {
     func route(_ request: Request) throws(RocketMQError) {
         let topic = try RocketMQTopic(try TopicRequest(request.command.fields).topic)
         let responder = request.responder
-        let rights = request.rights
+        let permissions = request.permissions
         // Idle producers find their broker by this route, so it exists even if sends create no topics.
         if topic == .template {
             let all = BrokerGroups.working(groups.all(partitions: Self.templatePartitions))
@@ -43,40 +43,41 @@ final class Routes {
         }
         // Java's admin library finds the brokers of a cluster by the route of its name, and one broker likewise.
         let named = groups.all(partitions: 1).filter { topic.name == Self.clusterName || topic.name == $0.name }
-        if !named.isEmpty, groups.with(topic, for: rights).isEmpty || !rights.allow(.describe, .topic, topic.storedName)
+        if !named.isEmpty,
+            groups.with(topic, for: permissions).isEmpty || !permissions.allow(.describe, .topic, topic.storedName)
         {
             return respond(to: responder, named)
         }
         try request.require(.describe, topic)
         let finish = { [unowned self] (error: RocketMQError?) in
-            let found = groups.with(topic, for: rights)
+            let found = groups.with(topic, for: permissions)
             if found.isEmpty { return responder.fail(error ?? groups.absence(of: topic)) }
-            let asks = gateway.topics.find(topic, for: rights).map { hasSecondName($0, for: rights) } ?? false
+            let asks = gateway.topics.find(topic, for: permissions).map { hasSecondName($0, for: permissions) } ?? false
             respond(to: responder, found, hasSecondName: asks)
         }
-        if gateway.topics.find(topic, for: rights) != nil || groups.isInOtherShard(topic) { return finish(nil) }
+        if gateway.topics.find(topic, for: permissions) != nil || groups.isInOtherShard(topic) { return finish(nil) }
         // Another node may have just created the topic. After code 17, a consumer would wait for half a minute.
         let deadline = localNode.clock.now + gateway.settings.sendTimeout
         // Without `autoCreateTopics`, a group's first failed message creates its retry topic.
         guard topic.holdsRetries, gateway.settings.autoCreateTopics,
-            rights.allow(.read, .topic, topic.storedName)
+            permissions.allow(.read, .topic, topic.storedName)
         else {
             return gateway.topics.catchUp(deadline: deadline, completion: finish)
         }
         try GroupName.parse(topic.group ?? "")
-        gateway.topics.create(topic, by: rights, deadline: deadline) { finish($0.error) }
+        gateway.topics.create(topic, by: permissions, deadline: deadline) { finish($0.error) }
     }
 
     /// Creates the retry topic of a group that has a member in this shard, if there are several shards. Tools ask only
     /// the shards in that topic's route for the group's lag. `group` must come from `GroupName.parse`.
-    func addShardToRoute(ofGroup group: ByteString, for rights: Rights) {
+    func addShardToRoute(ofGroup group: ByteString, for permissions: Permissions) {
         guard gateway.hub.shards != nil, creating.count < Self.maximumCreations else { return }
         let topic = RocketMQTopic(retriesOf: group)
-        guard gateway.topics.find(topic, for: rights) == nil, rights.allow(.read, .topic, topic.storedName),
+        guard gateway.topics.find(topic, for: permissions) == nil, permissions.allow(.read, .topic, topic.storedName),
             gateway.settings.autoCreateTopics || groups.isInOtherShard(topic), creating.insert(group).inserted
         else { return }
         let deadline = localNode.clock.now + gateway.settings.sendTimeout
-        gateway.topics.create(topic, by: rights, deadline: deadline) { [unowned self] _ in creating.remove(group) }
+        gateway.topics.create(topic, by: permissions, deadline: deadline) { [unowned self] _ in creating.remove(group) }
     }
 
     /// `hasSecondName` is about this node's shard. Only shard 0 is writable in the template's route, because only it
@@ -107,9 +108,9 @@ final class Routes {
 
     /// Whether the topic's route has both broker names. A C++ producer retries a keyed send in another partition of the
     /// other name, so a topic must ask for it. Nodes with one address gain nothing from it.
-    private func hasSecondName(_ topic: TopicShape, for rights: Rights) -> Bool {
-        let settings = rights.view.topic(number: topic.number)?.overrides ?? []
-        let listener = rights.client.listener
+    private func hasSecondName(_ topic: TopicShape, for permissions: Permissions) -> Bool {
+        let settings = permissions.view.topic(number: topic.number)?.overrides ?? []
+        let listener = permissions.client.listener
         return settings.contains(ConfigEntry(name: ConfigCatalog.secondBrokerName, value: "true"))
             && !settings.contains(ConfigEntry(name: SubscriptionSettings.messageTypeName, value: "fifo"))
             && otherAddresses(of: listener).contains { $0 != ownAddress(of: listener)?.endpoint }
@@ -117,11 +118,11 @@ final class Routes {
 
     /// Address of the node that searches the topic by key, if that is another node. With two broker names, it is the
     /// first working node, and every route has that one.
-    func otherSearcher(of topic: RocketMQTopic, for rights: Rights) -> Endpoint? {
-        guard let found = gateway.topics.find(topic, for: rights), hasSecondName(found, for: rights),
+    func otherSearcher(of topic: RocketMQTopic, for permissions: Permissions) -> Endpoint? {
+        guard let found = gateway.topics.find(topic, for: permissions), hasSecondName(found, for: permissions),
             !groups.isInOtherShard(topic)
         else { return nil }
-        let listener = rights.client.listener
+        let listener = permissions.client.listener
         return workingNodes.prefix { $0 != localNode.replica.node }.lazy.compactMap { self.endpoint(of: $0, listener) }
             .first
     }

@@ -7,14 +7,14 @@ import HoldfastOperations
 import HoldfastQueues
 import HoldfastRocketMQWire
 
-/// Finds and creates the topics of RocketMQ clients, on any node. It also gives the node's own rights to the few steps
-/// that a client may cause but not take itself.
+/// Finds and creates the topics of RocketMQ clients, on any node. It also gives the node's own permissions to the few
+/// steps that a client may cause but not take itself.
 final class Topics {
     private let replica: Replica
     private let acknowledgements: Acknowledgements
     private let authorizer: Authorizer
     private let proxy: LeaderProxy
-    private var nodeRights: Rights { authorizer.nodeRights }
+    private var nodePermissions: Permissions { authorizer.nodePermissions }
 
     init(replica: Replica, acknowledgements: Acknowledgements, authorizer: Authorizer, proxy: LeaderProxy) {
         self.replica = replica
@@ -27,8 +27,8 @@ final class Topics {
     }
 
     /// Looks in this node's state, which may be behind. A topic that the client may not see is not found.
-    func find(_ topic: RocketMQTopic, for rights: Rights) -> TopicShape? {
-        topic.matching(rights.view.shape(ofTopic: topic.storedName))
+    func find(_ topic: RocketMQTopic, for permissions: Permissions) -> TopicShape? {
+        topic.matching(permissions.view.shape(ofTopic: topic.storedName))
     }
 
     /// Settings of a new topic.
@@ -45,15 +45,16 @@ final class Topics {
     /// Creates a topic unless it exists. The topic of a group gets one partition and no further `setting`, and the node
     /// creates it for any client that may read it. `completion` runs when this node knows the topic.
     func create(
-        _ topic: RocketMQTopic, partitions: Int = 1, adding setting: ConfigEntry? = nil, by rights: Rights,
+        _ topic: RocketMQTopic, partitions: Int = 1, adding setting: ConfigEntry? = nil, by permissions: Permissions,
         deadline: Instant, completion: @escaping (Result<TopicShape, RocketMQError>) -> Void
     ) {
-        let creator = topic.group != nil && rights.allow(.read, .topic, topic.storedName) ? nodeRights : rights
+        let creator =
+            topic.group != nil && permissions.allow(.read, .topic, topic.storedName) ? nodePermissions : permissions
         var configs = Self.configs(of: topic)
         if let setting, topic.group == nil { configs.append(ConfigChange(name: setting.name, value: setting.value)) }
         proxy.createTopic(
             topic.storedName, partitions: topic.group == nil ? partitions : 1, configs: configs,
-            for: creator, by: rights.client.principal, deadline: deadline
+            for: creator, by: permissions.client.principal, deadline: deadline
         ) { [unowned self] error in
             if let found = find(topic, for: creator) { return completion(.success(found)) }
             if setting == .notSpread, case .refused(.invalidConfig) = error {
@@ -64,7 +65,7 @@ final class Topics {
         }
     }
 
-    // MARK: The node's own rights
+    // MARK: The node's own permissions
 
     /// Grant to write copies to the topic of a group, for a client that may read that topic. Only nodes may write such
     /// a topic, because consumers trust the headers of its records.
@@ -79,16 +80,16 @@ final class Topics {
     func grantReadingTimes(after describe: Grant) -> Grant { nodeGrant(.read, like: describe) }
 
     private func nodeGrant(_ operation: AclOperation, like other: Grant) -> Grant {
-        guard let grant = nodeRights.grant(operation, other.type, other.name) else {
+        guard let grant = nodePermissions.grant(operation, other.type, other.name) else {
             fatalError("a rule keeps the node from \(other.name)")
         }
         return grant
     }
 
     /// Offset of the message that a consumer of `group` sends back. A rewind needs it even if the client has lost its
-    /// rights.
+    /// permissions.
     func offset(at locator: Locator, group: ByteString) -> Int64 {
-        let view = nodeRights.view
+        let view = nodePermissions.view
         let committed = view.offsets(ofGroup: group).offset(of: locator.key)?.offset
         return locator.offset(near: committed ?? view.partition(locator.key)?.endOffset ?? 0)
     }

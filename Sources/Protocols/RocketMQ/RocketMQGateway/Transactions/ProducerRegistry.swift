@@ -23,9 +23,9 @@ final class ProducerRegistry {
     private let lifetime: Duration
     /// Sessions by group and by their number.
     private var sessions: [ProducerGroup: [UInt64: RocketMQSession]] = [:]
-    /// Producers by the number of their session and by group. Each keeps the rights of its own signer, because a later
-    /// request on the connection may have another.
-    private var producers: [UInt64: [ProducerGroup: (expiry: Instant, rights: Rights)]] = [:]
+    /// Producers by the number of their session and by group. Each keeps the permissions of its own signer, because a
+    /// later request on the connection may have another.
+    private var producers: [UInt64: [ProducerGroup: (expiry: Instant, permissions: Permissions)]] = [:]
     private var count = 0
     private var nextSweep = Instant.zero
 
@@ -40,8 +40,8 @@ final class ProducerRegistry {
         sessions[group]?.values.sorted { $0.number < $1.number } ?? []
     }
 
-    func rights(of session: RocketMQSession, in group: ProducerGroup) -> Rights? {
-        producers[session.number]?[group]?.rights
+    func permissions(of session: RocketMQSession, in group: ProducerGroup) -> Permissions? {
+        producers[session.number]?[group]?.permissions
     }
 
     /// Adds or renews a producer. A client that may write nowhere is ignored, because it would use up checks.
@@ -51,17 +51,17 @@ final class ProducerRegistry {
             let known = producers[session.number]?.count ?? 0
             guard known < (count < Self.maximumProducers ? Self.maximumGroupsPerSession : 1),
                 known < Self.guaranteedGroups || sessions.count < Self.crowdedGroups || sessions[group] != nil,
-                session.link.rights.allowWritingSomewhere, halfMessages.addProducer(group: group)
+                session.link.permissions.allowWritingSomewhere, halfMessages.addProducer(group: group)
             else { return }
             sessions[group, default: [:]][session.number] = session
             count += 1
         }
-        producers[session.number, default: [:]][group] = (clock.now + lifetime, session.link.rights)
+        producers[session.number, default: [:]][group] = (clock.now + lifetime, session.link.permissions)
     }
 
     func renew(_ number: UInt64) {
         let expiry = clock.now + lifetime
-        producers[number] = producers[number]?.mapValues { (expiry, $0.rights) }
+        producers[number] = producers[number]?.mapValues { (expiry, $0.permissions) }
     }
 
     func remove(_ session: RocketMQSession, from name: ByteString) {

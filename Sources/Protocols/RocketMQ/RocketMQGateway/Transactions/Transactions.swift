@@ -11,25 +11,25 @@ import HoldfastRocketMQWire
 
 /// Translates between RocketMQ's transactions and `HalfMessages`: half sends, ends (37) and checks (39).
 final class Transactions {
-    /// Time that an end waits for a leader. Clients never repeat an end, and the next check may be far away.
+    /// Time that an end waits for a leader. Clients never retry an end, and the next check may be far away.
     private static let endTimeout = Duration.seconds(10)
     /// Maximum number of this node's ends on their way to the leader.
     static let maximumRunningEnds = 256
-    /// Memory that a waiting end counts beside its frame's size, in bytes.
+    /// Memory that a pending end counts beside its frame's size, in bytes.
     private static let endBytes = 1 << 10
 
     let producers: ProducerRegistry
     private let clock: any Clock
     private let halfMessages: HalfMessages
-    private let quotas: ClientQuotas
+    private let rateQuotas: RateQuotas
     /// Ends by client. The leader reads the whole message for each end, also for a wrong one, and in the order of
     /// arrival. So one client's ends would hold up all other calls of this node.
     private let ends = FairQueue(concurrency: Transactions.maximumRunningEnds)
 
-    init(clock: any Clock, halfMessages: HalfMessages, quotas: ClientQuotas, _ settings: RocketMQSettings) {
+    init(clock: any Clock, halfMessages: HalfMessages, rateQuotas: RateQuotas, _ settings: RocketMQSettings) {
         self.clock = clock
         self.halfMessages = halfMessages
-        self.quotas = quotas
+        self.rateQuotas = rateQuotas
         producers = ProducerRegistry(
             clock: clock, halfMessages: halfMessages, lifetime: settings.consumers.memberLifetime)
         halfMessages.settings = settings.halfMessages
@@ -40,7 +40,7 @@ final class Transactions {
     func prepare(
         _ record: NewRecord, _ header: SendRequest, to key: PartitionKey, with grant: Grant,
         of session: RocketMQSession,
-        deadline: Instant, completion: @escaping (Result<WaitingPosition, OperationError>, ByteString) -> Void
+        deadline: Instant, completion: @escaping (Result<PendingPosition, OperationError>, ByteString) -> Void
     ) throws(RocketMQError) {
         guard let id = header.properties["UNIQ_KEY"].map({ ByteString($0) }), !id.isEmpty else {
             throw .illegal("a half message needs the property UNIQ_KEY")
@@ -56,7 +56,7 @@ final class Transactions {
         producers.add(session, to: group)
         halfMessages.append(
             record, to: key, producerGroup: group, transactionID: id, firstCheckAfter: firstCheck,
-            with: grant, by: session.link.rights, deadline: deadline
+            with: grant, by: session.link.permissions, deadline: deadline
         ) { completion($0, id) }
     }
 
@@ -83,7 +83,7 @@ final class Transactions {
             guard clock.now < deadline else { return finish(.failure(.timedOut)) }
             halfMessages.end(
                 offset: header.offset, producerGroup: header.producerGroup, transactionID: header.messageID,
-                header.outcome == .commit ? .commit : .rollback, topic: topic, for: responder.rights,
+                header.outcome == .commit ? .commit : .rollback, topic: topic, for: responder.permissions,
                 deadline: deadline, completion: finish)
         }
     }
@@ -94,14 +94,14 @@ final class Transactions {
         // The producer's own end and its response to a check often both arrive.
         case .success(.notFound) where responder.isOneway: responder.finish()
         case .success(.notFound):
-            responder.fail(RocketMQError(.systemError, "the half message has ended already, or is parked"))
+            responder.fail(RocketMQError(.systemError, "the half message has already been resolved, or is parked"))
         case .success(.mismatch):
-            responder.fail(RocketMQError(.systemError, "the half message has another producer group or id"))
+            responder.fail(RocketMQError(.systemError, "the half message has a different producer group or id"))
         case .success(.denied):
             responder.fail(RocketMQError(.noPermission, "the client may not write to the half message's topic"))
         case .success(.foreign):
-            responder.rights.auditRefusal("write", "a half message of another user")
-            responder.fail(RocketMQError(.noPermission, "another user has sent the half message"))
+            responder.permissions.auditRefusal("write", "a half message of another user")
+            responder.fail(RocketMQError(.noPermission, "another user sent the half message"))
         case .success(.targetDeleted): responder.fail(RocketMQError(.unknownTopic))
         case .failure(let error): responder.fail(RocketMQError(error))
         }
@@ -112,7 +112,7 @@ final class Transactions {
     private func deliver(_ check: HalfMessageCheck) {
         let sessions = producers.sessions(of: check.producerGroup)
         let names = sessions.lazy.compactMap { [producers] in
-            producers.rights(of: $0, in: check.producerGroup)?.view.name(ofTopic: check.target.topic)
+            producers.permissions(of: $0, in: check.producerGroup)?.view.name(ofTopic: check.target.topic)
         }
         guard let topic = names.first.flatMap(RocketMQTopic.init(storedName:)) else {
             return halfMessages.reportUndelivered(check)
@@ -121,9 +121,9 @@ final class Transactions {
         let first = (sessions.firstIndex { $0.number == sender } ?? 0) + max(Int(check.count) - 1, 0)
         for step in sessions.indices {
             let session = sessions[(first + step) % sessions.count]
-            guard let rights = producers.rights(of: session, in: check.producerGroup) else { continue }
-            let user = rights.client.user
-            if rights.allow(.write, .topic, topic.storedName), !quotas.isUsedUp(.consumerByteRate, of: user),
+            guard let permissions = producers.permissions(of: session, in: check.producerGroup) else { continue }
+            let user = permissions.client.user
+            if permissions.allow(.write, .topic, topic.storedName), !rateQuotas.isUsedUp(.consumerByteRate, of: user),
                 let bytes = send(check, of: topic, to: session)
             {
                 return session.link.charge(.consumerByteRate, bytes: bytes, to: user)

@@ -73,11 +73,13 @@ package struct GRPCMessage {
         let seconds = try system.duration(Field.firstCheck).wholeSeconds
         firstCheck = seconds > 0 ? .seconds(seconds) : nil
         guard (1...255).contains(id.count) else {
-            throw GRPCStatus(.illegalMessageID, "the id of a message must have 1 to 255 bytes")
+            throw GRPCStatus(.illegalMessageID, "a message id must be 1 to 255 bytes")
         }
         guard system.integer(Field.kind) <= Kind.transaction.rawValue, system.bytes(Field.liteTopic).isEmpty,
             system.integer(Field.priority) == 0, system.integer(Field.encoding) <= 2
-        else { throw GRPCStatus(.unsupported, "lite topics, priorities and encodings but gzip are not supported") }
+        else {
+            throw GRPCStatus(.unsupported, "lite topics, priorities and encodings other than gzip are not supported")
+        }
         guard [isHalf, dueTime != nil, !group.isEmpty].count(where: { $0 }) <= 1 else {
             throw GRPCStatus(.conflictWithType, "a message can have only one of: message group, delay, transaction")
         }

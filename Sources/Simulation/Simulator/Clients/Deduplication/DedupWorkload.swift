@@ -128,12 +128,14 @@ final class DedupWorkload {
     func audit() {
         rocketMQ?.stop()
         observe()
-        guard simulation.wait(for: { writers.isEmpty || writers.contains { !$0.isIdle } ? "I17: a repeat waits" : nil })
+        guard
+            simulation.wait(for: { writers.isEmpty || writers.contains { !$0.isIdle } ? "I17: a duplicate waits" : nil }
+            )
         else { return }
         for client in queueClients where client.role == .publisher { client.stop() }
         guard simulation.wait(for: { backlog() ?? history.audit() }) else { return }
         for client in queueClients where client.role == .consumer { client.stop() }
-        simulation.coverage[.repeatDropped] += Int(leader?.broker.dedup.repeatCount ?? 0)
+        simulation.coverage[.duplicateDropped] += Int(leader?.broker.dedup.duplicateCount ?? 0)
         reader.deleteTargets()
         _ = simulation.wait { leader?.broker.hasDedupWindows == false ? nil : "D4: windows stay after their topics" }
     }

@@ -16,7 +16,7 @@ struct CommittedOffsets {
     ) {
         let history = client.simulation.groupHistory
         let requestedAt = history.nextTimestamp()
-        let floors = (0..<partitions).map { history.floor(number, $0) }
+        let thresholds = (0..<partitions).map { history.threshold(number, $0) }
         let topic = OffsetFetchRequest.Topic(name: topic, partitions: (0..<partitions).map(Int32.init))
         let request = OffsetFetchRequest(groups: [.init(groupId: group, topics: [topic])], requireStable: true)
         client.call(request, to: machine, as: OffsetFetchResponse.self) { response in
@@ -24,9 +24,10 @@ struct CommittedOffsets {
             for result in results {
                 let partition = Int(result.partitionIndex)
                 if result.errorCode == .unstableOffsetCommit { client.simulation.coverage[.unstableOffsets] += 1 }
-                guard result.errorCode == .none, floors.indices.contains(partition) else { continue }
+                guard result.errorCode == .none, thresholds.indices.contains(partition) else { continue }
                 let wrong = history.fetched(
-                    self.number, partition, result.committedOffset, floor: floors[partition], requestedAt: requestedAt)
+                    self.number, partition, result.committedOffset, threshold: thresholds[partition],
+                    requestedAt: requestedAt)
                 if let wrong { return client.simulation.fail("\(client.name), of \(self.group): \(wrong)") }
             }
             then(results)

@@ -2,7 +2,7 @@ import HoldfastKafkaWire
 import HoldfastSimulatedIO
 
 /// Final checks of a group when all nodes are healthy: the group becomes stable, its committed offsets are what its
-/// members have processed, and a change of leader causes no rebalance.
+/// members have processed, and a failover causes no rebalance.
 final class GroupAudit: KafkaClient {
     unowned let group: SimulatedGroup
     private(set) var isDone = false

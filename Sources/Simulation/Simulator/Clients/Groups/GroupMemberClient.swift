@@ -69,13 +69,13 @@ class GroupMemberClient: KafkaClient {
     /// Called when a request is refused because the member's id, generation or epoch is outdated.
     func onFenced(_ code: KafkaErrorCode) { fatalError("\(self) does not override onFenced(_:): \(code)") }
 
-    /// Leaves the group and ends the process. A fencing error no longer makes the member rejoin.
+    /// Leaves the group and exits. A fencing error no longer makes the member rejoin.
     final func leave() {
         isLeaving = true
         sendLeave()
     }
 
-    /// Sends the request to leave, if the coordinator expects one, and ends the process.
+    /// Sends the request to leave, if the coordinator expects one, and exits.
     func sendLeave() { fatalError("\(self) does not override sendLeave()") }
 
     private func handleFencing(_ code: KafkaErrorCode) { if !isLeaving { onFenced(code) } }
@@ -99,7 +99,7 @@ class GroupMemberClient: KafkaClient {
 
     // MARK: Time
 
-    /// Calls `body` after `delay` microseconds, unless the process has ended. A pause of the process delays the call.
+    /// Calls `body` after `delay` microseconds, unless the process has exited. A pause of the process delays the call.
     func schedule(_ delay: UInt64, _ body: @escaping () -> Void) {
         simulation.after(delay) { [unowned self] in self.whenResumed(body) }
     }
@@ -206,7 +206,7 @@ class GroupMemberClient: KafkaClient {
             if partitions.isEmpty { return self.scheduleWork(0) }
             let ownerships = partitions.map { self.partitionStates[$0]?.ownership }
             let requestedAt = self.history.nextTimestamp()
-            let floors = partitions.map { self.history.floor(self.group.number, $0) }
+            let thresholds = partitions.map { self.history.threshold(self.group.number, $0) }
             let topic = OffsetFetchRequest.Topic(
                 name: self.group.topic, partitions: partitions.map(Int32.init))
             // Classic members do not identify themselves in this request.
@@ -223,7 +223,8 @@ class GroupMemberClient: KafkaClient {
                     guard code == .none else { return self.positionsRefused(code) }
                     for found in group?.topics.first?.partitions ?? [] {
                         guard let index = partitions.firstIndex(of: Int(found.partitionIndex)) else { continue }
-                        self.found(found, floor: floors[index], requestedAt: requestedAt, ownership: ownerships[index])
+                        self.found(
+                            found, threshold: thresholds[index], requestedAt: requestedAt, ownership: ownerships[index])
                     }
                     self.scheduleWork(
                         self.ownedPartitions.contains { self.partitionStates[$0]?.position == nil }
@@ -249,7 +250,7 @@ class GroupMemberClient: KafkaClient {
         scheduleWork(retryBackoff)
     }
 
-    private func found(_ result: OffsetFetchResponse.Partition, floor: Int64, requestedAt: Int, ownership: Int?) {
+    private func found(_ result: OffsetFetchResponse.Partition, threshold: Int64, requestedAt: Int, ownership: Int?) {
         let partition = Int(result.partitionIndex)
         guard result.errorCode == .none else {
             if !result.errorCode.isRetriable {
@@ -258,7 +259,8 @@ class GroupMemberClient: KafkaClient {
             return
         }
         let offset = result.committedOffset
-        if let wrong = history.fetched(group.number, partition, offset, floor: floor, requestedAt: requestedAt) {
+        if let wrong = history.fetched(group.number, partition, offset, threshold: threshold, requestedAt: requestedAt)
+        {
             return fail(wrong)
         }
         guard partitionStates[partition]?.ownership == ownership, partitionStates[partition]?.position == nil else {

@@ -7,9 +7,9 @@ import HoldfastRocketMQWire
 import HoldfastSimulatedIO
 
 /// Kafka client of the intruder of `Tenants`. It uses the producer ids and transactional ids of others, and fills her
-/// shares. It reads the ids from the leader's state, because a real client can guess them.
+/// quotas. It reads the ids from the leader's state, because a real client can guess them.
 final class ProducerIntruder: KafkaClient {
-    /// Names of her transactional ids and groups. They are more than her shares can hold.
+    /// Names of her transactional ids and groups. They are more than her quotas can hold.
     private static let ownNames: [ByteString] = (0..<64).map { "\(Tenants.intruder)-\($0)" }
 
     private unowned let workload: MixedWorkload
@@ -27,7 +27,7 @@ final class ProducerIntruder: KafkaClient {
         guard let leader = workload.leader, let broker = leader.node?.replica.broker else { return }
         // Followers and deposed leaders get some requests, too.
         let machine = random.chance(perMille: 800) ? leader.number : random.below(simulation.machines.count)
-        fillShares(broker, at: machine)
+        fillQuotas(broker, at: machine)
         let transactions = broker.allTransactions.filter { $0.owner != .user(Tenants.intruder) }
         if !transactions.isEmpty { misuse(random.pick(transactions), at: machine) }
         let partitions = broker.topic(named: MixedStore.topic.name)?.partitions ?? []
@@ -37,9 +37,9 @@ final class ProducerIntruder: KafkaClient {
         if !producers.isEmpty { misuse(random.pick(producers), at: machine) }
     }
 
-    // MARK: Shares
+    // MARK: Quotas
 
-    private func fillShares(_ broker: Broker, at machine: Int) {
+    private func fillQuotas(_ broker: Broker, at machine: Int) {
         for name in Self.ownNames.filter({ broker.transaction(named: $0) == nil }).prefix(4) {
             let request = InitProducerIdRequest(transactionalId: name, transactionTimeoutMs: 2_000)
             call(request, to: machine, as: InitProducerIdResponse.self) { [unowned self] in onFilled($0?.errorCode) }
@@ -57,7 +57,7 @@ final class ProducerIntruder: KafkaClient {
     }
 
     private func onFilled(_ code: KafkaErrorCode?) {
-        if code == .policyViolation { simulation.coverage[.shareFilled] += 1 }
+        if code == .policyViolation { simulation.coverage[.quotaFilled] += 1 }
     }
 
     // MARK: Ids of others

@@ -33,7 +33,7 @@ final class KeptTopicClient: KafkaClient {
         }
     }
 
-    /// Repeats a request until it succeeds, or until the run closes.
+    /// Retries a request until it succeeds, or until the run closes.
     private func ask<Response: KafkaResponseBody>(
         _ request: some KafkaRequestBody, _ code: @escaping (Response) -> KafkaErrorCode?,
         then: @escaping (Response) -> Void
@@ -66,7 +66,7 @@ final class KeptTopicClient: KafkaClient {
     }
 
     /// Retention follows the slow group closely, and must count nothing as missed (rule M11).
-    private func checkAccounts() -> String? {
+    private func checkMessageCounts() -> String? {
         guard let broker = simulation.machines.first(where: \.isLeader)?.node?.replica.broker,
             let topic = broker.topicNumber(named: Self.topic)
         else { return nil }
@@ -82,7 +82,7 @@ final class KeptTopicClient: KafkaClient {
             for (group, offset) in zip(Self.groups, sent) where offset < start {
                 return simulation.fail("M10: \(Self.topic) begins at \(start), but \(group) has read only to \(offset)")
             }
-            if let wrong = checkAccounts() { return simulation.fail(wrong) }
+            if let wrong = checkMessageCounts() { return simulation.fail(wrong) }
             rounds += 1
             guard rounds < Self.maximumRounds else { return }
             simulation.after(random.between(50_000...400_000) * simulation.slowdown) { [unowned self] in produce() }

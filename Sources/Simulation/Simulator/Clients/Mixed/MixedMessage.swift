@@ -13,7 +13,7 @@ package struct MixedMessage {
 
     /// Tag by which the groups of a `SubscriptionPlan` filter.
     var tag: ByteString { "t\(number % 4)" }
-    /// Id that RocketMQ's clients give each message. A repeat has its own.
+    /// Id that RocketMQ's clients give each message. A duplicate has its own.
     var uniqueKey: ByteString { "M\(number)" }
 
     /// Adds the message as a Kafka record.

@@ -112,7 +112,7 @@ final class MixedOperator {
     /// Imports all definitions. Most of them exist already, and must keep their messages.
     private func beginImport(withCopies: Bool, _ broker: Broker, _ manager: QueueManager) {
         guard runningImport == nil, !broker.lastImport.isRunning else { return }
-        // The waiting publisher needs its rights as soon as the first import ends.
+        // The waiting publisher needs its permissions as soon as the first import ends.
         if plan.awaitsImport, plan.has(.tenants), broker.acls.entries.isEmpty { return }
         let steps = ImportPlan(manager, queueCount: MixedStore.allCases.count)
         do {
@@ -135,8 +135,9 @@ final class MixedOperator {
         }
     }
 
-    private static func permission(ofImport number: UInt64) -> Permission {
-        Permission(user: importedUser, host: ByteString("imported-\(number)"), configure: "", write: "", read: ".*")
+    private static func permission(ofImport number: UInt64) -> VirtualHostPermission {
+        VirtualHostPermission(
+            user: importedUser, host: ByteString("imported-\(number)"), configure: "", write: "", read: ".*")
     }
 
     /// Returns whether the cluster lacks the definition.
@@ -188,8 +189,9 @@ final class MixedOperator {
     private func redriveGroup(at machine: Machine) {
         simulation.logEvent(Self.name, "redrives", MixedPlan.retryGroup.description)
         guard let hub = machine.rocketMQ?.hub else { return }
-        let rights = hub.authorizer.nodeRights
-        hub.redrives.redrive(group: MixedPlan.retryGroup, limit: random.pick([1, 100]), for: rights) { [weak self] in
+        let permissions = hub.authorizer.nodePermissions
+        hub.redrives.redrive(group: MixedPlan.retryGroup, limit: random.pick([1, 100]), for: permissions) {
+            [weak self] in
             if case .success(let counts) = $0 { self?.simulation.coverage[.groupRedriven] += counts.moved }
         }
     }

@@ -69,12 +69,12 @@ final class MixedPublisher: AMQPClient {
     /// A full queue fails the commit of a transaction, and so do missing copies.
     override func tolerates(_ code: UInt16) -> Bool {
         isTransactional
-            && ((workload.plan.has(.rejectPublish) || mayLackShare) && code == ReplyCode.preconditionFailed.rawValue
+            && ((workload.plan.has(.rejectPublish) || mayLackQuota) && code == ReplyCode.preconditionFailed.rawValue
                 || workload.plan.has(.minimumCopies) && code == ReplyCode.connectionForced.rawValue)
     }
 
     override func onChannelError(_ reply: CloseReply) {
-        if reply.code == ReplyCode.preconditionFailed.rawValue, !committing.isEmpty, !mayLackShare {
+        if reply.code == ReplyCode.preconditionFailed.rawValue, !committing.isEmpty, !mayLackQuota {
             check(workload.history.refuse(together: committing))
         }
         super.onChannelError(reply)
@@ -119,8 +119,8 @@ final class MixedPublisher: AMQPClient {
         return publication.message.number
     }
 
-    /// Whether any queue may refuse a message for its owner's share of a disk that is almost low.
-    private var mayLackShare: Bool { workload.plan.has(.tenants) && simulation.plan.settings.minimumFreeBytes > 0 }
+    /// Whether any queue may refuse a message for its owner's quota on a disk that is almost low.
+    private var mayLackQuota: Bool { workload.plan.has(.tenants) && simulation.plan.settings.minimumFreeBytes > 0 }
 
     override func received(_ method: AMQPMethod, _ properties: MessageProperties, _ body: ByteSlice) {
         guard case .returned = method, workload.plan.awaitsImport else {
@@ -134,10 +134,10 @@ final class MixedPublisher: AMQPClient {
         case .ack(let tag, let multiple): workload.onAcknowledged(take(tag, multiple))
         case .nack(let tag, let multiple, _):
             // Without a leader, or with too few copies, a nack means that the outcome is unknown.
-            let isRefusal = !mayLackLeader && !workload.plan.has(.minimumCopies) && !mayLackShare
+            let isRefusal = !mayLackLeader && !workload.plan.has(.minimumCopies) && !mayLackQuota
             for number in take(tag, multiple) {
                 if isRefusal { check(workload.history.refuse(number)) }
-                if mayLackShare { workload.history.allowMissingCopies(of: number) }
+                if mayLackQuota { workload.history.allowMissingCopies(of: number) }
             }
         default: super.onNotification(method)
         }

@@ -303,7 +303,7 @@ package final class MixedWorkload {
         guard
             simulation.wait(for: {
                 let streams = { self.streamConsumers.compactMap { $0.audit(from: self.history.stream.start) }.first }
-                return backlog() ?? history.audit() ?? streams() ?? retryConsumer?.audit() ?? auditAccounts()
+                return backlog() ?? history.audit() ?? streams() ?? retryConsumer?.audit() ?? auditMessageCounts()
             })
         else { return }
         for client in consumers as [AMQPClient] + streamConsumers { client.stop() }
@@ -313,11 +313,11 @@ package final class MixedWorkload {
         reader.isStopped = true
     }
 
-    private func auditAccounts() -> String? {
+    private func auditMessageCounts() -> String? {
         guard let manager = leader?.node?.replica.leader?.queues else { return "I17: the mixed clients are not served" }
         for store in plan.workQueues {
-            guard let account = manager.report(of: store.queueName, reads: false)?.account else { continue }
-            if let wrong = history.accountCheck(of: store).verdict(on: account, of: store.rawValue) { return wrong }
+            guard let counts = manager.report(of: store.queueName, reads: false)?.counts else { continue }
+            if let wrong = history.countCheck(of: store).verdict(on: counts, of: store.rawValue) { return wrong }
         }
         return nil
     }
@@ -338,7 +338,7 @@ package final class MixedWorkload {
             if !consumers.contains(where: { $0.queue == name.name }) { addConsumer(of: name.name.description) }
         }
         if !kafkaProducers.allSatisfy(\.isIdle) { return wrong ?? "I17: a mixed Kafka producer is not served" }
-        return wrong ?? admin.unfinishedWork ?? simulation.waitingWork() ?? reader.unread(replica.broker)
+        return wrong ?? admin.unfinishedWork ?? simulation.pendingWork() ?? reader.unread(replica.broker)
     }
 }
 
@@ -376,7 +376,7 @@ extension MixedWorkload: BatchSource {
         history.confirm(numbers)
         for number in numbers {
             check(checkCopies(of: number), by: "mixed producer")
-            // A repeat is no record of its transaction, so its topic does not count for the commit.
+            // A duplicate is no record of its transaction, so its topic does not count for the commit.
             if history.messages[number].features.contains(.kafkaTransaction), !plan.has(.deduplication) {
                 check(checkCommit(of: number), by: "mixed producer")
             }

@@ -6,8 +6,8 @@ import HoldfastSimulatedIO
 
 /// The feature `tenants`: the users of the mixed clients, their access rules, and the rules U2 and U3.
 ///
-/// The ordinary users have rights on all names, but none on the cluster. The intruder has rights only on the names that
-/// begin with her own. The clients of the other workloads are anonymous super users.
+/// The ordinary users have permissions on all names, but none on the cluster. The intruder has permissions only on the
+/// names that begin with her own. The clients of the other workloads are anonymous super users.
 final class Tenants {
     static let intruder: ByteString = "eve"
     /// Users by the beginning of a client's name. The first match counts. The reader stays anonymous, because only an
@@ -85,7 +85,7 @@ final class Tenants {
             simulation.coverage[.transactionEvicted] += 1
         }
         for (resource, piece) in Self.pieces {
-            let wrong = LedgerCheck.shares(
+            let wrong = LedgerCheck.quotas(
                 of: resource, broker.usage(of: resource), limits, intruder: .user(Self.intruder),
                 others: Self.ordinaryUsers, piece: piece)
             workload.check(wrong.map { "U2: \($0)" }, by: "node \(machine.id)")

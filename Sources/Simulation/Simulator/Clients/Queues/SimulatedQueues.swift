@@ -238,7 +238,7 @@ final class SimulatedQueues {
         guard let manager = leader?.leader?.queues, writer?.isIdle ?? true else {
             return "I17: the queues are not served"
         }
-        var wrong = leader.flatMap { simulation.waitingForRoom($0.broker) }
+        var wrong = leader.flatMap { simulation.stuckPendingMessages($0.broker) }
         for report in manager.reports(host: nil, from: "", limit: 500) {
             let name = report.declaration.name.name
             guard report.ready > 0 || report.unacked > (name == ByteString(plan[.work].name) ? unacked : 0) else {
@@ -256,7 +256,7 @@ final class SimulatedQueues {
                 continue
             }
             // Dead letters wait if a client deleted their queue and was stopped before it declared the queue again.
-            if report.deadLettersWaiting > 0, !isDeclaring { declare() }
+            if report.deadLettersPending > 0, !isDeclaring { declare() }
             let isServed = receivers.contains { $0.style == .collector && $0.queue == name }
             if !isServed, name != ByteString(plan[.wait].name) { addReceiver(.collector, of: name.description) }
         }

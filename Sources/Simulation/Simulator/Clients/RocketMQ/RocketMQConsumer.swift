@@ -57,7 +57,7 @@ final class RocketMQConsumer: RocketMQClient {
         rebalance()
     }
 
-    /// Commits the offsets, leaves the group, and ends the process.
+    /// Commits the offsets, leaves the group, and exits.
     func shutDown() {
         assign([])
         if let broker {

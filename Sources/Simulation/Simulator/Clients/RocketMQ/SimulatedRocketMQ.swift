@@ -222,7 +222,7 @@ final class SimulatedRocketMQ {
         // A send-back may still be on its way, so the history gets time to become right.
         guard
             simulation.wait(for: {
-                simulation.waitingWork() ?? unread(by: reader) ?? history.audit(ends: reader.positions)
+                simulation.pendingWork() ?? unread(by: reader) ?? history.audit(ends: reader.positions)
             })
         else { return }
         reader.isStopped = true
@@ -258,6 +258,6 @@ final class SimulatedRocketMQ {
                 return "I17: \(group.name) does not reach the end of \(partition)"
             }
         }
-        return simulation.waitingWork()
+        return simulation.pendingWork()
     }
 }

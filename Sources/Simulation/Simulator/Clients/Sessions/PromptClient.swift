@@ -28,7 +28,7 @@ final class PromptClient: SteppingClient {
             let isHurt = machine.health.mayFail || machine.health.isDamaged || machine.health.hasBadEntry
             return machine.isLeader && (isHurt || machine.stalledUntil > now || machine.diskDelay > 0)
         }
-        if isNewLeader || mayReadSlowly || simulation.hasThinLinks || simulation.hasClockFaults || !isOpen {
+        if isNewLeader || mayReadSlowly || simulation.hasSlowLinks || simulation.hasClockFaults || !isOpen {
             history.onDisturbed(at: now)
         }
     }

@@ -85,9 +85,9 @@ final class SessionWorkload {
             if leader.map({ follows(machine, $0) }) != true {
                 contacts[number].recordOutage(from: now - min(now, Self.interval), to: now)
             }
-            if leader.map({ isSilent(machine, for: $0) }) != true { contacts[number].lastHeard = now }
+            if leader.map({ isUnreachable(machine, for: $0) }) != true { contacts[number].lastHeard = now }
         }
-        if let table = leader?.node?.replica.broker.sessions { checkSilentNodes(table) }
+        if let table = leader?.node?.replica.broker.sessions { checkUnreachableNodes(table) }
         for client in connected { client.checkConnection() }
         simulation.after(Self.interval) { [unowned self] in look() }
     }
@@ -121,13 +121,13 @@ final class SessionWorkload {
     }
 
     /// Whether no frame of `machine` has reached the leader since the last look, and none is on its way.
-    private func isSilent(_ machine: Machine, for leader: Machine) -> Bool {
+    private func isUnreachable(_ machine: Machine, for leader: Machine) -> Bool {
         if machine === leader { return false }
         let link = simulation.pairs[simulation.pair(machine.number, leader.number)]
         return link.lastArrival[link.direction(from: machine.number)] + Self.interval < simulation.now
     }
 
-    private func checkSilentNodes(_ table: SessionTable) {
+    private func checkUnreachableNodes(_ table: SessionTable) {
         for case let state? in table.clients.map({ table[$0] }) {
             let timeout = state.hasClaims ? plan.timeouts.claims : plan.timeouts.publisher
             if let wrong = contacts[Int(state.node) - 1].checkKeptSession(timeout: timeout, now: simulation.now) {

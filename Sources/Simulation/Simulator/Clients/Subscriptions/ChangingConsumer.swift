@@ -25,7 +25,7 @@ final class ChangingConsumer: RemotingClient {
     /// Whether the consumer knows the outcome of each request that may have changed the group.
     private var isCertain = true
     /// Offset below which the group has confirmed all messages, by partition. It counts only while `isCertain`.
-    private var floors: [Int32: Int64] = [:]
+    private var thresholds: [Int32: Int64] = [:]
     /// Popped messages whose acknowledgement is not confirmed.
     private var unacknowledged: Set<Place> = []
     private var finished: Set<Place> = []
@@ -76,9 +76,9 @@ final class ChangingConsumer: RemotingClient {
         call(request, at: machine, timeout: Self.wait + timeout, completion: completion)
     }
 
-    private func requireNoRepeat(at place: Place) throws {
-        guard isCertain, let floor = floors[place.partition], place.offset < floor else { return }
-        throw ViolationError("T13: the group goes back to \(place), but has confirmed the offsets below \(floor)")
+    private func requireNoDuplicate(at place: Place) throws {
+        guard isCertain, let threshold = thresholds[place.partition], place.offset < threshold else { return }
+        throw ViolationError("T13: the group goes back to \(place), but has confirmed the offsets below \(threshold)")
     }
 
     private func number(of message: StoredMessage) throws -> Int {
@@ -101,7 +101,7 @@ final class ChangingConsumer: RemotingClient {
                 case let offset = try OffsetResponse(response.fields).offset, offset >= 0
             else { return endRound() }
             if partition.topic == SubscriptionPlan.topic {
-                try requireNoRepeat(at: Place(partition: partition.index, offset: offset))
+                try requireNoDuplicate(at: Place(partition: partition.index, offset: offset))
             }
             pull(partition, from: offset)
         }
@@ -159,7 +159,7 @@ final class ChangingConsumer: RemotingClient {
         }
         change(RemotingCommand(.updateConsumerOffset, fields: header.fields)) { [unowned self] response in
             if response != nil, partition.topic == SubscriptionPlan.topic {
-                floors[partition.index] = offset
+                thresholds[partition.index] = offset
                 unacknowledged = unacknowledged.filter { $0.partition != partition.index || $0.offset >= offset }
             }
             endRound()
@@ -183,7 +183,7 @@ final class ChangingConsumer: RemotingClient {
                 let number = try number(of: message)
                 let place = Place(partition: message.partition, offset: message.offset)
                 if message.properties["RETRY_TOPIC"] == nil {
-                    try requireNoRepeat(at: place)
+                    try requireNoDuplicate(at: place)
                     unacknowledged.insert(place)
                     places.append(place)
                     if number % 5 == 0, !workload.isClosing, failed.insert(number).inserted { continue }
@@ -218,7 +218,7 @@ final class ChangingConsumer: RemotingClient {
                 if open > 0 { return }
                 for place in places {
                     let first = unacknowledged.filter { $0.partition == place.partition }.map(\.offset).min() ?? .max
-                    floors[place.partition] = max(floors[place.partition] ?? 0, min(first, place.offset + 1))
+                    thresholds[place.partition] = max(thresholds[place.partition] ?? 0, min(first, place.offset + 1))
                 }
                 endRound()
             }
@@ -229,7 +229,7 @@ final class ChangingConsumer: RemotingClient {
 
     private func reset(_ partition: Int32) {
         resets += 1
-        let offset = isCertain ? floors[partition, default: 0] / 2 : 0
+        let offset = isCertain ? thresholds[partition, default: 0] / 2 : 0
         let fields: HeaderFields = [
             "topic": SubscriptionPlan.topic, "group": Self.group, "timestamp": 0, "isForce": true, "queueId": partition,
             "offset": offset,
@@ -242,7 +242,7 @@ final class ChangingConsumer: RemotingClient {
             finished.subtract(again)
             returned.formUnion(again)
             unacknowledged = unacknowledged.filter { $0.partition != partition }
-            floors[partition] = offset
+            thresholds[partition] = offset
         }
     }
 

@@ -20,11 +20,11 @@ final class GRPCConsumer: GRPCClient, Subscriber {
         super.init(name: name + (isPush ? "-push" : ""), simulation: group.simulation, random: random)
     }
 
-    func begin() { receive(token: group.nextNumber(), isRepeat: false) }
+    func begin() { receive(token: group.nextNumber(), isRepeated: false) }
 
-    private func receive(token: Int, isRepeat: Bool) {
+    private func receive(token: Int, isRepeated: Bool) {
         var take = group.beginTake(token: token, holdTime: isPush ? SubscriptionPlan.renewalTime : group.plan.holdTime)
-        take.isRepeat = isRepeat
+        take.isRepeated = isRepeated
         let hasAttemptID = isPush || token % 3 != 0
         var request = ProtobufWriter()
         request.message(1) { $0.text(2, group.plan.name) }
@@ -40,7 +40,7 @@ final class GRPCConsumer: GRPCClient, Subscriber {
         let stream = lastStream + 1
         call(.receiveMessage, request.finish(), at: machine) { [unowned self] code, responses in
             let answer = try responses.filter { $0.has(2) }.map { try record(try $0.message(2), take) }
-            if isRepeat, !answer.isEmpty { simulation.coverage[.takeRepeated] += 1 }
+            if isRepeated, !answer.isEmpty { simulation.coverage[.takeRepeated] += 1 }
             // The consumer drops some answers, as if they were lost. Only so does the history know what they had.
             let isLost = !answer.isEmpty && !group.workload.isClosing && random.chance(perMille: 100)
             if !isLost, code == .ok || code == .messageNotFound {
@@ -54,7 +54,7 @@ final class GRPCConsumer: GRPCClient, Subscriber {
             close(machine)
             machine = anyMachine()
             pause(10_000...100_000) { [unowned self] in
-                if hasAttemptID { receive(token: token, isRepeat: true) } else { begin() }
+                if hasAttemptID { receive(token: token, isRepeated: true) } else { begin() }
             }
         }
     }

@@ -104,8 +104,8 @@ final class SubscribedGroup {
         take.subscription = subscription
         simulation.logEvent(name, "takes", "\(place), count \(count), token \(take.token), asked at \(take.sent)")
         if count > 1 { simulation.coverage[plan.kind == .kafka ? .shareRedelivered : .popRedelivered] += 1 }
-        if copyOffset == nil, workload.isPacked(place) {
-            simulation.coverage[plan.kind == .kafka ? .packShared : .packPopped] += 1
+        if copyOffset == nil, workload.isRemote(place) {
+            simulation.coverage[plan.kind == .kafka ? .remoteSegmentShared : .remoteSegmentPopped] += 1
         }
         simulation.nemesis.onCrashPoint(.flooded, in: simulation)
         let delivery = Delivery(take: take, place: place, value: value ?? -1, count: count, copyOffset: copyOffset)

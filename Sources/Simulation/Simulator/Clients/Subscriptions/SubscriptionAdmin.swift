@@ -101,8 +101,9 @@ final class SubscriptionAdmin: KafkaClient, CommitWaiter {
         runningRedrive = (machine, machine.incarnation)
         group.history.onRedrive()
         guard let hub = machine.rocketMQ?.hub else { return }
-        let rights = hub.authorizer.nodeRights
-        hub.redrives.redrive(group: group.plan.name, limit: random.pick([1, 100]), for: rights) { [weak self] result in
+        let permissions = hub.authorizer.nodePermissions
+        hub.redrives.redrive(group: group.plan.name, limit: random.pick([1, 100]), for: permissions) {
+            [weak self] result in
             self?.runningRedrive = nil
             if case .success(let counts) = result { self?.simulation.coverage[.groupRedriven] += counts.moved }
         }

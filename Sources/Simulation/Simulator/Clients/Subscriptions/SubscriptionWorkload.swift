@@ -48,13 +48,13 @@ final class SubscriptionWorkload {
         broker.topicNumber(named: SubscriptionPlan.topic).flatMap { broker.subscriptions.find(group: group, topic: $0) }
     }
 
-    /// Whether the leader has a message of the topic only in a pack.
-    func isPacked(_ place: SubscriptionHistory.Place) -> Bool {
-        guard simulation.plan.hasPacks, let broker = mixed.leader?.node?.replica.broker,
+    /// Whether the leader has a message of the topic only in a remote segment.
+    func isRemote(_ place: SubscriptionHistory.Place) -> Bool {
+        guard simulation.plan.hasRemoteSegments, let broker = mixed.leader?.node?.replica.broker,
             let topic = broker.topicNumber(named: SubscriptionPlan.topic)
         else { return false }
         let key = PartitionKey(topic: topic, partition: UInt32(clamping: place.partition))
-        return broker.partition(key)?.pack(holding: place.offset) != nil
+        return broker.partition(key)?.remoteSegment(holding: place.offset) != nil
     }
 
     /// Records new subscriptions, if the machine has a newer state than any machine before.
@@ -103,7 +103,7 @@ final class SubscriptionWorkload {
     private func backlog() -> String? {
         guard let broker = leader?.node?.replica.broker else { return "I17: no node leads" }
         if admin.isRedriving { return "I17: a redrive does not end" }
-        if simulation.plan.hasPacks, admin.isResetting { return "I17: a reset does not end" }
+        if simulation.plan.hasRemoteSegments, admin.isResetting { return "I17: a reset does not end" }
         for name in groups.map(\.plan.name) {
             guard let stored = subscription(of: name, broker) else { return "C1: \(name) cannot begin" }
             for position in stored.positions {

@@ -4,17 +4,19 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastSimulatedIO
 
-/// Operator of a run with packs. It gives `remote.storage.enable` to the topics of the other workloads, whose own
-/// checks then cover old records. It also writes and cuts the `OldTopic`s, which two readers read again and again.
+/// Operator of a run with tiered storage. It gives `remote.storage.enable` to the topics of the other workloads, whose
+/// own checks then cover remote records. It also writes and cuts the `TieredTopic`s, which two readers read again and
+/// again.
 final class TieringWorkload: CommitWaiter {
-    /// Number of packs in a partition at which its topic gets no more. The final readers must end in bounded time.
-    private static let maximumPacks = 8
+    /// Number of remote segments in a partition at which its topic gets no more. The final readers must end in bounded
+    /// time.
+    private static let maximumRemoteSegments = 8
 
     private unowned let simulation: Simulation
     private let plan: TieringPlan
     private var random: SimulationRandom
-    private let fetcher: OldRecordFetcher
-    private let puller: OldRecordPuller
+    private let fetcher: TieredFetcher
+    private let puller: TieredPuller
     /// End of the leader's log after the last step. The next step waits until that entry is applied.
     private var tail: (term: UInt64, index: UInt64) = (0, 0)
     private var creations: UInt64 = 0
@@ -23,8 +25,8 @@ final class TieringWorkload: CommitWaiter {
         var random = SimulationRandom(seed: plan.seed)
         self.simulation = simulation
         self.plan = plan
-        fetcher = OldRecordFetcher(name: "old fetcher", simulation: simulation, random: random.fork())
-        puller = OldRecordPuller(name: "old-puller", simulation: simulation, random: random.fork())
+        fetcher = TieredFetcher(name: "old fetcher", simulation: simulation, random: random.fork())
+        puller = TieredPuller(name: "old-puller", simulation: simulation, random: random.fork())
         self.random = random
     }
 
@@ -37,19 +39,21 @@ final class TieringWorkload: CommitWaiter {
     /// Chooses a fault for a request to the bucket; nil leaves the request to the bucket's own faults.
     func mishap(for request: SimulatedBucket.Request) -> SimulatedBucket.Mishap? {
         guard simulation.nemesis.isActive, !plan.faults.isEmpty, request.operation != .delete,
-            PackHistory.id(ofObject: request.name) != nil, random.chance(perMille: 80)
+            RemoteSegmentHistory.id(ofObject: request.name) != nil, random.chance(perMille: 80)
         else { return nil }
         let fault = random.pick(plan.faults)
         simulation.coverage[fault] += 1
         simulation.logEvent("bucket", fault.rawValue, "\(request.operation) \(request.name)")
-        return fault == .packNotFound ? .notFound : fault == .packDamaged ? .damaged : .stalled
+        return fault == .remoteSegmentNotFound ? .notFound : fault == .remoteSegmentDamaged ? .damaged : .stalled
     }
 
     /// Waits until both readers have read both topics once more, and stops them.
     func audit() {
         let cursors = [fetcher.cursor, puller.cursor]
-        let goals = cursors.map { $0.passes + OldTopic.allCases.count }
-        _ = simulation.wait { zip(cursors, goals).allSatisfy { $0.passes > $1 } ? nil : "O3: old records stay unread" }
+        let goals = cursors.map { $0.passes + TieredTopic.allCases.count }
+        _ = simulation.wait {
+            zip(cursors, goals).allSatisfy { $0.passes > $1 } ? nil : "O3: remote records stay unread"
+        }
         fetcher.isStopped = true
         fetcher.closeAll()
         puller.stop()
@@ -58,20 +62,20 @@ final class TieringWorkload: CommitWaiter {
     // MARK: The operator
 
     private func step() {
-        let factor = simulation.slowdown * (simulation.hasThinLinks ? 4 : 1)
+        let factor = simulation.slowdown * (simulation.hasSlowLinks ? 4 : 1)
         simulation.after(random.between(40_000...160_000) * factor) { [unowned self] in step() }
         guard let machine = simulation.machines.first(where: { $0.isLeader && !$0.isPaused }),
-            let replica = machine.node?.replica, let leader = replica.leader, replica.broker.backups.history != nil,
+            let replica = machine.node?.replica, let leader = replica.leader, replica.broker.backups.timeline != nil,
             leader.term != tail.term || replica.appliedIndex >= min(tail.index, replica.log.lastIndex)
         else { return }
-        if let state = OldTopic.sized.partition(in: replica.broker)?.state,
-            let wrong = OldTopic.checkRetention(start: state.logStartOffset, end: state.endOffset)
+        if let state = TieredTopic.sized.partition(in: replica.broker)?.state,
+            let wrong = TieredTopic.checkRetention(start: state.logStartOffset, end: state.endOffset)
         {
             return simulation.fail(wrong)
         }
         var commands = replica.broker.topicNumbers.compactMap { settings(ofTopic: $0, replica.broker) }
         if !simulation.workload.isClosing {
-            let topic = random.pick(OldTopic.allCases)
+            let topic = random.pick(TieredTopic.allCases)
             if !replica.diskSpace.areWritesBlocked { write(to: topic, leader, replica.broker) }
             if let change = change(topic, replica.broker) { commands.append(change) }
         } else if commands.isEmpty {
@@ -88,11 +92,12 @@ final class TieringWorkload: CommitWaiter {
     /// The operator looks at the replicated state instead.
     func onCommitOutcome(ticket: UInt64, _ outcome: CommitOutcome) {}
 
-    /// Whether the clients of a topic check what they read, and nothing else keeps the topic from having packs.
-    private func wantsPacks(_ name: ByteString) -> Bool {
+    /// Whether the clients of a topic check what they read, and nothing else keeps the topic from having remote
+    /// segments.
+    private func wantsRemoteSegments(_ name: ByteString) -> Bool {
         let names =
             [TransactionClient.topic, RocketMQPlan.topic, MixedStore.topic.name, KeptTopicClient.topic]
-            + OldTopic.allCases.map(\.name) + [DedupHistory.Target.topic, .brief].map { ByteString($0.rawValue) }
+            + TieredTopic.allCases.map(\.name) + [DedupHistory.Target.topic, .brief].map { ByteString($0.rawValue) }
         return names.contains(name) || name == MixedStore.stream.name || name.hasPrefix(SimulatedGroup.topicPrefix)
             || simulation.workload.topics.contains { $0.name == name }
     }
@@ -104,29 +109,32 @@ final class TieringWorkload: CommitWaiter {
         let changes: [ConfigChange]
         if settings.storesRemotely {
             let isFull =
-                broker.topic(number: topic)?.partitions.contains { $0.packs.count >= Self.maximumPacks } == true
-            let toggles = !isClosing && random.chance(perMille: settings.makesPacks ? 20 : 300)
-            guard isFull ? settings.makesPacks : toggles else { return nil }
-            changes = [ConfigChange(name: "remote.log.copy.disable", value: "\(settings.makesPacks)")]
+                broker.topic(number: topic)?.partitions.contains {
+                    $0.remoteSegments.count >= Self.maximumRemoteSegments
+                } == true
+            let toggles = !isClosing && random.chance(perMille: settings.makesRemoteSegments ? 20 : 300)
+            guard isFull ? settings.makesRemoteSegments : toggles else { return nil }
+            changes = [ConfigChange(name: "remote.log.copy.disable", value: "\(settings.makesRemoteSegments)")]
         } else {
             guard !isClosing, !settings.compacts, random.chance(perMille: 300),
-                let name = broker.name(ofTopic: topic), wantsPacks(name)
+                let name = broker.name(ofTopic: topic), wantsRemoteSegments(name)
             else { return nil }
             changes = [ConfigChange(name: ConfigCatalog.remoteStorageName, value: "true"), plan.localRetention]
         }
         return .topics(.configure(topic: topic, changes: changes, replacesAll: false))
     }
 
-    private func write(to topic: OldTopic, _ leader: Leader, _ broker: Broker) {
+    private func write(to topic: TieredTopic, _ leader: Leader, _ broker: Broker) {
         guard let key = topic.partition(in: broker)?.key else { return }
         for _ in 0...random.below(3) {
             guard let end = leader.admission.endOffset(of: key, broker) else { return }
-            _ = leader.admit(OldTopic.batch(at: end), to: key)
+            _ = leader.admit(TieredTopic.batch(at: end), to: key)
         }
     }
 
-    /// Creates a missing topic. Deletes records of `cut`, also in the middle of a batch, or its packs, or the topic.
-    private func change(_ topic: OldTopic, _ broker: Broker) -> Command? {
+    /// Creates a missing topic. Deletes records of `cut`, also in the middle of a batch, or its remote segments, or the
+    /// topic.
+    private func change(_ topic: TieredTopic, _ broker: Broker) -> Command? {
         guard let (key, state) = topic.partition(in: broker) else {
             creations += 1
             let id = TopicID(high: 0x6f_6c64, low: creations)

@@ -41,12 +41,12 @@ final class AMQPCluster {
 
     /// A client that has not sent anything yet. `user` is the subject of its certificate.
     func dial(
-        _ machine: Machine? = nil, from host: ByteString = "127.0.0.1", needsLogin: Bool = false,
+        _ machine: Machine? = nil, from host: ByteString = "127.0.0.1", needsAuthentication: Bool = false,
         user: ByteString? = nil
     ) -> AMQPClient {
         let gateway = machine?.amqp ?? gateway
         let client = AMQPClient(self, host: host)
-        let listener = AMQPListener.plain.listener(needsLogin: needsLogin)
+        let listener = AMQPListener.plain.listener(needsAuthentication: needsAuthentication)
         client.socket.link = gateway.hub.open(client.socket, by: listener, of: gateway, user: user)
         return client
     }
@@ -73,7 +73,7 @@ final class AMQPCluster {
     /// Proposes a command at the first leader, unless a test names another node. The cluster does not run.
     func propose(_ command: Command, at machine: Machine? = nil) {
         let hub = machine?.gateways ?? gateway.hub
-        hub.submit([command], for: hub.authorizer.nodeRights) { _ in }
+        hub.submit([command], for: hub.authorizer.nodePermissions) { _ in }
     }
 
     func apply(_ command: Command, at machine: Machine? = nil) {

@@ -46,7 +46,7 @@ struct AccessTests {
         #expect(response.results.allSatisfy { $0.errorCode == .none }, "\(response)")
     }
 
-    /// One request of every kind that needs a right.
+    /// One request of every kind that needs a permission.
     private static let requests: [any KafkaRequestBody] = [
         ProduceRequest.one(.batch(["a"]), to: "t"), FetchRequest.one("t", from: 0), ListOffsetsRequest.one(-1, in: "t"),
         MetadataRequest(topics: [.init(name: "t")]), MetadataRequest(topics: [.init(name: "new")]),
@@ -186,8 +186,8 @@ struct AccessTests {
         .apiVersions, .saslHandshake, .saslAuthenticate, .describeCluster, .listGroups, .listTransactions,
     ]
 
-    /// With `isDenied`, the client first has all rights, and deny rules arrive while its connection is open.
-    @Test(arguments: [false, true]) func everyKindOfRequestIsRefusedWithoutARight(isDenied: Bool) throws {
+    /// With `isDenied`, the client first has all permissions, and deny rules arrive while its connection is open.
+    @Test(arguments: [false, true]) func everyKindOfRequestIsRefusedWithoutAPermission(isDenied: Bool) throws {
         let covered = Set(Self.requests.map { type(of: $0).apiKey })
         #expect(covered.union(Self.open) == Set(ApiKey.allCases))
         let cluster = try Self.cluster()
@@ -215,7 +215,7 @@ struct AccessTests {
         }
     }
 
-    /// `User:ANONYMOUS` as a super user gives no rights to TLS clients without a certificate.
+    /// `User:ANONYMOUS` as a super user gives no permissions to TLS clients without a certificate.
     @Test func anonymousClientsAreSuperUsersOnlyOnThePlainListener() throws {
         let cluster = try TestCluster.ready(
             nodes: 3,
@@ -287,13 +287,13 @@ struct AccessTests {
     }
 
     /// A fetch may wait for the disk between the search for its batches and its response.
-    @Test func aGrantOpensOnlyItsOwnTopicAndEndsWithTheRight() throws {
+    @Test func aGrantOpensOnlyItsOwnTopicAndEndsWithThePermission() throws {
         let cluster = try Self.cluster()
         let (root, hub) = (try cluster.connect(user: "root"), cluster.gateways[0].hub)
         for name in ["orders", "secrets"] as [ByteString] { try root.create(name) }
         #expect(try root.produce(.batch(["a"]), to: "orders").errorCode == .none)
         try add(Self.acl("alice", .read, .topic, "orders"), by: root)
-        let alice = hub.users.rights(of: "alice", at: "127.0.0.1", listener: ClientListener(name: "test"))
+        let alice = hub.users.permissions(of: "alice", at: "127.0.0.1", listener: ClientListener(name: "test"))
         let grant = try #require(alice.grant(.read, .topic, "orders"))
         let own = PartitionKey(topic: try #require(grant.topic), partition: 0)
         let other = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "secrets")), partition: 0)
@@ -319,7 +319,7 @@ struct AccessTests {
         }
     }
 
-    @Test func aRightOnTheClusterShowsAllTopicsInRequestsAboutTheCluster() throws {
+    @Test func aPermissionOnTheClusterShowsAllTopicsInRequestsAboutTheCluster() throws {
         let cluster = try Self.cluster()
         let (root, alice) = (try cluster.connect(user: "root"), try cluster.connect(user: "alice"))
         try root.create("orders")
@@ -344,7 +344,9 @@ struct AccessTests {
         cluster.run(milliseconds: 500)
         let hub = cluster.gateways[0].hub
         let number = try #require(hub.broker.topicNumber(named: ".DLQ.payroll"))
-        hub.submit([.topics(.addSources(topic: number, names: ["salaries"]))], for: hub.authorizer.nodeRights) { _ in }
+        hub.submit([.topics(.addSources(topic: number, names: ["salaries"]))], for: hub.authorizer.nodePermissions) {
+            _ in
+        }
         cluster.run(milliseconds: 500)
         #expect(eve.connection.isSilent)
         #expect(try root.produce(.batch(["secret"]), to: ".DLQ.payroll").errorCode == .none)
@@ -375,7 +377,7 @@ struct AccessTests {
         #expect(try alice.receive(JoinGroupResponse.self).errorCode == .groupAuthorizationFailed)
     }
 
-    @Test func aRightToOneResourceDoesNotOpenOthers() throws {
+    @Test func aPermissionOnOneResourceDoesNotOpenOthers() throws {
         let cluster = try Self.cluster()
         let root = try cluster.connect(user: "root")
         try root.create("t")

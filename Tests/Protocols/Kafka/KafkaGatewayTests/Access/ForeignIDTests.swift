@@ -6,10 +6,10 @@ import HoldfastTestTiers
 import Testing
 
 /// Each request with another user's ids. The switch has a case for each request, so a new request needs an entry.
-/// `AccessTests` sends each request without the right, and after a denial.
+/// `AccessTests` sends each request without the permission, and after a denial.
 struct ForeignIDTests {
     private enum Entry {
-        /// The request carries no id, or only the names on which it needs a right.
+        /// The request carries no id, or only the names on which it needs a permission.
         case noID
         case attack((Attacks) -> () throws -> Void)
     }
@@ -89,7 +89,7 @@ private struct Attacks {
         #expect(code(try ask(request, as: Response.self)) == expected)
     }
 
-    /// Sends a request twice. With the attacker's own names, it passes her rights and gets `expected`. With the
+    /// Sends a request twice. With the attacker's own names, it passes her permissions and gets `expected`. With the
     /// victim's names, it is not authorized.
     private func expect<Response: KafkaResponseBody, Request: KafkaRequestBody>(
         _ expected: KafkaErrorCode, _ code: (Response) -> KafkaErrorCode?, _ request: (_ names: BusyUser) -> Request

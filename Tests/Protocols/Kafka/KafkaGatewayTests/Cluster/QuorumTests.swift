@@ -166,7 +166,7 @@ struct QuorumTests {
         for position in [0, 1, 2] where position != leaving { #expect(try brokers(position) == left) }
     }
 
-    @Test func acknowledgedRecordsSurviveAChangeOfLeader() throws {
+    @Test func acknowledgedRecordsSurviveAFailover() throws {
         let (cluster, leader, client) = try begin()
         _ = try client.produce(.batch(["a"]), to: "t")
         let before = cluster.gateways[leader].node.replica.term
@@ -233,7 +233,7 @@ struct QuorumTests {
         #expect(judged.responses[0].errorCode == .unknownTopicOrPartition)
     }
 
-    /// All waiting requests get a retriable error, in the order of the requests.
+    /// All pending requests get a retriable error, in the order of the requests.
     @Test(.slow) func recordsAreNotAcknowledgedAfterALossOfLeadership() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
@@ -431,7 +431,7 @@ struct QuorumTests {
         #expect(try client.receive(CreateTopicsResponse.self).topics.map(\.errorCode) == [.none])
     }
 
-    @Test func waitingFetchesEndWhenTheLeaderChanges() throws {
+    @Test func pendingFetchesEndWhenTheLeaderChanges() throws {
         let (cluster, leader, client) = try begin()
         try client.send(.one("t", from: 0, maxWaitMs: 60_000))
         cluster.settle()

@@ -268,7 +268,7 @@ struct FetchTests {
         #expect(cluster.gateways[0].metrics.fetchedBytes == UInt64(fetched.bytes.count))
     }
 
-    @Test func manyWaitingFetchesAreAllAnswered() throws {
+    @Test func manyPendingFetchesAreAllAnswered() throws {
         let (cluster, client) = try begin()
         let consumers = try (0..<50).map { _ in try cluster.connect() }
         for (position, consumer) in consumers.enumerated() {

@@ -25,7 +25,7 @@ struct FollowerFetchTests {
         cluster = try TestCluster(
             nodes: 3, racks: ["0", "1", "2"], hasBucket: hasBucket,
             node: {
-                $0.tiering.minimumPackBytes = 1
+                $0.tiering.minimumSegmentBytes = 1
                 $0.tiering.checkInterval = .milliseconds(50)
             })
         leader = try cluster.elect()
@@ -71,7 +71,7 @@ struct FollowerFetchTests {
         #expect(served == [false, false, false, true, true, false])
     }
 
-    @Test(.slow) func aFollowerServesOldRecordsAndLeavesThemToTheLeaderWhileItsDownloadsFail() throws {
+    @Test(.slow) func aFollowerServesRemoteRecordsAndLeavesThemToTheLeaderWhileItsDownloadsFail() throws {
         let rig = try Self(hasBucket: true)
         let bucket = try #require(rig.cluster.cluster.bucket)
         try rig.producer.create(

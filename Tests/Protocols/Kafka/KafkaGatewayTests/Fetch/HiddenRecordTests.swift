@@ -33,9 +33,9 @@ struct HiddenRecordTests {
     }
 
     @Test(arguments: [CompressionCodec.none, .gzip], [false, true])
-    func aSearchByTimeFindsABatchWithoutALargestTimestamp(codec: CompressionCodec, hasRepeat: Bool) throws {
+    func aSearchByTimeFindsABatchWithoutALargestTimestamp(codec: CompressionCodec, hasDuplicate: Bool) throws {
         let client = try TestCluster.ready().connect()
-        try create("t", windowMilliseconds: hasRepeat ? "60000" : "0", client)
+        try create("t", windowMilliseconds: hasDuplicate ? "60000" : "0", client)
         let records = try batch([("a", 10), ("b", 30), ("a", 20)], codec)
         #expect(try client.produce(records, to: "t").errorCode == .none)
         let found = try client.offset(of: 25, in: "t")
@@ -44,7 +44,7 @@ struct HiddenRecordTests {
         var stored = ByteSlice.empty
         if case .inline(let bytes) = try client.fetch("t", from: 0).records { stored = bytes }
         try RecordBatch.validateStored(stored)
-        #expect(try RecordBatchHeader(stored).recordCount == (hasRepeat ? 2 : 3))
+        #expect(try RecordBatchHeader(stored).recordCount == (hasDuplicate ? 2 : 3))
     }
 
     /// kafka-go crashes on two empty batches in a row, and never gets the records behind them.
@@ -55,7 +55,7 @@ struct HiddenRecordTests {
         for key in ["a", "a", "a", "b"] { _ = try client.produce(try batch([(key, 1)]), to: "t") }
         let topic = try #require(hub.broker.topicNumber(named: "t"))
         let off = TopicCommand.configure(topic: topic, changes: [], replacesAll: true)
-        hub.submit([.topics(off)], for: hub.authorizer.nodeRights) { _ in }
+        hub.submit([.topics(off)], for: hub.authorizer.nodePermissions) { _ in }
         cluster.run(milliseconds: 100)
         let hasWindows = hub.broker.hasDedupWindows
         #expect(!hasWindows)
@@ -77,7 +77,7 @@ struct HiddenRecordTests {
         let queue = QueueDeclaration(name: name, isDurable: true, isAutoDelete: false, arguments: [:])
         let created = try #require(hub.broker.topicNumber(named: name.name))
         let commands: [Command] = [.topics(.delete(created)), .queues(.declare(queue, id: hub.topics.makeID()))]
-        hub.submit(commands, for: hub.authorizer.nodeRights) { _ in }
+        hub.submit(commands, for: hub.authorizer.nodePermissions) { _ in }
         cluster.settle()
         try client.create("t")
         let partition = OffsetCommitRequest.Partition(partitionIndex: 0, committedOffset: 1)

@@ -87,7 +87,7 @@ final class ClassicConsumer {
         return .none
     }
 
-    @discardableResult func receiveShare() throws -> KafkaErrorCode {
+    @discardableResult func receiveAssignment() throws -> KafkaErrorCode {
         let synced: SyncGroupResponse = try client.receive()
         if synced.errorCode.isError { return synced.errorCode }
         partitions = try ConsumerProtocolAssignment(from: synced.assignment).partitions.flatMap(\.partitions)
@@ -98,7 +98,7 @@ final class ClassicConsumer {
     @discardableResult func join() throws -> KafkaErrorCode {
         try sendJoin()
         let code = try sendSync()
-        return code.isError ? code : try receiveShare()
+        return code.isError ? code : try receiveAssignment()
     }
 
     func heartbeat() throws -> KafkaErrorCode {

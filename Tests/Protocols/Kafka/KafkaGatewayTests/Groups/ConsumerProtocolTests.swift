@@ -283,7 +283,7 @@ struct ConsumerProtocolTests {
     }
 
     /// The log has the epochs, ids and targets of the members, and what they still have to give up.
-    @Test(.slow) func aChangeOfLeaderMovesNoPartition() throws {
+    @Test(.slow) func aFailoverMovesNoPartition() throws {
         let cluster = try cluster(nodes: 3)
         let (first, second) = (try ConsumerClient(cluster, "a"), try ConsumerClient(cluster, "b"))
         try first.beat()
@@ -305,7 +305,7 @@ struct ConsumerProtocolTests {
         #expect(try first.beat().memberEpoch == 2)
     }
 
-    /// As in the classic protocol, clients do not repeat a refused request to leave.
+    /// As in the classic protocol, clients do not retry a refused request to leave.
     @Test func aRequestToLeaveIsForwardedToTheNewCoordinator() throws {
         let cluster = try cluster(nodes: 3)
         let (first, second) = (try ConsumerClient(cluster, "a"), try ConsumerClient(cluster, "b"))

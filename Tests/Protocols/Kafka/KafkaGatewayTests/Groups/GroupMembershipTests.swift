@@ -259,7 +259,7 @@ struct GroupMembershipTests {
         #expect(joined.errorCode == .notCoordinator)
     }
 
-    /// Clients do not repeat a refused LeaveGroup. Their partitions would have no reader until the session expires.
+    /// Clients do not retry a refused LeaveGroup. Their partitions would have no reader until the session expires.
     @Test func leaveGroupIsForwardedToTheNewCoordinator() throws {
         let cluster = try cluster(nodes: 3)
         let member = try GroupClient(cluster)

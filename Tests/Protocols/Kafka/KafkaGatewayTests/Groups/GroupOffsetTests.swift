@@ -93,7 +93,7 @@ struct GroupOffsetTests {
         #expect(try simple.commit([0: 1]) == [.none])
     }
 
-    @Test(.slow) func offsetsSurviveAChangeOfLeader() throws {
+    @Test(.slow) func offsetsSurviveAFailover() throws {
         let member = try member(nodes: 3)
         try member.comeUp()
         #expect(try member.commit([0: 9]) == [.none])

@@ -25,7 +25,7 @@ struct GroupUpgradeTests {
         #expect(try members[0].heartbeat() == .rebalanceInProgress)
         try members[0].sendJoin()
         for member in members { try member.sendSync() }
-        for member in members { try member.receiveShare() }
+        for member in members { try member.receiveAssignment() }
         #expect(members.map(\.partitions) == [[0, 1], [2, 3]])
         return members
     }
@@ -184,7 +184,7 @@ struct GroupUpgradeTests {
         #expect(try new.beat().errorCode == .none)
         #expect(new.partitions.isEmpty, "the first two still read all partitions")
         for member in [third, old[0]] { #expect(try member.sendSync() == .none) }
-        for member in [third, old[0]] { #expect(try member.receiveShare() == .none) }
+        for member in [third, old[0]] { #expect(try member.receiveAssignment() == .none) }
         #expect(third.partitions.isEmpty && old[0].partitions.count == 1, "it must give up a partition")
         try expectOneReader(old + [third], [new])
         try settle(old + [third], [new])
@@ -199,7 +199,7 @@ struct GroupUpgradeTests {
         try other.sendJoin()
         try old.sendJoin()
         for member in [old, other] { try member.sendSync() }
-        for member in [old, other] { try member.receiveShare() }
+        for member in [old, other] { try member.receiveAssignment() }
         let share = old.partitions
         let new = try ConsumerClient(cluster, "a", instance: "i")
         #expect(try new.beat().errorCode == .none)
@@ -214,7 +214,7 @@ struct GroupUpgradeTests {
         #expect(try other.heartbeat() == .rebalanceInProgress)
         for member in [again, other] { try member.sendJoin() }
         for member in [again, other] { try member.sendSync() }
-        for member in [again, other] { try member.receiveShare() }
+        for member in [again, other] { try member.receiveAssignment() }
         #expect((again.partitions + other.partitions).sorted() == [0, 1, 2, 3])
     }
 
@@ -241,7 +241,7 @@ struct GroupUpgradeTests {
         #expect(try old.map { try $0.heartbeat() } == [.rebalanceInProgress, .rebalanceInProgress])
         for member in old { try member.sendJoin() }
         for member in old { try member.sendSync() }
-        for member in old { try member.receiveShare() }
+        for member in old { try member.receiveAssignment() }
         #expect(old.flatMap(\.partitions).sorted() == [0, 1, 2, 3] && old[0].generation == epoch + 1)
     }
 

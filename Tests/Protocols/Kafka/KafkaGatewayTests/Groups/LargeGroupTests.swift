@@ -23,7 +23,7 @@ struct LargeGroupTests {
         let generation = GroupGeneration(
             group: name, number: 1, protocolType: "consumer", protocolName: "range", leader: "m0", members: members)
         let hub = cluster.gateways[try cluster.elect()].hub
-        hub.submit([.groups(.store(generation))], for: hub.authorizer.nodeRights) { _ in }
+        hub.submit([.groups(.store(generation))], for: hub.authorizer.nodePermissions) { _ in }
         cluster.settle()
     }
 
@@ -109,7 +109,7 @@ struct LargeGroupTests {
         for name in ["a", "b", "c"] as [ByteString] { try cluster.connect().create(name, partitions: 10_000) }
         var (topicCounts, results) = ([Int](), [Bool]())
         hub.proposer.submitInParts(
-            hub.broker.topicNumbers.map { .topics(.delete($0)) }, for: hub.authorizer.nodeRights, deadline: nil,
+            hub.broker.topicNumbers.map { .topics(.delete($0)) }, for: hub.authorizer.nodePermissions, deadline: nil,
             willPropose: { _ in topicCounts.append(hub.broker.topicCount) },
             completion: { results = $0.map { OperationError($0) == nil } })
         cluster.settle()
@@ -123,7 +123,7 @@ struct LargeGroupTests {
         var (proposed, results) = (0, [Bool]())
         for topic in hub.broker.topicNumbers {
             hub.proposer.submitInParts(
-                [.topics(.delete(topic))], for: hub.authorizer.nodeRights, deadline: nil,
+                [.topics(.delete(topic))], for: hub.authorizer.nodePermissions, deadline: nil,
                 willPropose: { _ in proposed += 1 }, completion: { results.append(OperationError($0[0]) == nil) })
         }
         cluster.turn()
@@ -140,7 +140,7 @@ struct LargeGroupTests {
         for (position, topic) in hub.broker.topicNumbers.enumerated() {
             let user: ByteString = position < 8 ? "eve" : "ann"
             hub.proposer.submitInParts(
-                [.topics(.delete(topic))], for: hub.authorizer.nodeRights, by: .user(user), deadline: nil,
+                [.topics(.delete(topic))], for: hub.authorizer.nodePermissions, by: .user(user), deadline: nil,
                 willPropose: { _ in order.append(user) }, completion: { _ in })
         }
         cluster.run(milliseconds: 500)
@@ -154,7 +154,7 @@ struct LargeGroupTests {
         var (proposed, completed) = ([ByteString](), 0)
         func submit(_ commands: [Command], by user: ByteString) {
             hub.proposer.submitInParts(
-                commands, for: hub.authorizer.nodeRights, by: .user(user), deadline: nil,
+                commands, for: hub.authorizer.nodePermissions, by: .user(user), deadline: nil,
                 willPropose: { _ in proposed.append(user) }, completion: { _ in completed += 1 })
         }
         submit(hub.broker.topicNumbers.map { .topics(.delete($0)) }, by: "eve")

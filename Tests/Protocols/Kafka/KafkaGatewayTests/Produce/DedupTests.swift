@@ -46,7 +46,7 @@ struct DedupTests {
     }
 
     @Test(arguments: [CompressionCodec.none, .gzip, .snappy, .lz4, .zstd])
-    func repeatsBecomeGapsAndTheCodecStays(codec: CompressionCodec) throws {
+    func duplicatesBecomeGapsAndTheCodecStays(codec: CompressionCodec) throws {
         #expect(try produce(batch("aba", codec), batch("bcad", codec)) == [.none, .none])
         guard case .inline(let stored) = try client.fetch("t", partition: 1, from: 0).records else {
             Issue.record("the fetch has no records")
@@ -58,14 +58,14 @@ struct DedupTests {
         #expect(try (0..<3).map { _ in try records.next()?.offset } == [1, 3, nil] && header.codec == codec)
     }
 
-    @Test func aRepeatWaitsForTheMajorityDespiteAcksOfOne() throws {
-        for isRepeat in [false, true] {
+    @Test func aDuplicateWaitsForTheMajorityDespiteAcksOfOne() throws {
+        for isDuplicate in [false, true] {
             try client.send(.one(try batch("a"), to: "t", acks: 1))
             cluster.turn()
             while cluster.cluster.members[leader].queue.runNext() {}
             cluster.turn()
-            #expect(client.connection.isSilent == isRepeat)
-            if isRepeat { cluster.settle() }
+            #expect(client.connection.isSilent == isDuplicate)
+            if isDuplicate { cluster.settle() }
             #expect((try client.receive() as ProduceResponse).partitions[0].errorCode == .none)
         }
     }

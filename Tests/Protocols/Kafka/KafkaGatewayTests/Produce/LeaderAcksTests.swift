@@ -104,7 +104,7 @@ struct LeaderAcksTests {
     }
 
     /// Only the old leader has the record, and no consumer has read it. So its successor uses the offset again.
-    @Test(.slow) func aChangeOfLeaderCanLoseTheRecord() throws {
+    @Test(.slow) func aFailoverCanLoseTheRecord() throws {
         let setting = try begin()
         setting.cluster.isolate(setting.leader)
         try setting.client.send(.one(.batch(["lost"]), to: "own", acks: 1))

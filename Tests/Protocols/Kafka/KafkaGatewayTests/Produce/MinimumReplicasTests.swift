@@ -13,7 +13,7 @@ import HoldfastTestTiers
 import Testing
 
 /// `min.insync.replicas` above a majority. Records are acknowledged when that many nodes have them on disk, and refused
-/// while fewer nodes are in touch with the leader.
+/// while fewer nodes are reachable from the leader.
 struct MinimumReplicasTests {
     private func begin(_ minimum: Int = 3) throws -> (cluster: TestCluster, leader: Int, client: TestClient) {
         let cluster = try TestCluster.ready(nodes: 3)
@@ -115,7 +115,7 @@ struct MinimumReplicasTests {
     /// 1. A majority stores the batch. The third node is cut off, and the client gets an error.
     /// 2. The third node is back, but its disk is slow. The client sends the batch again.
     /// 3. The batch is acknowledged when the third node has it. It is stored only once.
-    @Test func aRepeatedBatchIsAcknowledgedOnlyWithAllCopies() throws {
+    @Test func aRetriedBatchIsAcknowledgedOnlyWithAllCopies() throws {
         let (cluster, leader, client) = try begin()
         let lost = (leader + 1) % 3
         try client.send(.one(batch(0), to: "t"))
@@ -242,7 +242,7 @@ struct MinimumReplicasTests {
         #expect(try producer.end(commits: true) == .coordinatorNotAvailable)
         let topic = try #require(hub.broker.topicNumber(named: "t"))
         let reset = Command.topics(.configure(topic: topic, changes: [], replacesAll: true))
-        hub.submit([reset], for: hub.authorizer.nodeRights) { _ in }
+        hub.submit([reset], for: hub.authorizer.nodePermissions) { _ in }
         cluster.settle()
         #expect(try producer.end(commits: true) == .none)
     }

@@ -30,7 +30,7 @@ struct ProduceTests {
 
     // MARK: idempotence
 
-    @Test func aRepeatedBatchIsStoredOnceAndAnsweredTheSame() throws {
+    @Test func aRetriedBatchIsStoredOnceAndAnsweredTheSame() throws {
         let (_, client) = try begin()
         let id = try producer(client)
         _ = try client.produce(.batch(["x"]), to: "t")
@@ -159,7 +159,7 @@ struct ProduceTests {
         #expect(try [send(0), send(1)] == [.none, .none])
     }
 
-    /// The missing batch never comes. The producer must get the true error, or it would repeat its batches for ever.
+    /// The missing batch never comes. The producer must get the true error, or it would retry its batches for ever.
     @Test func aPermanentGapIsReported() throws {
         var gaps = SequenceGaps()
         let answer = { (code: KafkaErrorCode, producer: Int64, sequence: Int32) in
@@ -177,7 +177,7 @@ struct ProduceTests {
     }
 
     /// The second copy arrives before the first one is on disk. Neither may be answered until then.
-    @Test func aBatchRepeatedBeforeItIsCommittedWaitsWithTheFirst() throws {
+    @Test func aBatchRetriedBeforeItIsCommittedWaitsWithTheFirst() throws {
         let (cluster, client) = try begin()
         let id = try producer(client)
         let batch = ByteSlice.batch(["a"], producer: id, epoch: 0, sequence: 0)
@@ -197,7 +197,7 @@ struct ProduceTests {
         #expect(try client.fetch("t", from: 0).values() == ["a"])
     }
 
-    @Test func aBatchRepeatedInTheSameTurnWaitsWithTheFirst() throws {
+    @Test func aBatchRetriedInTheSameTurnWaitsWithTheFirst() throws {
         let (cluster, client) = try begin()
         let id = try producer(client)
         let batch = ByteSlice.batch(["a"], producer: id, epoch: 0, sequence: 0)

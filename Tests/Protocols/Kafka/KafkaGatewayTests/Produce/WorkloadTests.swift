@@ -12,7 +12,7 @@ import Testing
 /// Producers on three nodes whose links fail at random. Acknowledged records must be at their offsets, and records of
 /// idempotent producers must be there exactly once.
 struct WorkloadTests {
-    /// Sends values in order, with up to five requests at a time. Repeats each value until it is acknowledged.
+    /// Sends values in order, with up to five requests at a time. Retries each value until it is acknowledged.
     private final class Producer {
         let name: String
         let identity: Int64?
@@ -100,7 +100,7 @@ struct WorkloadTests {
             }
             guard producer.identity != nil else { continue }
             let isOnce = stored.filter { $0.hasPrefix(producer.name) } == (0..<Self.valueCount).map(producer.value)
-            #expect(isOnce, "records of \(producer.name) are missing, repeated or in the wrong order")
+            #expect(isOnce, "records of \(producer.name) are missing, duplicated or in the wrong order")
         }
     }
 

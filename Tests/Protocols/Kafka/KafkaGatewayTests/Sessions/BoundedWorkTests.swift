@@ -46,7 +46,7 @@ struct BoundedWorkTests {
         let cluster = try TestCluster.ready(clients: { $0.access.isEnforced = true })
         let (hub, client, other) = (cluster.gateways[0].hub, try cluster.connect(), try cluster.connect())
         var logged = 0
-        hub.authorizer.onAudit = { if $0.kind == .refusedRight { logged += 1 } }
+        hub.authorizer.onAudit = { if $0.kind == .permissionDenied { logged += 1 } }
         try client.send(FindCoordinatorRequest(coordinatorKeys: Self.names(6_000)))
         try client.send(ApiVersionsRequest())
         try other.send(MetadataRequest(topics: []))

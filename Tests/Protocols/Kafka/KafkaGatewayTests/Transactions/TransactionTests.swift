@@ -7,7 +7,7 @@ import HoldfastTestSupport
 import HoldfastTestTiers
 import Testing
 
-/// Transactions as clients see them: versions of the requests, timeouts and changes of leader.
+/// Transactions as clients see them: versions of the requests, timeouts and failovers.
 struct TransactionTests {
     private func begin(nodes: Int = 1) throws -> TransactionClient {
         let cluster = try TestCluster.ready(nodes: nodes)
@@ -155,7 +155,7 @@ struct TransactionTests {
     }
 
     /// The new leader does not know since when the transaction is open, so the whole timeout begins again.
-    @Test(.slow) func aTransactionSurvivesAChangeOfLeader() throws {
+    @Test(.slow) func aTransactionSurvivesAFailover() throws {
         let one = try begin(nodes: 3)
         try one.initialize(timeoutMs: 3_000)
         _ = try one.add("t", [0])

@@ -71,7 +71,7 @@ extension RocketMQClient {
 
     func members() throws -> [ByteString] { try ConsumerList(body: try call(.listMembers).body).clientIDs }
 
-    /// Takes the notices that the group's members have changed, and returns their number.
+    /// Takes the notifications that the group's members have changed, and returns their number.
     func takeRebalances() throws -> Int { try take { $0.requestCode == .notifyConsumerIDsChanged }.count }
 }
 
@@ -79,7 +79,7 @@ extension RocketMQCluster {
     /// Appends a batch as a Kafka client does.
     func append(kafka batch: ByteSlice, to topic: ByteString = "t", _ partition: UInt32 = 0) throws {
         var isStored = false
-        let grant = try #require(try hub.authorizer.nodeRights.grant(.write, .topic, topic))
+        let grant = try #require(try hub.authorizer.nodePermissions.grant(.write, .topic, topic))
         try hub.partitions.append(batch, to: try key(topic, partition), with: grant, level: .quorum) {
             if case .success = $0 { isStored = true }
         }

@@ -8,13 +8,13 @@ import HoldfastTestSupport
 
 extension RocketMQCluster {
     func connectGRPC(
-        from host: ByteString = "127.0.0.1", by listener: RocketMQListener = .plain, needsLogin: Bool = false,
+        from host: ByteString = "127.0.0.1", by listener: RocketMQListener = .plain, needsAuthentication: Bool = false,
         user: ByteString? = nil
     ) throws -> RocketMQClient {
         guard let gateway = (followers.first ?? leader).rocketMQ else { throw TestError("the node is down") }
         let client = RocketMQClient(self, gateway, host: host)
         client.link = gateway.hub.open(
-            client, by: listener.listener(needsLogin: needsLogin), of: gateway.grpc, user: user)
+            client, by: listener.listener(needsAuthentication: needsAuthentication), of: gateway.grpc, user: user)
         return client
     }
 }

@@ -56,12 +56,12 @@ final class RocketMQCluster {
 
     /// Connects a client, by default to the first follower. `user` is the subject of its certificate.
     func connect(
-        to machine: Machine? = nil, from host: ByteString = "127.0.0.1", needsLogin: Bool = false,
+        to machine: Machine? = nil, from host: ByteString = "127.0.0.1", needsAuthentication: Bool = false,
         user: ByteString? = nil
     ) throws -> RocketMQClient {
         guard let gateway = (machine ?? followers.first ?? leader).rocketMQ else { throw TestError("the node is down") }
         let client = RocketMQClient(self, gateway, host: host)
-        let listener = RocketMQListener.plain.listener(needsLogin: needsLogin)
+        let listener = RocketMQListener.plain.listener(needsAuthentication: needsAuthentication)
         client.link = gateway.hub.open(client, by: listener, of: gateway, user: user)
         return client
     }
@@ -104,7 +104,7 @@ final class RocketMQCluster {
     /// The records of a partition, as a Kafka client reads them.
     func records(_ topic: ByteString = "t", _ partition: UInt32 = 0, from offset: Int64 = 0) throws -> [Record] {
         var fetched: Result<FetchedRecords, OperationError>?
-        guard let grant = try hub.authorizer.nodeRights.grant(.read, .topic, topic) else {
+        guard let grant = try hub.authorizer.nodePermissions.grant(.read, .topic, topic) else {
             throw TestError("the node may not read \(topic)")
         }
         try hub.partitions.read(
@@ -125,9 +125,10 @@ final class RocketMQCluster {
         for other in nodes.members where other !== machine { nodes.network.setLink(machine.id, other.id, up: !isCut) }
     }
 
-    /// Rights of a user at the leader, without a connection.
-    func rights(of user: ByteString) throws -> Rights {
-        try hub.users.rights(of: user, at: "127.0.0.1", listener: RocketMQListener.plain.listener(needsLogin: false))
+    /// Permissions of a user at the leader, without a connection.
+    func permissions(of user: ByteString) throws -> Permissions {
+        try hub.users.permissions(
+            of: user, at: "127.0.0.1", listener: RocketMQListener.plain.listener(needsAuthentication: false))
     }
 
     /// Lets `user` do `operation`.

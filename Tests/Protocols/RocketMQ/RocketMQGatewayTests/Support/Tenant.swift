@@ -79,7 +79,7 @@ final class Tenant {
         case .locks:
             let queue = MessageQueue(topic: "t", brokerName: "holdfast-0", partition: 0)
             try post(RemotingCommand(.lockBatch, body: LockRequest(group: name, clientID: "c", queues: [queue]).body))
-        case .waitingTakes, .takeMemory: try pop(group: "g")
+        case .pendingTakes, .takeMemory: try pop(group: "g")
         case .transactionRoutes: try stagePublish(to: name)
         case .patternMatches:
             try call(
@@ -101,8 +101,8 @@ final class Tenant {
         case .grpcRequests: _ = try upload(200_000, into: http2Memory)
         // These end when the cluster runs.
         case .proxyMemory: return try post(.send("m"))
-        case .waitingRequests: return try post(RemotingCommand(.getAllTopicList))
-        case .waitingOffsets, .offsetWaiters: return try post(.commit(1, group: name))
+        case .pendingRequests: return try post(RemotingCommand(.getAllTopicList))
+        case .pendingOffsets, .offsetWaiters: return try post(.commit(1, group: name))
         case .sendBacks: return try post(.sendBack(locator))
         }
         cluster.settle()
@@ -221,7 +221,8 @@ final class Tenant {
         guard let gateway = cluster.leader.amqp else { throw TestError("the node has no AMQP gateway") }
         let socket = Socket()
         connections.append(socket)
-        let link = gateway.hub.open(socket, by: AMQPListener.plain.listener(needsLogin: false), of: gateway, user: user)
+        let link = gateway.hub.open(
+            socket, by: AMQPListener.plain.listener(needsAuthentication: false), of: gateway, user: user)
         let opening: [(AMQPMethod, UInt16)] = [
             (.connectionStartOk(properties: [:], mechanism: "PLAIN", response: "\0guest\0guest", locale: ""), 0),
             (.connectionTuneOk(channelMax: 16, frameMax: 8_192, heartbeat: 0), 0), (.connectionOpen(host: "/"), 0),

@@ -1,0 +1,175 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastLogStore
+import HoldfastReplication
+
+/// Keeps one user from filling the disks for all. An owner's quota is four times as much as stays free. So the largest
+/// owner is refused first, a single topic gets four fifths of the space, and the others go on in the rest.
+///
+/// Dead bytes in the log count as free, because moves reclaim them. They count for at most three times the space that
+/// is really free. So the largest owner is still refused first if moves fall behind.
+///
+/// An owner above its quota loses its largest topics first: a topic is blocked if it is larger than the amount that its
+/// owner lacks to twice the quota. At twice the quota, all of the owner's topics are blocked.
+///
+/// An administrator often owns the topics of many users, so each of its topics has a quota of its own.
+///
+/// Nothing is counted while the disk has enough space for every owner. Followers count, too: they must free their old
+/// segments in time, and may lead next.
+package final class DiskQuotas {
+    private static let factor = 4
+    private static let deadBytesPerFreeByte = 3
+    private static let partitionsPerTick = 2_000
+
+    /// Whether the disk is so full that the owners' bytes are counted.
+    package private(set) var isShort = false
+    /// Bytes of each owner at the end of the last scan; empty unless `isShort`.
+    package private(set) var usage = Tally<Principal>()
+    /// Free space above `minimumFreeBytes` plus the dead bytes that count as free; only known if `isShort`.
+    package private(set) var freeBytes = 0
+    /// Whether some owner is above its quota. Otherwise nothing is blocked.
+    package private(set) var isExceeded = false
+    /// Owners above twice their quota. None of their topics and queues gets new messages.
+    package private(set) var blockedOwners: Set<Principal> = []
+    /// Users who may add no delayed or half messages: `blockedOwners`, and those who have many such messages.
+    package private(set) var blockedSenders: Set<Principal> = []
+    /// Large topics and queues of the owners that are above their quota, and not in `blockedOwners`.
+    private var largeTopics: Set<UInt32> = []
+    /// For each owner with blocked topics, the usage up to which they take the results of workers. It is set when the
+    /// block begins, and when it comes to cover all of the owner's topics or ceases to.
+    private var ceilings: [Principal: (bytes: Int, isForAll: Bool)] = [:]
+    /// Number of AMQP publishes and transactions that a blocked queue has refused.
+    package var refusals: UInt64 = 0
+    /// Size of the half messages, by sender. The leader's queues count it, because the broker does not know it.
+    package var halfMessageBytes = Tally<Principal>()
+
+    /// Tells the administrators from other users; nil if no access rules are enforced.
+    package var isAdministrator: ((Principal) -> Bool)?
+
+    /// Called after each scan that finds an owner above its quota.
+    var onBlocked: () -> Void = {}
+    /// Size of the dead bytes in sealed segments, at least; only known if `isShort`.
+    private(set) var deadBytes = 0
+    /// Free space above `minimumFreeBytes` at the last reading, in bytes.
+    private var headroom = 0
+    private var wereWritesBlocked = false
+    private var scan: (position: Int, bytes: StoredSizes)?
+
+    private let context: NodeContext
+    private let storage: Storage
+    private let machine: BrokerMachine
+    private let ledger: Ledger
+    private let diskSpace: DiskSpaceMonitor
+
+    init(context: NodeContext, storage: Storage, machine: BrokerMachine, ledger: Ledger, diskSpace: DiskSpaceMonitor) {
+        self.context = context
+        self.storage = storage
+        self.machine = machine
+        self.ledger = ledger
+        self.diskSpace = diskSpace
+    }
+
+    /// Whether a topic, a queue or a delay queue refuses new messages.
+    package func isBlocked(_ topic: UInt32) -> Bool {
+        if isExceeded, let target = machine.broker.target(ofPendingList: topic) { return isBlocked(target) }
+        guard isExceeded, let owner = machine.broker.owner(ofRecordsIn: topic) else { return false }
+        if machine.broker.isInternalQueue(topic) { return blockedSenders.contains(owner) }
+        return blockedOwners.contains(owner) || largeTopics.contains(topic)
+    }
+
+    /// Like `isBlocked`. A worker must store its result before its ack makes room. So a blocked queue takes results,
+    /// until its owner has grown by a quarter of the space that was free when the block began.
+    package func isBlocked(_ topic: UInt32, forResult isResult: Bool) -> Bool {
+        guard isBlocked(topic) else { return false }
+        guard isResult, let owner = machine.broker.owner(ofRecordsIn: topic), let ceiling = ceilings[owner] else {
+            return true
+        }
+        return usage[owner] > ceiling.bytes
+    }
+
+    /// Whether a delayed or half message of `sender` may move to a topic or queue. A blocked owner's messages may move
+    /// to its own ones: that adds nothing, and only there can it consume them.
+    package func allowMove(to topic: UInt32, from sender: Principal) -> Bool {
+        !isBlocked(topic) || blockedOwners.contains(sender) && machine.broker.owner(ofRecordsIn: topic) == sender
+    }
+
+    /// Most bytes that `owner` may hold now without a refusal; nil for all of the disk. Only known if `isShort`.
+    package func quota(of owner: Principal) -> Int? { ledger.limits.hasQuota(owner) ? Self.factor * freeBytes : nil }
+
+    /// Whether some owner has nine tenths of its quota.
+    package var isQuotaUsedUp: Bool {
+        usage.owners.contains { owner in quota(of: owner).map { usage[owner] >= $0 - $0 / 10 } ?? false }
+    }
+
+    func tick() {
+        let settings = context.settings
+        guard settings.replication.minimumFreeBytes > 0, settings.replication.spaceInterval > .zero,
+            settings.enforcesDiskQuotas
+        else { return }
+        // Writes that have waited for a low disk must not meet the quotas of that time.
+        let isUnblocked = wereWritesBlocked && !diskSpace.areWritesBlocked
+        wereWritesBlocked = diskSpace.areWritesBlocked
+        if isUnblocked || context.replication.isDue(every: settings.replication.spaceInterval, atOnce: true) {
+            readSpace()
+        }
+        guard case (let position, var bytes)? = scan.take() else { return }
+        if let next = machine.broker.addStoredBytes(to: &bytes, from: position, partitions: Self.partitionsPerTick) {
+            scan = (next, bytes)
+            return
+        }
+        usage = bytes.all
+        usage.add(halfMessageBytes)
+        let sealed = storage.log.sealedSegments(through: machine.appliedIndex)
+        let logBytes = sealed.reduce(0) { $0 + Int($1.bytes) - Int(LogStore.segmentHeaderBytes) }
+        // The segments that stay for the bucket are a part of the headroom.
+        deadBytes = max(logBytes - Int(diskSpace.bytesForBucket) - usage.total, 0)
+        freeBytes = headroom + min(deadBytes, Self.deadBytesPerFreeByte * headroom)
+        // A low disk blocks no further owner: it blocks all writes, or leadership moves to a node with space.
+        if freeBytes > 0 { block(bytes) }
+        if isExceeded { onBlocked() }
+    }
+
+    private func block(_ bytes: StoredSizes) {
+        let earlier = ceilings
+        unblock()
+        let owners = usage.owners.filter { quota(of: $0) != nil }
+        for owner in owners {
+            guard let quota = quota(of: owner), usage[owner] > quota else { continue }
+            isExceeded = true
+            let room = isAdministrator?(owner) == true ? quota : quota - (usage[owner] - quota)
+            let isForAll = room <= 0
+            let large = isForAll ? [] : (bytes.topics[owner] ?? []).filter { $0.bytes > room }
+            guard isForAll || !large.isEmpty else { continue }
+            if isForAll { blockedOwners.insert(owner) }
+            for topic in large { largeTopics.insert(topic.number) }
+            let kept = earlier[owner]?.isForAll == isForAll ? earlier[owner] : nil
+            ceilings[owner] = kept ?? (usage[owner] + headroom / 4, isForAll)
+        }
+        guard isExceeded else { return }
+        // Messages for a blocked topic pile up with their sender. They must stop before they bring the topic's owner
+        // to twice its quota, which would block its other topics.
+        let crowding = owners.filter { bytes.delayed[$0] + halfMessageBytes[$0] > freeBytes / 2 }
+        blockedSenders = blockedOwners.union(crowding)
+    }
+
+    private func unblock() {
+        isExceeded = false
+        blockedOwners = []
+        blockedSenders = []
+        largeTopics = []
+        ceilings = [:]
+    }
+
+    private func readSpace() {
+        // The scans begin early enough for the alarm at nine tenths of a quota.
+        guard let space = diskSpace.usableSpace, space.used / UInt64(Self.factor - 1) > space.free else {
+            isShort = false
+            usage = Tally()
+            scan = nil
+            return unblock()
+        }
+        isShort = true
+        headroom = min(Int(clamping: space.free), .max / Self.factor / (1 + Self.deadBytesPerFreeByte))
+        if scan == nil { scan = (0, StoredSizes()) }
+    }
+}

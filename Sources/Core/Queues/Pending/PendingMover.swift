@@ -1,0 +1,236 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Moves the messages of internal queues. One log entry both stores the copy and settles the original.
+final class PendingMover {
+    enum Release {
+        /// The message is in its target, or is a duplicate of one that is.
+        case stored
+        /// The target refuses the message for now. The message is in a delay queue, and will be tried again.
+        case postponed
+        /// The target is deleted, and the message is settled.
+        case dropped
+        /// Nothing has changed, because a delay queue must be created first.
+        case waiting
+    }
+
+    /// Cause of a postponement whose end the leader can see.
+    enum Obstacle: Equatable {
+        case diskQuota(topic: UInt32, sender: Principal)
+        /// The message has no route under this value of `RoutingTable.changedAt`.
+        case route(changedAt: UInt64)
+        case rateQuota
+    }
+
+    /// Maximum number of obstacles that are kept for one delay queue.
+    private static let maximumObstacles = 32
+    /// Longest wait before a refused message is tried again, in milliseconds.
+    static let maximumBackoff: Int64 = 3_600_000
+    /// Maximum number of refusing topics that operators are told.
+    private static let maximumRefusingTopics = 10
+
+    private let context: QueueContext
+    private let log: QueueLog
+    private let writer: MessageWriter
+    /// Internal queues whose declaration is in the log and not applied yet.
+    private var declaring: Set<ByteString> = []
+    /// Value of the budget's counter at which the current piece of work must pause.
+    private var stepLimit = 0
+    /// Obstacles of the postponed messages, by the topic number of their delay queue.
+    private var obstacles: [UInt32: [Obstacle]] = [:]
+    var postponed = PostponedCounts()
+    let retries: RetryCounter
+
+    init(context: QueueContext, log: QueueLog, writer: MessageWriter) {
+        self.context = context
+        self.log = log
+        self.writer = writer
+        retries = RetryCounter(context: context)
+    }
+
+    /// Timestamp for a record that is stored now, in milliseconds since 1970.
+    var arrivalTime: Int64 { writer.arrivalTime }
+
+    /// Begins a piece of work. It gets a part of the turn's budget, so that the other queues are served, too.
+    func beginWork() {
+        context.charge(1)
+        stepLimit = context.budget.steps(of: .queues) + context.settings.replication.stepsPerTurn / 4
+    }
+
+    /// Whether the work budget and the log have room for another message.
+    var mayContinue: Bool {
+        context.isOpen && context.budget.steps(of: .queues) < stepLimit && !context.isBudgetSpent
+            && !context.replica.isCongested
+    }
+
+    /// Whether the disks have space to move another message.
+    var hasSpace: Bool { log.hasSpaceForMoves }
+
+    /// Finds an internal queue. If it is missing, begins to create it, and returns nil.
+    func key(of name: ByteString) -> PartitionKey? {
+        if let key = context.broker.internalQueue(named: name) { return key }
+        if declaring.insert(name).inserted {
+            log.propose(.queues(.declareInternal(name))) { [self] _ in declaring.remove(name) }
+        }
+        return nil
+    }
+
+    /// User for whom a pending message counts.
+    private func sender(of message: PendingMessage, in queue: InternalQueue) -> Principal {
+        if case .end(let origin) = message.envelope.event { return origin.owner }
+        return context.broker.owner(ofRecordsIn: queue.key.topic) ?? .cluster
+    }
+
+    /// Name of the delay queue for the next wait of a message. It belongs to the same sender as `queue`.
+    func delayQueue(within milliseconds: Int64, for message: PendingMessage, of queue: InternalQueue) -> ByteString {
+        context.broker.delayQueue(within: milliseconds, of: sender(of: message, in: queue))
+    }
+
+    var hasObstacles: Bool { !obstacles.isEmpty }
+
+    /// Remembers why a message in the delay queue `key` is postponed.
+    func note(_ obstacle: Obstacle, in key: PartitionKey) {
+        let known = obstacles[key.topic] ?? []
+        guard known.count < Self.maximumObstacles, !known.contains(obstacle) else { return }
+        obstacles[key.topic] = known + [obstacle]
+    }
+
+    /// Forgets the obstacles of a delay queue that may have ended. Returns whether it had any such.
+    func removeEndedObstacles(of key: PartitionKey) -> Bool {
+        guard let known = obstacles[key.topic] else { return false }
+        context.charge(known.count)
+        let lasting = known.filter { obstacle in
+            switch obstacle {
+            case .diskQuota(let topic, let sender): !context.diskQuotas.allowMove(to: topic, from: sender)
+            case .route(let changedAt): changedAt == context.broker.routing.changedAt
+            case .rateQuota: false
+            }
+        }
+        obstacles[key.topic] = lasting.isEmpty ? nil : lasting
+        return lasting.count < known.count
+    }
+
+    /// Moves a message to its target. The caller has checked `hasSpace`. With `isEarly`, a postponed message is tried
+    /// before its time, and stays in its queue if it is refused.
+    func release(_ message: PendingMessage, of queue: InternalQueue, isEarly: Bool = false) -> Release {
+        if dropIfOrphaned(message.record.offset, of: queue, target: message.envelope.target) { return .dropped }
+        let lacksQuota =
+            context.diskQuotas.isExceeded
+            && !context.diskQuotas.allowMove(to: message.envelope.target.topic, from: sender(of: message, in: queue))
+        let reason = lacksQuota ? nil : store(message, of: queue)
+        guard lacksQuota || reason != nil else {
+            retries.onMoved(message, from: queue)
+            return .stored
+        }
+        let quota = Obstacle.diskQuota(topic: message.envelope.target.topic, sender: sender(of: message, in: queue))
+        if isEarly {
+            if lacksQuota { note(quota, in: queue.key) }
+            return .postponed
+        }
+        var refusals: UInt8 = 0
+        if case .age(_, let count) = message.envelope.event { refusals = min(count, 32) }
+        // Most transactions end soon, so the wait for one stays below 10 seconds.
+        if reason == .originalInTransaction { refusals = min(refusals, 3) }
+        let backoff = min(1_000 << Int64(refusals), Self.maximumBackoff)
+        let event = PendingEnvelope.Event.age(milliseconds: backoff, refusals: refusals + 1)
+        let next = delayQueue(within: backoff, for: message, of: queue)
+        guard requeue(message, of: queue, to: next, event) else { return .waiting }
+        if lacksQuota, let key = key(of: next) { note(quota, in: key) }
+        context.environment.pendingEvents.refusals += 1
+        // A disk quota has an alarm of its own, and a transaction ends without an operator.
+        guard let reason, reason != .originalInTransaction else { return .postponed }
+        noteRefusal(by: message.envelope.target.topic, reason, backoff: .milliseconds(backoff))
+        return .postponed
+    }
+
+    /// Moves a record to its target, or only settles it if it is a duplicate. Returns the reason for a refusal.
+    private func store(_ message: PendingMessage, of queue: InternalQueue) -> BrokerError? {
+        let record = message.record
+        let target = message.envelope.target
+        if let reason = context.broker.refusal(of: record, at: target) { return reason }
+        let time = IDTime(acknowledgedAt: message.envelope.acknowledgedAt)
+        let id = context.leader.idHasher(ofTopic: target.topic)?.digest(of: record).map { NewID($0, time: time) }
+        // A generated id includes the body.
+        if id != nil { context.charge(4 * Steps.copying(record.sizeInBatch)) }
+        var earlier: EarlierIDs = nil
+        switch id.flatMap({ context.leader.original(of: $0, in: target.topic, earlier: &earlier) }) {
+        case .open: return .originalInTransaction
+        // If the topic is deleted before this entry, the message ends with the topic's other messages.
+        case nil:
+            move(record, id: id, of: queue, to: target, timestamp: arrivalTime)
+        case .committed, .accepted:
+            context.charge(Steps.queue + 2 * record.headers.count + Steps.copying(record.sizeInBatch))
+            log.addDuplicate(in: target.topic)
+            settle(record.offset, of: queue)
+        }
+        return nil
+    }
+
+    /// Lists the topic as refusing until the message's next try. That try may be a little late.
+    private func noteRefusal(by topic: UInt32, _ reason: BrokerError, backoff: Duration) {
+        var topics = context.environment.refusingTopics.filter { $0.until > context.now }
+        let position = topics.firstIndex { $0.number == topic }
+        let until = max(context.now + backoff + .seconds(3), position.map { topics[$0].until } ?? .zero)
+        let entry = RefusingTopic(number: topic, reason: reason, until: until)
+        if let position { topics[position] = entry } else { topics.append(entry) }
+        context.environment.refusingTopics = topics.suffix(Self.maximumRefusingTopics)
+    }
+
+    /// Moves a message to another internal queue. Returns false, and changes nothing, if that queue is missing.
+    func requeue(
+        _ message: PendingMessage, of queue: InternalQueue, to name: ByteString, _ event: PendingEnvelope.Event
+    ) -> Bool {
+        guard let key = key(of: name) else { return false }
+        var record = message.record
+        var envelope = message.envelope
+        envelope.event = event
+        record.headers.append(envelope.header)
+        postponed.onSettled(message, in: queue.key)
+        postponed.onAdded(envelope, to: key, context)
+        retries.onMoved(message, from: queue)
+        move(record, id: nil, of: queue, to: key, timestamp: arrivalTime)
+        return true
+    }
+
+    private func move(_ record: Record, id: NewID?, of queue: InternalQueue, to key: PartitionKey, timestamp: Int64) {
+        log.ensureCapacity(for: record.sizeInBatch)
+        append(record, id: id, to: key, timestamp: timestamp)
+        settle(record.offset, of: queue)
+    }
+
+    /// Adds a record to the entry that is being filled, whatever its size.
+    func append(_ record: Record, id: NewID? = nil, to key: PartitionKey, timestamp: Int64) {
+        var record = record
+        record.timestamp = timestamp
+        context.charge(Steps.queue + 2 * record.headers.count + Steps.copying(record.sizeInBatch))
+        log.append(record, id: id, to: key)
+    }
+
+    /// Drops a message if its topic is deleted. Returns whether it has done so.
+    func dropIfOrphaned(_ offset: Int64, of queue: InternalQueue, target: PartitionKey) -> Bool {
+        if context.broker.hasTopic(target.topic) { return false }
+        context.environment.pendingEvents.dropped += 1
+        retries.forget(deletedTopic: target.topic)
+        settle(offset, of: queue)
+        return true
+    }
+
+    /// Settles a message of a delayed exchange.
+    func settle(_ message: PendingMessage, of queue: InternalQueue) {
+        postponed.onSettled(message, in: queue.key)
+        settle(message.record.offset, of: queue)
+    }
+
+    func settle(_ offset: Int64, of queue: InternalQueue) {
+        queue.ready.remove(offset)
+        log.update(internal: queue.key) { $0.settled.insert(offset..<offset + 1) }
+    }
+
+    /// Passes over a record that cannot be decoded. It stays in the log, where a later build may be able to read it.
+    func setAside(_ offset: Int64, of queue: InternalQueue) {
+        queue.ready.remove(offset)
+        context.environment.pendingEvents.unreadable += 1
+    }
+}

@@ -1,0 +1,67 @@
+import HoldfastAccess
+import HoldfastAdminCore
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastMonitoring
+import HoldfastSystemIO
+
+/// Finds the user of a request to the admin port, by a password or by a session.
+package final class AdminAuthenticator: AdminHandler {
+    package let context: AdminContext
+    private let keys: KeyRing?
+    private let passwords: HTTPAuthenticator
+
+    package init(_ context: AdminContext, keys: KeyRing?) {
+        self.context = context
+        self.keys = keys
+        passwords = HTTPAuthenticator(context, listener: AdminCaller.listener.name)
+    }
+
+    /// Whether the request claims to come from a user. Probes and the web UI's files ignore such a claim. So does a
+    /// node without a key, because it allows no changes.
+    package func applies(to request: HTTPRequest) -> Bool {
+        (request.credentials("basic") != nil || request.credentials("bearer")?.hasPrefix(SessionToken.prefix) == true)
+            && keys != nil && !AdminGuard.probes.contains(request.path) && !WebUIFiles.has(request.path)
+    }
+
+    /// The caller, if it is known without a comparison of passwords.
+    package func knownCaller(of request: HTTPRequest, from host: ByteString) -> AdminCaller? {
+        if let credentials = BasicCredentials(request) {
+            return passwords.cachedProof(of: credentials, from: host).map { _ in caller(credentials.user, host) }
+        }
+        let token = request.credentials("bearer") ?? ""
+        let now = hub.agreedMilliseconds
+        let user = SessionToken.verify(token, now: now, keys: keys?.accepted ?? []) { user in
+            ScramMechanism.allCases.compactMap { broker.users.credential(of: user, $0) }
+        }
+        return user.map { caller($0, host) }
+    }
+
+    /// Checks the login. `completion` gets nil if it is refused.
+    package func check(_ request: HTTPRequest, _ reply: HTTPReply, _ completion: @escaping (AdminCaller?) -> Void) {
+        let host = reply.clientHost
+        func refuse(_ user: ByteString?, _ reason: String) {
+            hub.authorizer.auditFailedAuthentication(
+                of: user, host: host, listener: AdminCaller.listener.name, reason: reason)
+            completion(nil)
+        }
+        guard let credentials = BasicCredentials(request) else {
+            if let caller = knownCaller(of: request, from: host) { return completion(caller) }
+            return refuse(nil, "the credentials are malformed, or the session has ended")
+        }
+        if credentials.isDefault, request.isProxied {
+            return refuse(credentials.user, "the default password, through a proxy")
+        }
+        passwords.check(credentials, reply) { [self] proof in
+            guard let proof, let key = keys?.current else { return completion(nil) }
+            var caller = caller(credentials.user, host)
+            caller.makeSession = { SessionToken.make(for: credentials.user, proof.credential, end: $0, key: key) }
+            completion(caller)
+        }
+    }
+
+    private func caller(_ user: ByteString, _ host: ByteString) -> AdminCaller {
+        AdminCaller(user: user, host: host, hub)
+    }
+}

@@ -1,0 +1,92 @@
+import HoldfastBroker
+import HoldfastBytes
+
+/// The permissions that each command needs. `Proposer.submit` asks this table at the moment at which it proposes.
+extension Permissions {
+    /// Throws `notAllowed` unless the client may make the change. A refusal is counted and logged.
+    package func require(_ command: Command) throws(BrokerError) {
+        if isNode { return }
+        switch command {
+        case .topics(let command): try require(command)
+        case .records(.delete(let key, _)): try require(.delete, topic: key.topic)
+        case .producers(.allocate):
+            if !allowWritingSomewhere { try require(.idempotentWrite, .cluster, AclResource.clusterName) }
+        case .transactions(let command): try require(command)
+        case .offsets(.commit(let group, let offsets)): try require(.read, group: group, offsets.map(\.key.topic))
+        case .offsets(.pass(let group, let gaps)): try require(.read, group: group, gaps.map(\.key.topic))
+        case .offsets(.delete(let group, let keys)): try require(.delete, group: group, keys.map(\.topic))
+        case .groups(.delete(let group)): try require(.delete, .group, group)
+        case .groups(.lock(let group, _, let taken, _)): try require(.read, group: group, taken.map(\.topic))
+        case .subscriptions(.start(let group, let topic, _, _, _)): try require(.read, group: group, [topic])
+        case .subscriptions(.delete(let group, let topics)): try require(.delete, group: group, topics)
+        case .access: try require(.alter, .cluster, AclResource.clusterName)
+        case .rateQuotas, .configuration(.set(.brokers, _, _)):
+            try require(.alterConfigs, .cluster, AclResource.clusterName)
+        case .configuration(.set(.group(let group), _, _)): try require(.alterConfigs, .group, group)
+        // Only nodes make these commands.
+        case .records, .producers, .offsets, .groups, .accounts, .imports, .clock, .queues, .routing, .virtualHosts,
+            .backups, .testMark:
+            throw .notAllowed(.cluster)
+        }
+    }
+
+    private func require(_ command: TopicCommand) throws(BrokerError) {
+        switch command {
+        case .create(let name, _, _, _, _): if !allowCreating(topic: name) { try require(.create, .topic, name) }
+        case .delete(let topic): try require(.delete, topic: topic)
+        case .addPartitions(let topic, _): try require(.alter, topic: topic)
+        case .configure(let topic, let changes, let replacesAll):
+            try require(.alterConfigs, topic: topic)
+            guard let name = broker.name(ofTopic: topic), deny(.delete, .topic, name) else { return }
+            if broker.removesMore(fromTopic: topic, after: changes, replacesAll: replacesAll) {
+                try require(.delete, .topic, name)
+            }
+        case .addSources: throw .notAllowed(.cluster)
+        }
+    }
+
+    private func require(_ command: TransactionCommand) throws(BrokerError) {
+        switch command {
+        case .initialize(let name, _, _): try require(.write, .transactionalID, name)
+        case .add(let name, let producer, let partitions, let group):
+            try require(transaction: name, of: producer)
+            try require(.write, topics: partitions.map(\.topic))
+            if let group { try require(.read, .group, group) }
+        case .addOffsets(let name, let producer, let group, let offsets):
+            try require(transaction: name, of: producer)
+            try require(.read, group: group, offsets.map(\.key.topic))
+        case .end(let end): try require(transaction: end.name, of: end.producer)
+        case .expire, .evict: throw .notAllowed(.cluster)
+        }
+    }
+
+    private func require(transaction name: ByteString, of producer: ProducerIdentity) throws(BrokerError) {
+        try require(.write, .transactionalID, name)
+        guard let owner = broker.owner(ofProducer: producer.id), !allowActing(for: owner) else { return }
+        auditRefusal("write", "producer id \(producer.id)")
+        throw .notAllowed(.transactionalID)
+    }
+
+    /// Requires `operation` on the group, and permission to read each of the topics.
+    private func require(_ operation: AclOperation, group: ByteString, _ topics: [UInt32]) throws(BrokerError) {
+        try require(operation, .group, group)
+        try require(.read, topics: topics)
+    }
+
+    private func require(_ operation: AclOperation, topics: [UInt32]) throws(BrokerError) {
+        var last: UInt32?
+        for topic in topics where topic != last {
+            try require(operation, topic: topic)
+            last = topic
+        }
+    }
+
+    /// A topic that does not exist needs no permission: the broker refuses the command, or leaves the topic out.
+    private func require(_ operation: AclOperation, topic: UInt32) throws(BrokerError) {
+        if !areUnlimited, let name = broker.name(ofTopic: topic) { try require(operation, .topic, name) }
+    }
+
+    private func require(_ operation: AclOperation, _ type: AclResourceType, _ name: ByteString) throws(BrokerError) {
+        if mustRefuse(operation, type, name) { throw .notAllowed(type) }
+    }
+}

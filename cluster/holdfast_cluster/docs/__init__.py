@@ -1,0 +1,1 @@
+"""cluster/dev/docs: generates the reference pages, and builds the documentation site."""
