@@ -120,6 +120,8 @@ def new_address(round_: Round) -> None:
     cluster, node = round_.cluster, narrow(round_.pick(round_.cluster.nodes), MovingNode)
     power_off(round_, node, "the leader" if node is round_.leader() else "a follower")
     round_.await_failover()
+    # librdkafka keeps the address of its transaction coordinator until another node takes that role.
+    round_.stage.kafka.wait_served(required(round_.injected_at), LIVENESS_SECONDS)
     round_.say(f"it returns as {node.move()}")
     round_.hold(0, 2)
     round_.heal()

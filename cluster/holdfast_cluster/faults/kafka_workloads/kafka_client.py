@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import itertools
+import logging
 import random
+import re
+import sys
 import threading
 import time
 from abc import ABC, abstractmethod
@@ -186,6 +189,23 @@ class KeyedProducer(Client):
         self.producer.produce(KEYED, str(number), key, on_delivery=on_delivery)
 
 
+class TopicErrors:
+    """A logger for librdkafka that collects the errors which Metadata responses have had for the keyed topic."""
+
+    def __init__(self) -> None:
+        self.seen: set[str] = set()
+
+    def log(self, level: int, template: str, *arguments: object) -> None:
+        line = template % arguments
+        self.seen.update(re.findall(rf"Topic {KEYED} with \d+ partitions: Broker: (.*)", line))
+        if level > logging.DEBUG:
+            print(time.time(), line, file=sys.stderr, flush=True)
+
+    def explain(self, error: KafkaError) -> bool:
+        """Whether librdkafka has turned the retriable error of a node that lacks the topic into an unknown topic."""
+        return error.code() == KafkaError.UNKNOWN_TOPIC_OR_PART and self.seen == {"Leader not available"}
+
+
 class Member(Client):
     """Commits offsets after it has processed their records. Every few seconds, a new consumer replaces it."""
 
@@ -200,10 +220,12 @@ class Member(Client):
             "group.id": group,
             "group.protocol": group,
             "auto.offset.reset": "earliest",
+            "debug": "metadata",
         }
         self.group, self.consumer, self.leave_at, self.commit_at = group, None, 0, 0
         # Next offset of each partition with records that are processed, and not committed
         self.positions = {}
+        self.topic_errors = TopicErrors()
 
     def on_assign(self, _: object, partitions: list[TopicPartition]) -> None:
         for one in partitions:
@@ -215,7 +237,8 @@ class Member(Client):
 
     def step(self) -> None:
         if self.consumer is None:
-            self.consumer = Consumer(self.settings)
+            self.topic_errors.seen.clear()
+            self.consumer = Consumer({**self.settings, "logger": self.topic_errors})
             self.consumer.subscribe([KEYED], on_assign=self.on_assign, on_revoke=self.on_revoke)
             self.leave_at = time.monotonic() + self.random.uniform(2, 6)
         if (message := self.consumer.poll(COMMIT_PAUSE)) is not None:
@@ -232,8 +255,8 @@ class Member(Client):
 
     def process(self, message: Message) -> None:
         if error := message.error():
-            if error.code() not in COORDINATOR_ERRORS:
-                self.site.refusals.append(f"{self.name}: {error}")
+            if error.code() not in COORDINATOR_ERRORS and not self.topic_errors.explain(error):
+                self.site.refusals.append(f"{self.name}: {error}; metadata errors: {sorted(self.topic_errors.seen)}")
             return self.leave()
         partition, offset = required(message.partition()), required(message.offset())
         self.note(Processed(self.group, self.site.name, *key_and_number(message), partition, offset, time.monotonic()))
