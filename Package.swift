@@ -165,7 +165,7 @@ let alwaysOptimised = ["Bytes", "Records", "SimulatedIO", "TidyTests"]
 // These modules are not on the path of a message.
 let optimisedForSize = [
     "AdminCore", "Configuration", "Listeners", "Monitoring", "Definitions", "AdminAPI", "ManagementAPI", "Server",
-    "CLICore", "CLI", "holdfast", "ObjectStorage", "Reports",
+    "CLICore", "CLI", "holdfast", "ObjectStorage", "Reports", "Backup", "Bootstrap",
 ]
 
 for target in package.targets where target.type != .system {

@@ -144,6 +144,11 @@ import Testing
         #expect(TextRule.checkCode(file("let x = try read() // not try?")).isEmpty)
     }
 
+    @Test func unicodeNamesAreRejected() {
+        #expect(TextRule.checkCode(file("let name = scalar.properties.name")).count == 1)
+        #expect(TextRule.checkCode(file("let isSpace = scalar.properties.isWhitespace")).isEmpty)
+    }
+
     @Test func globalMutexesAreRejected() {
         #expect(TextRule.checkCode(file("    private static let state = Mutex(State())")).count == 1)
         #expect(TextRule.checkCode(file("let count = Atomic<Int>(1)")).count == 1)

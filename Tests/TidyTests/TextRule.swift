@@ -40,8 +40,8 @@ enum TextRule {
         return words.contains("let") && (words.contains("static") || line.first != " ")
     }
 
-    /// Finds swallowed errors, global mutexes, checks without a message, and tests that sleep instead of waiting for a
-    /// condition. Only for Swift files.
+    /// Finds swallowed errors, global mutexes, Unicode names, checks without a message, and tests that sleep instead of
+    /// waiting for a condition. Only for Swift files.
     static func checkCode(_ file: SourceFile) -> [Violation] {
         let tokens = file.tokens
         return tokens.indices.compactMap { index in
@@ -52,6 +52,9 @@ enum TextRule {
             if ["Mutex", "Atomic"].contains(token.text), declaresGlobal(file.codeLines[token.line - 1]) {
                 return file.violation(
                     token.line, "global mutex", "Swift 6.3 may replace its first value by zeros; put it into a class")
+            }
+            if token.text == "properties", tokens.text(at: index + 1) == ".", tokens.text(at: index + 2) == "name" {
+                return file.violation(token.line, "Unicode name", "docker/package leaves out the table of names")
             }
             guard tokens.text(at: index + 1) == "(" else { return nil }
             let isTest = file.path.hasPrefix("Tests/")
