@@ -12,7 +12,7 @@ package enum NodeError: Error, Sendable {
     case divergence(index: UInt64, chainBefore: UInt64, chainSent: UInt64)
     /// The log of `peer`, which the cluster follows, differs at `index` from an entry that is committed here.
     case committedConflict(index: UInt64, peer: NodeID)
-    /// An accepted loss has removed `LogStore.awaitedEntry`, so records that this node has deleted may be live again.
+    /// The cluster has lost `LogStore.awaitedEntry`, so records that this node has deleted may be live again.
     case deletionLost(index: UInt64)
     /// An entry whose checksums are right, but whose contents cannot be decoded.
     case undecodableEntry(index: UInt64, DecodeError)
@@ -79,8 +79,10 @@ extension NodeError: CustomStringConvertible {
                 + "continue ours, \(String(before, radix: 16))"
         case .deletionLost(let index):
             """
-            this node deleted old records to free its disk, relying on entry \(index), which the cluster has since \
-            lost. Replace it with an empty node. If no majority is left, run 'holdfast recover' on another node
+            this node deleted old records, relying on entry \(index), which the cluster has since lost. Keep this \
+            directory: it may have the only copy of newer records. To read them, run 'holdfast recover --salvage \
+            --give-up-damaged --data DIR --to NEW'. If no majority is left, run 'holdfast recover' on another node. \
+            Then replace this node with an empty one
             """
         case .committedConflict(let index, let peer):
             """

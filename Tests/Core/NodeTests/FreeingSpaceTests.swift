@@ -42,6 +42,13 @@ import Testing
             cluster.crash(follower, losesPower: false)
             return follower
         }
+
+        func acceptLoss(at member: SimulatedCluster.Member, starting stopped: [SimulatedCluster.Member]) throws {
+            for member in stopped { try cluster.start(member) }
+            let witnesses = try #require(member.node?.replica.witnesses)
+            try #require(cluster.run(until: { witnesses.possibleLoss != nil }))
+            witnesses.acceptLoss()
+        }
     }
 
     /// Case 425. The periodic scans never come. The records that stay take 60 % of the space above the watermark.
@@ -217,30 +224,61 @@ import Testing
         #expect(try damage().isEmpty && follower.log.awaitedEntry == nil)
     }
 
-    /// The third node returns from a copy of its disk, which was made before or after the deletion.
-    @Test(.slow, arguments: [false, true]) func aFollowerStopsIfItsEarlyDeletionIsLost(isLost: Bool) throws {
+    enum CopyTime: CaseIterable { case inDeletedSegments, beforeDeletion, afterDeletion }
+
+    /// The third node returns from a copy of its disk.
+    @Test(.slow, arguments: CopyTime.allCases) func aFollowerStopsIfItsEarlyDeletionIsLost(time: CopyTime) throws {
         let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
         let (cluster, leader) = (scene.cluster, try #require(scene.cluster.leader))
         let others = cluster.members.filter { $0 !== leader }
         let (full, third) = (others[0], others[1])
-        try scene.passing.produce(scene.values(segments: 4))
+        try scene.passing.produce(scene.values(segments: 1))
+        var copy = third.disk.duplicate(seed: 1)
+        try scene.passing.produce(scene.values(segments: 3))
         try scene.kept.produce(scene.values(segments: 2))
         full.disk.reportedFreeBytes = 0
         cluster.run(milliseconds: 2_000)
         try scene.kept.produce(scene.values(segments: 2))
-        let earlier = third.disk.duplicate(seed: 1)
+        if time == .beforeDeletion { copy = third.disk.duplicate(seed: 1) }
         try scene.passing.recreateTopic()
         try #require(cluster.run(until: { full.node?.replica.log.awaitedEntry != nil }))
         cluster.run(milliseconds: 200)
         for member in cluster.members { cluster.crash(member, losesPower: false) }
-        third.disk.restore(isLost ? earlier : third.disk.duplicate(seed: 2), asImage: false)
+        third.disk.restore(time == .afterDeletion ? third.disk.duplicate(seed: 2) : copy, asImage: false)
         full.disk.reportedFreeBytes = nil
-        for member in others { try cluster.start(member) }
-        let witnesses = try #require(third.node?.replica.witnesses)
-        try #require(cluster.run(until: { witnesses.possibleLoss != nil }))
-        witnesses.acceptLoss()
+        try scene.acceptLoss(at: third, starting: others)
         #expect(cluster.run(until: { full.fault != nil || full.node?.replica.log.awaitedEntry == nil }))
-        #expect(isLost ? full.fault?.description.contains("deleted old records") == true : full.fault == nil)
+        guard time != .afterDeletion else { return #expect(full.fault == nil) }
+        #expect(full.fault?.description.contains("deleted old records") == true)
+        #expect(third.node?.replica.log.firstIndex == 1)
+    }
+
+    /// The leader's snapshot is older than its deletion, so it refers to records that the follower never gets.
+    @Test(.slow) func aFollowerStopsIfTheDeletionAfterItsSnapshotIsLost() throws {
+        let scene = try Scene { ($0.maximumHeldBytes, $0.minimumFreeBytes) = (0, 3 * Self.segmentBytes) }
+        let (cluster, leader, behind) = (scene.cluster, try scene.leader, try scene.stopFollower())
+        let third = try #require(cluster.members.first { $0 !== cluster.leader && $0 !== behind })
+        try scene.passing.produce(scene.values(segments: 4))
+        try scene.kept.produce(scene.values(segments: 2))
+        leader.snapshots.take()
+        cluster.run(milliseconds: 20_000)
+        try scene.kept.produce(scene.values(segments: 8))
+        let (copy, lastCopied) = (third.disk.duplicate(seed: 1), leader.log.lastIndex)
+        try scene.passing.recreateTopic()
+        try #require(cluster.run(until: { leader.log.firstIndex > 1 }))
+        // The full disk keeps the follower from catching up.
+        behind.disk.reportedFreeBytes = 0
+        try cluster.start(behind)
+        let log = try #require(behind.node?.replica.log)
+        try #require(cluster.run(until: { log.awaitedEntry != nil }))
+        cluster.crash(try #require(cluster.leader), losesPower: false)
+        cluster.crash(third, losesPower: false)
+        cluster.run(milliseconds: 200)
+        try #require(log.lastIndex <= lastCopied)
+        behind.disk.reportedFreeBytes = nil
+        third.disk.restore(copy, asImage: false)
+        try scene.acceptLoss(at: third, starting: [third])
+        #expect(cluster.run(until: { behind.fault?.description.contains("deleted old records") == true }))
     }
 
     @Test(.slow) func aBurstBetweenTwoReadingsDoesNotStopAFollower() throws {
@@ -250,6 +288,17 @@ import Testing
         member.disk.capacity = 10 * Self.segmentBytes
         scene.cluster.run(milliseconds: 2_000)
         try scene.passing.produce(scene.values(segments: 20))
+        #expect(follower.fault == nil && member.disk.noSpaceErrorCount == 0)
+    }
+
+    /// Each segment holds only one of these records, so new files take much more space than their entries.
+    @Test(.slow, arguments: 10...15) func newSegmentFilesCountBeforeTheNextReading(segments: UInt64) throws {
+        let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
+        let member = try #require(scene.cluster.members.first { $0 !== scene.cluster.leader })
+        let follower = try #require(member.node?.replica)
+        member.disk.capacity = segments * Self.segmentBytes
+        scene.cluster.run(milliseconds: 2_000)
+        try scene.passing.produce((0..<30).map { "\($0)" + String(repeating: "x", count: 34_000) })
         #expect(follower.fault == nil && member.disk.noSpaceErrorCount == 0)
     }
 

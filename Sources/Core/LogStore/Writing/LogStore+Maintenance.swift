@@ -28,11 +28,15 @@ extension LogStore {
         settings.segmentBytes - min(settings.segmentBytes, segments.last?.end ?? .max)
     }
 
-    /// Upper bound for the new disk space that appending entries of `bytes` takes, with a spare file in preparation.
+    /// Total size of the spare files whose preparation has begun, and has ended, since the log was opened, in bytes.
+    package var preparedBytes: (begun: UInt64, ended: UInt64) {
+        let begun = spares.begunCount * settings.segmentBytes
+        return (begun, begun - (spares.isPreparing ? settings.segmentBytes : 0))
+    }
+
+    /// Upper bound for the new disk space that appending entries of `bytes` takes.
     package func growth(byAppending bytes: UInt64) -> UInt64 {
-        let size = settings.segmentBytes
-        let preallocated = hasSpareFile ? size - Self.segmentHeaderBytes : bytesLeftInSegment
-        return bytes <= preallocated ? 0 : bytes - preallocated + (spares.isPreparing ? size : 0)
+        bytes - min(bytes, hasSpareFile ? settings.segmentBytes - Self.segmentHeaderBytes : bytesLeftInSegment)
     }
 
     /// Gives up a spare file, which the caller must close and remove. No other is prepared until `retryMaintenance`.

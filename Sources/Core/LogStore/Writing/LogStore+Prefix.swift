@@ -29,8 +29,8 @@ extension LogStore {
     /// is none. The records of those segments are obsolete only in a log that has this entry.
     package var awaitedEntry: LogPoint? { state.awaitedEntry.index == 0 ? nil : state.awaitedEntry }
 
-    package func clearAwaitedEntry() -> [DiskOperation] {
-        state.awaitedEntry = .zero
+    package func setAwaitedEntry(_ entry: LogPoint?) -> [DiskOperation] {
+        state.awaitedEntry = entry ?? .zero
         return saveState()
     }
 
@@ -105,12 +105,14 @@ extension LogStore {
 
     /// Replaces the whole log of a follower by an empty one that begins after `base`. The snapshot must be durable and
     /// cover `base`. Even if the snapshot covers later entries, the leader still sends the entries after `base`:
-    /// consumers need their records.
+    /// consumers need their records. `awaited` becomes the `awaitedEntry`.
     ///
     /// All earlier operations must be finished. Changes nothing, and returns nil, if the new log cannot get a file:
     /// there is no spare file, and every segment is damaged or was partly sent to consumers. Try again after
     /// `onMaintenanceDone`.
-    package func reset(to snapshot: SnapshotMetadata, base: LogPoint) -> [DiskOperation]? {
+    package func reset(to snapshot: SnapshotMetadata, base: LogPoint, awaiting awaited: LogPoint? = nil)
+        -> [DiskOperation]?
+    {
         guard base.index <= snapshot.index else {
             fatalError("LogStore: log restarted after \(base), snapshot is at \(snapshot.index)")
         }
@@ -125,7 +127,7 @@ extension LogStore {
         state.adoptedSnapshot = snapshot.index
         state.logStart = base.index + 1
         state.begin = .zero
-        state.awaitedEntry = .zero
+        state.awaitedEntry = awaited ?? .zero
         // Damaged entries up to `base` are not lost: they are committed, and the snapshot covers them.
         if !damage.isEmpty, last.index > base.index { state.recordLoss() }
         damage = []

@@ -25,6 +25,8 @@ struct SpareFiles {
     /// Highest number in the name of a spare file so far.
     private var lastNumber: UInt64 = 0
     private(set) var isPreparing = false
+    /// Number of files whose preparation has begun.
+    private(set) var begunCount: UInt64 = 0
     /// True after preparing a file has failed, probably on a full disk, and after `release`, until `retry` is called.
     private var isPaused = false
 
@@ -74,6 +76,7 @@ struct SpareFiles {
     mutating func takeJob() -> MaintenanceJob? {
         if isFull || isPreparing || isPaused { return nil }
         isPreparing = true
+        begunCount += 1
         let name = nextName()
         let path = path(name)
         let directory = directory

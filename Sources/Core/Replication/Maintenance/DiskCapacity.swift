@@ -10,7 +10,7 @@ package struct SpaceReport: Equatable, Sendable {
     package let isLow: Bool
     /// First entry of the sender's log; 0 unless the sender is a ready leader.
     var firstIndex: UInt64 = 0
-    /// That leader's last committed entry. Up to there, its log has deleted or moved all records before `firstIndex`.
+    /// The sender's last committed entry. Up to there, its log has deleted or moved all records before its start.
     var committed = Position.zero
 
     /// Bytes that would be free without a bucket.
@@ -90,6 +90,9 @@ struct DiskCapacity {
         if raft.isReady {
             report.firstIndex = firstIndex
             report.committed = Position(index: raft.commitIndex, term: raft.term)
+        } else if raft.knownCommit.term > 0, !raft.lacks(raft.knownCommit) {
+            // A new leader may have to offer a snapshot before it can commit anything.
+            report.committed = raft.knownCommit
         }
         return peers.map { .send(.space(report), to: $0) }
     }

@@ -28,8 +28,8 @@ package final class DiskSpaceMonitor {
     private var nextTransferTick = 0
     /// Value of `LogAppender.writtenBytes` when the last reading began.
     private var writtenAtReading = 0
-    /// Part of `LogAppender.writtenBytes` that was on the disk when the last reading began.
-    private var measuredBytes = 0
+    /// Part of `LogAppender.writtenBytes` and `LogStore.preparedBytes` that the last reading includes.
+    private var measuredBytes: UInt64 = 0
     /// Free space above `criticalThresholdBytes` at the last tick, in bytes; 0 unless writes were blocked then.
     private var reserveBytes = 0
     /// Size of the entries of the last and of the current interval between two reports. The known free space of the
@@ -129,18 +129,26 @@ package final class DiskSpaceMonitor {
         return Int64(clamping: files - files / segment * LogStore.segmentHeaderBytes)
     }
 
-    /// Whether a new spare file leaves space for a snapshot. Without a snapshot, a low disk could delete nothing.
-    var hasRoomForSpareFile: Bool {
-        guard let own = capacity.own, own.isLow else { return true }
-        return own.space.free >= context.settings.log.segmentBytes + snapshotBytes
+    /// Upper bound for the space that entries and spare files have taken since the last reading, in bytes. A burst can
+    /// cross the watermark between two readings.
+    private func unmeasuredBytes(after appender: LogAppender) -> UInt64 {
+        UInt64(appender.writtenBytes) + storage.log.preparedBytes.begun - measuredBytes
+    }
+
+    /// Whether a new spare file leaves space for the pending writes and for a snapshot. Without a snapshot, a low disk
+    /// could delete nothing.
+    func hasRoomForSpareFile(after appender: LogAppender) -> Bool {
+        guard let own = capacity.own else { return true }
+        let left = own.space.free - min(own.space.free, unmeasuredBytes(after: appender))
+        guard own.isLow || left < capacity.minimumFreeBytes else { return true }
+        return left >= context.settings.log.segmentBytes + snapshotBytes
     }
 
     /// Whether this follower's disk can take `entries`. While a majority can write without this node, it also leaves
     /// space for a snapshot, which lets it delete the segments that the leader has deleted.
     func hasSpace(for entries: [LogEntry], after appender: LogAppender) -> Bool {
         guard let own = capacity.own else { return true }
-        // A burst can cross the watermark between two readings.
-        let unmeasured = UInt64(appender.writtenBytes - measuredBytes)
+        let unmeasured = unmeasuredBytes(after: appender)
         let left = own.space.free - min(own.space.free, unmeasured + UInt64(LogAppender.size(of: entries)))
         guard own.isLow || left < capacity.minimumFreeBytes else { return true }
         let bytes = LogAppender.size(of: entries.filter { $0.index > storage.log.lastIndex })
@@ -154,12 +162,20 @@ package final class DiskSpaceMonitor {
         return isDispensable ? bytes <= storage.log.bytesLeftInSegment : growth == 0
     }
 
+    func lastReport(of peer: NodeID) -> SpaceReport? { capacity.lastReport(of: peer) }
+
+    /// The leader's last report, if it names a committed entry that this node lacks; otherwise nil.
+    var reportOfLeaderAhead: SpaceReport? {
+        guard let report = consensus.leaderID.flatMap(capacity.lastReport),
+            report.committed.term == consensus.raft.term, report.committed.index > storage.log.lastIndex
+        else { return nil }
+        return report
+    }
+
     /// The leader's last report, if this node is a follower with a low disk that is behind; otherwise nil. Such a node
     /// may have no space for the entries that would free its old segments, so it deletes what the leader has deleted.
     var reportForEarlyDeletion: SpaceReport? {
-        guard isLow(context.node), let report = consensus.leaderID.flatMap(capacity.lastReport),
-            report.committed.term == consensus.raft.term, report.committed.index > storage.log.lastIndex
-        else { return nil }
+        guard isLow(context.node), let report = reportOfLeaderAhead else { return nil }
         // After an accepted loss, the new leader's log may lack the entry on which an earlier deletion relies.
         if let awaited = storage.log.awaitedEntry, awaited.term < storage.log.resumeTerm { return nil }
         return report
@@ -173,7 +189,7 @@ package final class DiskSpaceMonitor {
         let isBurst = writtenBytes - writtenAtReading >= context.settings.log.segmentBytes / 4
         if interval > .zero, isBurst || context.isDue(every: interval, atOnce: true), capacity.beginReading() {
             writtenAtReading = writtenBytes
-            readSpace(flushedBytes: writtenBytes - appender.unflushedBytes)
+            readSpace(including: UInt64(writtenBytes - appender.unflushedBytes) + storage.log.preparedBytes.ended)
             if writtenBytes - writtenAtRound >= max(Int(headroom / 8), Int(context.settings.log.segmentBytes / 2)) {
                 writtenAtRound = writtenBytes
                 round += 1
@@ -208,7 +224,7 @@ package final class DiskSpaceMonitor {
         if !consensus.members.isUnknownPeer(peer) { capacity.record(report, of: peer) }
     }
 
-    private func readSpace(flushedBytes: Int) {
+    private func readSpace(including bytes: UInt64) {
         let limit = context.settings.maximumLogBytes
         let reading = { @Sendable (disk: any Disk) throws(DiskError) -> (space: DiskSpace, logBytes: UInt64) in
             let space = try disk.space()
@@ -219,7 +235,7 @@ package final class DiskSpaceMonitor {
         storage.lookUp(reading) { [unowned self] result in
             storage.record(result.failure, of: .freeSpace)
             // Failed readings count, too. Otherwise they would stop a follower that has space.
-            measuredBytes = flushedBytes
+            measuredBytes = bytes
             switch result {
             case .success(let found):
                 logBytes = found.logBytes

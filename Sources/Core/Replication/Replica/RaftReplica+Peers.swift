@@ -40,7 +40,9 @@ extension RaftReplica {
         case .stateSamples(let samples): comparison.onSamples(samples, from: peer)
         case .clockRequest(let sentAt): clusterClock.onRequest(sentAt: sentAt, from: peer)
         case .clock(let time, let requestedAt): clusterClock.onReply(time, requestedAt: requestedAt, from: peer)
-        case .space(let report): diskSpace.onReport(report, from: peer)
+        case .space(let report):
+            diskSpace.onReport(report, from: peer)
+            snapshots.awaitLeadersDeletions()
         case .voters(let status): membership.onVoterReport(status, from: peer)
         case .hello(let hello): membership.onHello(hello, from: peer)
         case .bootEpochs(let report): rollback.onReport(report, from: peer)
@@ -98,10 +100,14 @@ extension RaftReplica {
             guard let entries = followers.entries(for: request, to: peer) else { return }
             consensus.send(.raft(message, entries: entries), to: NodeID(peer))
         case .snapshot(let offer):
+            // The peer may have the only copy of the records that this node has deleted.
+            if let index = snapshots.lostDeletionIndex { return context.stop(.deletionLost(index: index)) }
             // The snapshot erases the peer's log, so the peer first learns whether that has other committed entries.
             guard let index = witnesses.report(of: NodeID(peer))?.protected.index else { return }
             let term = index <= machine.appliedIndex ? machine.term(at: index) : nil
             rollback.report(to: NodeID(peer), counterpart: term.map { Position(index: index, term: $0) } ?? .zero)
+            // The report names the entry on which the offered start of the log relies.
+            diskSpace.report(to: [NodeID(peer)])
             consensus.send(.snapshotOffer(offer, chain: storage.log.base.chain), to: NodeID(peer))
         default: consensus.send(.raft(message, entries: []), to: NodeID(peer))
         }

@@ -200,7 +200,7 @@ package final class RaftReplica {
     }
 
     private func tickMaintenance() {
-        maintenance.startJobs(mayPrepareSpare: diskSpace.hasRoomForSpareFile || storage.pendingRestart != nil)
+        maintenance.startJobs(mayPrepareSpare: diskSpace.hasRoomForSpareFile(after: appender) || storage.awaitsReset)
         owner?.onTick(.maintenance)
         if context.isDue(every: LogMaintenance.retryInterval) {
             // Most background jobs fail because the disk is full. It may have free space again.

@@ -8,6 +8,7 @@ struct LogRestart {
     let offer: SnapshotOffer
     let base: LogPoint
     let snapshot: SnapshotMetadata
+    let awaited: LogPoint?
 }
 
 /// A peer's snapshot that was fetched for `StateRecovery`.
@@ -124,7 +125,7 @@ final class SnapshotTransfers {
         }
         let chain = download.offeredChainChecksum
         if let own = storage.log.newestSnapshot, own.index >= offer.position.index, own.index <= machine.appliedIndex {
-            return restartLog(after: offer, chain: chain, with: own)
+            return restartLog(after: offer, chain: chain, with: own, from: leader)
         }
         fetch(.restart(offer, chain: chain), from: leader)
     }
@@ -176,7 +177,7 @@ final class SnapshotTransfers {
         if case .restart(let offer, let chain) = transfer.purpose, metadata.index <= machine.appliedIndex,
             !consensus.raft.lacksState
         {
-            return restartLog(after: offer, chain: chain, with: metadata)
+            return restartLog(after: offer, chain: chain, with: metadata, from: transfer.peer)
         }
         storage.run(storage.log.snapshotLoadJob(metadata), as: .snapshotTransfer) { [unowned self] result in
             switch result {
@@ -197,7 +198,7 @@ final class SnapshotTransfers {
                         metadata: metadata, state: received, peer: transfer.peer, purpose: transfer.purpose))
             case .restart(let offer, let chain):
                 try take(state, known, of: metadata)
-                restartLog(after: offer, chain: chain, with: metadata)
+                restartLog(after: offer, chain: chain, with: metadata, from: transfer.peer)
             }
         } catch {
             context.stop(.badSnapshot("\(metadata.path): \(error)"))
@@ -217,10 +218,13 @@ final class SnapshotTransfers {
         context.report(.snapshotReceived(index: metadata.index, bytes: metadata.fileSize))
     }
 
-    private func restartLog(after offer: SnapshotOffer, chain: UInt64, with snapshot: SnapshotMetadata) {
+    private func restartLog(
+        after offer: SnapshotOffer, chain: UInt64, with snapshot: SnapshotMetadata, from peer: NodeID
+    ) {
         let base = LogPoint(index: offer.position.index, term: offer.position.term, chain: chain)
         snapshots.onReceived(snapshot)
-        storage.pendingRestart = LogRestart(offer: offer, base: base, snapshot: snapshot)
+        let awaited = snapshots.awaitedEntry(after: base.index, of: peer)
+        storage.pendingRestart = LogRestart(offer: offer, base: base, snapshot: snapshot, awaited: awaited)
         restartLogIfPossible()
     }
 
@@ -228,7 +232,7 @@ final class SnapshotTransfers {
     /// must be finished first: it may have the same file name as the old snapshot, which is deleted now.
     func restartLogIfPossible() {
         guard let restart = storage.pendingRestart, storage.isIdle, !snapshots.isWriting,
-            let operations = storage.log.reset(to: restart.snapshot, base: restart.base)
+            let operations = storage.log.reset(to: restart.snapshot, base: restart.base, awaiting: restart.awaited)
         else { return }
         storage.pendingRestart = nil
         appender.reportLoss()

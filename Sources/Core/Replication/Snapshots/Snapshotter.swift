@@ -145,15 +145,41 @@ package final class Snapshotter {
         max(machine.state.lowestLiveIndex ?? .max, diskSpace.reportForEarlyDeletion?.firstIndex ?? 0)
     }
 
-    /// Compares the applied entries with `LogStore.awaitedEntry`. If an accepted loss has removed that entry, this node
-    /// lacks live records, and stops before it could serve as a leader or make a backup.
+    /// Whether the state refers to records before the start of the log.
+    private var lacksLiveEntries: Bool { machine.state.lowestLiveIndex ?? .max < storage.log.firstIndex }
+
+    /// Value of `LogStore.awaitedEntry` for a log that begins after `base`, as that of `peer` does. The peer's snapshot
+    /// may be older than the entries that freed its segments.
+    func awaitedEntry(after base: UInt64, of peer: NodeID) -> LogPoint? {
+        machine.state.lowestLiveIndex ?? .max <= base ? diskSpace.lastReport(of: peer)?.committedPoint : nil
+    }
+
+    /// Sets `LogStore.awaitedEntry` if it is unset, although the entries that freed the deleted segments have not
+    /// arrived yet. That happens when a repair makes this log begin where a peer's log begins.
+    func awaitLeadersDeletions() {
+        guard storage.log.awaitedEntry == nil, !consensus.raft.isReceivingSnapshot, !storage.awaitsReset,
+            let report = diskSpace.reportOfLeaderAhead, report.committed.index > machine.appliedIndex, lacksLiveEntries
+        else { return }
+        storage.submit(storage.log.setAwaitedEntry(report.committedPoint))
+    }
+
+    /// Compares the applied entries with `LogStore.awaitedEntry`. If the cluster has lost that entry and the deletion
+    /// before it, this node lacks live records, and stops before it could serve as a leader or make a backup.
     func checkEarlyDeletion() {
         guard let awaited = storage.log.awaitedEntry, !consensus.raft.isReceivingSnapshot else { return }
         let index = min(machine.appliedIndex, awaited.index)
         let term = storage.log.term(at: index) ?? machine.term(at: index) ?? awaited.term
         if index < awaited.index, term <= awaited.term { return }
-        guard term == awaited.term else { return context.stop(.deletionLost(index: awaited.index)) }
-        storage.submit(storage.log.clearAwaitedEntry())
+        if term != awaited.term, lacksLiveEntries { return context.stop(.deletionLost(index: awaited.index)) }
+        storage.submit(storage.log.setAwaitedEntry(nil))
+    }
+
+    /// For a leader: the index of `LogStore.awaitedEntry` if the cluster has lost that entry; otherwise nil. A leader's
+    /// log shows this before anything is applied, because it has all committed entries (Raft paper, §5.4.1).
+    var lostDeletionIndex: UInt64? {
+        guard let awaited = storage.log.awaitedEntry, lacksLiveEntries else { return nil }
+        let isReplaced = storage.log.term(at: awaited.index) ?? awaited.term != awaited.term
+        return awaited.index > storage.log.lastIndex || isReplaced ? awaited.index : nil
     }
 
     /// Deletes the oldest segments because the disk is low. If the newest snapshot does not cover the first segment
@@ -210,8 +236,8 @@ package final class Snapshotter {
             keep = min(keep, hold.lowerBound)
         }
         holds.onHeld(obsolete.filter { $0.last >= keep })
-        let leaders = keep > machine.state.lowestLiveIndex ?? .max ? diskSpace.reportForEarlyDeletion?.committed : nil
-        let awaited = leaders.map { LogPoint(index: $0.index, term: $0.term, chain: 0) }
+        let isEarly = keep > machine.state.lowestLiveIndex ?? .max
+        let awaited = isEarly ? diskSpace.reportForEarlyDeletion?.committedPoint : nil
         let first = storage.log.firstIndex
         let operations = storage.log.deletePrefix(before: keep, awaiting: awaited)
         guard !operations.isEmpty else { return }
@@ -226,4 +252,8 @@ package final class Snapshotter {
         consensus.raft.onSnapshotTaken(Position(index: base.index, term: base.term))
         context.report(.prefixDeleted(from: first, before: storage.log.firstIndex))
     }
+}
+
+extension SpaceReport {
+    fileprivate var committedPoint: LogPoint { LogPoint(index: committed.index, term: committed.term, chain: 0) }
 }

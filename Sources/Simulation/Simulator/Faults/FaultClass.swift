@@ -109,6 +109,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case forgetfulMinority = "forgetful-minority"
     case committedUnflushed = "committed-unflushed"
     case rejoined
+    // A follower with a low disk has deleted segments before it got the entries that made them obsolete.
+    case deletedEarly = "deleted-early"
     // With `holdfast.acks.leader=allow`: a record is acknowledged by the leader alone, and such a record is lost.
     case acknowledgedByLeader = "acknowledged-by-leader"
     case leaderAckLost = "leader-ack-lost"

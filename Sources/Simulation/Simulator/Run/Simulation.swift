@@ -291,6 +291,8 @@ package final class Simulation {
             switch event {
             case .writesBlocked: self.coverage[.lowSpace] += 1
             case .otherClusterRefused(let peer): machine.foreignPeers.insert(peer)
+            case .prefixDeleted where machine.node?.replica.diskSpace.lastReading?.isLow == true:
+                if machine.node?.replica.log.awaitedEntry != nil { self.coverage[.deletedEarly] += 1 }
             case .rejoined: self.coverage[.rejoined] += 1
             case .snapshotReceived(let index, _): self.observer.received(snapshot: index, machine)
             case .statesDiffer(let found, let index):
