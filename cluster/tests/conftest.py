@@ -196,6 +196,13 @@ def packages(tmp_path_factory):
 
 
 @pytest.fixture
+def unpackaged_program():
+    """Skips the test on the program of a package, which is static and stripped."""
+    if "INTERP" not in subprocess.check_output(["readelf", "-lW", require_binary()], text=True):
+        pytest.skip("the program of a package has no symbols, and ignores LD_PRELOAD")
+
+
+@pytest.fixture
 def prometheus():
     """Folder with the programs prometheus and promtool."""
     folder = Path(os.environ.get("CLUSTER_PROMETHEUS") or REPOSITORY / ".build" / "prometheus" / "usr" / "bin")

@@ -25,6 +25,7 @@ def send_round(node, connections, in_flight):
 
 
 @pytest.mark.optimised
+@pytest.mark.usefixtures("unpackaged_program")
 @pytest.mark.parametrize("clients, in_flight, limit", ((1, 1, 45), (1, 300, 0.5), (200, 1, 4)))
 def test_allocations_for_each_request(new_cluster, scratch, clients, in_flight, limit):
     library, counter = scratch / "allocations.so", scratch / "count"

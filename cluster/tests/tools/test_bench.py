@@ -111,6 +111,7 @@ def test_figures_of_a_new_run_are_printed_and_stay_out_of_readme(capsys, monkeyp
 
 
 @pytest.mark.optimised
+@pytest.mark.usefixtures("unpackaged_program")
 def test_the_link_order_names_functions_of_this_build():
     """The linker ignores a name that no longer exists, so an old list would lose its effect unnoticed."""
     listed = set(LINK_ORDER.read_text().splitlines()[1:])
