@@ -73,6 +73,8 @@ struct LogState: Equatable, Sendable {
     var laterMembers: [UInt32] = []
     /// See `LogStore.awaitedEntry`.
     var awaitedEntry: LogPoint = .zero
+    /// See `LogStore.appliedAtDeletion`.
+    var appliedAtDeletion: LogPoint = .zero
 
     mutating func recordOldCopy() {
         isOldCopy = true
@@ -138,6 +140,7 @@ struct LogState: Equatable, Sendable {
         writer.uint8(UInt8(laterMembers.count))
         for member in laterMembers { writer.uint32(member) }
         writer.logPoint(awaitedEntry)
+        writer.logPoint(appliedAtDeletion)
         writer.bytes([UInt8](repeating: 0, count: LogState.slotSize - writer.count))
         writer.patch(writer.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)
         return writer.finish()
@@ -196,6 +199,7 @@ struct LogState: Equatable, Sendable {
         guard memberCount <= maximumLaterMembers else { throw .badValue("later members", Int64(memberCount)) }
         for _ in 0..<memberCount { state.laterMembers.append(try reader.uint32()) }
         state.awaitedEntry = try reader.logPoint()
+        state.appliedAtDeletion = try reader.logPoint()
         guard state.baseEpoch <= state.epoch, state.logStart > 0 else {
             throw .badValue("base epoch", Int64(state.baseEpoch))
         }

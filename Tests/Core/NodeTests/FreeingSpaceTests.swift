@@ -15,10 +15,10 @@ import Testing
 
 /// Freeing space always ends, and always works.
 @Suite struct FreeingSpaceTests {
-    private static let segmentBytes: UInt64 = 64 << 10
+    static let segmentBytes: UInt64 = 64 << 10
 
     /// A cluster with a topic whose records stay, and one that is deleted.
-    private struct Scene {
+    struct Scene {
         let cluster: SimulatedCluster
         let kept: Writer
         let passing: Writer
@@ -41,13 +41,6 @@ import Testing
             let follower = try #require(cluster.members.first { $0 !== cluster.leader })
             cluster.crash(follower, losesPower: false)
             return follower
-        }
-
-        func acceptLoss(at member: SimulatedCluster.Member, starting stopped: [SimulatedCluster.Member]) throws {
-            for member in stopped { try cluster.start(member) }
-            let witnesses = try #require(member.node?.replica.witnesses)
-            try #require(cluster.run(until: { witnesses.possibleLoss != nil }))
-            witnesses.acceptLoss()
         }
     }
 
@@ -198,87 +191,6 @@ import Testing
         #expect(cluster.run(until: { follower.log.flushedIndex >= last && follower.appliedIndex >= last }))
         let isIntact = try scene.kept.readAll(at: member, cluster) == scene.values(segments: 6)
         #expect(isIntact && follower.fault == nil)
-    }
-
-    @Test(.slow) func recoveryNamesTheRecordsThatAFollowerHasDeletedEarly() throws {
-        let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
-        let cluster = scene.cluster
-        let member = try #require(cluster.members.first { $0 !== cluster.leader })
-        let follower = try #require(member.node?.replica)
-        func damage() throws -> LogDamage {
-            let disk = member.disk.duplicate(seed: 1)
-            return try SurvivingNode(disk, settings: cluster.settings.log, entropy: SeededEntropy(seed: 4)).image.damage
-        }
-        try scene.passing.produce(scene.values(segments: 4))
-        try scene.kept.produce(scene.values(segments: 2))
-        member.disk.reportedFreeBytes = 0
-        cluster.run(milliseconds: 2_000)
-        try scene.kept.produce(scene.values(segments: 2))
-        try scene.passing.recreateTopic()
-        try #require(cluster.run(until: { follower.log.firstIndex > 1 }))
-        cluster.run(milliseconds: 200)
-        let losses = try damage().losses
-        #expect(losses.count == 1 && losses[0].hasSuffix("of topic passing, partition 0"))
-        member.disk.reportedFreeBytes = nil
-        cluster.run(milliseconds: 3_000)
-        #expect(try damage().isEmpty && follower.log.awaitedEntry == nil)
-    }
-
-    enum CopyTime: CaseIterable { case inDeletedSegments, beforeDeletion, afterDeletion }
-
-    /// The third node returns from a copy of its disk.
-    @Test(.slow, arguments: CopyTime.allCases) func aFollowerStopsIfItsEarlyDeletionIsLost(time: CopyTime) throws {
-        let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
-        let (cluster, leader) = (scene.cluster, try #require(scene.cluster.leader))
-        let others = cluster.members.filter { $0 !== leader }
-        let (full, third) = (others[0], others[1])
-        try scene.passing.produce(scene.values(segments: 1))
-        var copy = third.disk.duplicate(seed: 1)
-        try scene.passing.produce(scene.values(segments: 3))
-        try scene.kept.produce(scene.values(segments: 2))
-        full.disk.reportedFreeBytes = 0
-        cluster.run(milliseconds: 2_000)
-        try scene.kept.produce(scene.values(segments: 2))
-        if time == .beforeDeletion { copy = third.disk.duplicate(seed: 1) }
-        try scene.passing.recreateTopic()
-        try #require(cluster.run(until: { full.node?.replica.log.awaitedEntry != nil }))
-        cluster.run(milliseconds: 200)
-        for member in cluster.members { cluster.crash(member, losesPower: false) }
-        third.disk.restore(time == .afterDeletion ? third.disk.duplicate(seed: 2) : copy, asImage: false)
-        full.disk.reportedFreeBytes = nil
-        try scene.acceptLoss(at: third, starting: others)
-        #expect(cluster.run(until: { full.fault != nil || full.node?.replica.log.awaitedEntry == nil }))
-        guard time != .afterDeletion else { return #expect(full.fault == nil) }
-        #expect(full.fault?.description.contains("deleted old records") == true)
-        #expect(third.node?.replica.log.firstIndex == 1)
-    }
-
-    /// The leader's snapshot is older than its deletion, so it refers to records that the follower never gets.
-    @Test(.slow) func aFollowerStopsIfTheDeletionAfterItsSnapshotIsLost() throws {
-        let scene = try Scene { ($0.maximumHeldBytes, $0.minimumFreeBytes) = (0, 3 * Self.segmentBytes) }
-        let (cluster, leader, behind) = (scene.cluster, try scene.leader, try scene.stopFollower())
-        let third = try #require(cluster.members.first { $0 !== cluster.leader && $0 !== behind })
-        try scene.passing.produce(scene.values(segments: 4))
-        try scene.kept.produce(scene.values(segments: 2))
-        leader.snapshots.take()
-        cluster.run(milliseconds: 20_000)
-        try scene.kept.produce(scene.values(segments: 8))
-        let (copy, lastCopied) = (third.disk.duplicate(seed: 1), leader.log.lastIndex)
-        try scene.passing.recreateTopic()
-        try #require(cluster.run(until: { leader.log.firstIndex > 1 }))
-        // The full disk keeps the follower from catching up.
-        behind.disk.reportedFreeBytes = 0
-        try cluster.start(behind)
-        let log = try #require(behind.node?.replica.log)
-        try #require(cluster.run(until: { log.awaitedEntry != nil }))
-        cluster.crash(try #require(cluster.leader), losesPower: false)
-        cluster.crash(third, losesPower: false)
-        cluster.run(milliseconds: 200)
-        try #require(log.lastIndex <= lastCopied)
-        behind.disk.reportedFreeBytes = nil
-        third.disk.restore(copy, asImage: false)
-        try scene.acceptLoss(at: third, starting: [third])
-        #expect(cluster.run(until: { behind.fault?.description.contains("deleted old records") == true }))
     }
 
     @Test(.slow) func aBurstBetweenTwoReadingsDoesNotStopAFollower() throws {

@@ -34,6 +34,13 @@ extension LogStore {
         return saveState()
     }
 
+    /// An applied entry after which the deleted segments were obsolete. The newest snapshot may be older. Set it before
+    /// the start of the log moves, so that both are saved together.
+    package var appliedAtDeletion: LogPoint {
+        get { state.appliedAtDeletion }
+        set { state.appliedAtDeletion = newValue }
+    }
+
     /// Whether `path` names a segment before the first one of the log.
     package func isDeletedSegment(_ path: String) -> Bool {
         let name = String(path.split(separator: "/").last ?? "")
@@ -128,6 +135,7 @@ extension LogStore {
         state.logStart = base.index + 1
         state.begin = .zero
         state.awaitedEntry = awaited ?? .zero
+        state.appliedAtDeletion = .zero
         // Damaged entries up to `base` are not lost: they are committed, and the snapshot covers them.
         if !damage.isEmpty, last.index > base.index { state.recordLoss() }
         damage = []

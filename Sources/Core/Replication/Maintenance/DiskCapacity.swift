@@ -10,7 +10,7 @@ package struct SpaceReport: Equatable, Sendable {
     package let isLow: Bool
     /// First entry of the sender's log; 0 unless the sender is a ready leader.
     var firstIndex: UInt64 = 0
-    /// The sender's last committed entry. Up to there, its log has deleted or moved all records before its start.
+    /// A ready leader's last committed entry. Other nodes send their `LogStore.deletionCommit`.
     var committed = Position.zero
 
     /// Bytes that would be free without a bucket.
@@ -85,15 +85,10 @@ struct DiskCapacity {
 
     mutating func record(_ report: SpaceReport, of peer: NodeID) { others[peer] = report }
 
-    func reports(to peers: [NodeID], firstIndex: UInt64, _ raft: borrowing Raft) -> [ReplicaAction] {
+    func reports(to peers: [NodeID], firstIndex: UInt64, committed: Position) -> [ReplicaAction] {
         guard var report = own else { return [] }
-        if raft.isReady {
-            report.firstIndex = firstIndex
-            report.committed = Position(index: raft.commitIndex, term: raft.term)
-        } else if raft.knownCommit.term > 0, !raft.lacks(raft.knownCommit) {
-            // A new leader may have to offer a snapshot before it can commit anything.
-            report.committed = raft.knownCommit
-        }
+        report.firstIndex = firstIndex
+        report.committed = committed
         return peers.map { .send(.space(report), to: $0) }
     }
 
@@ -157,5 +152,5 @@ struct DiskCapacity {
 }
 
 extension DiskSpace {
-    fileprivate func less(_ bytes: UInt64) -> DiskSpace { DiskSpace(free: free - min(free, bytes), total: total) }
+    func less(_ bytes: UInt64) -> DiskSpace { DiskSpace(free: free - min(free, bytes), total: total) }
 }

@@ -139,7 +139,7 @@ package final class DiskSpaceMonitor {
     /// could delete nothing.
     func hasRoomForSpareFile(after appender: LogAppender) -> Bool {
         guard let own = capacity.own else { return true }
-        let left = own.space.free - min(own.space.free, unmeasuredBytes(after: appender))
+        let left = own.space.less(unmeasuredBytes(after: appender)).free
         guard own.isLow || left < capacity.minimumFreeBytes else { return true }
         return left >= context.settings.log.segmentBytes + snapshotBytes
     }
@@ -149,7 +149,7 @@ package final class DiskSpaceMonitor {
     func hasSpace(for entries: [LogEntry], after appender: LogAppender) -> Bool {
         guard let own = capacity.own else { return true }
         let unmeasured = unmeasuredBytes(after: appender)
-        let left = own.space.free - min(own.space.free, unmeasured + UInt64(LogAppender.size(of: entries)))
+        let left = own.space.less(unmeasured + UInt64(LogAppender.size(of: entries))).free
         guard own.isLow || left < capacity.minimumFreeBytes else { return true }
         let bytes = LogAppender.size(of: entries.filter { $0.index > storage.log.lastIndex })
         let growth = storage.log.growth(byAppending: UInt64(bytes))
@@ -164,18 +164,12 @@ package final class DiskSpaceMonitor {
 
     func lastReport(of peer: NodeID) -> SpaceReport? { capacity.lastReport(of: peer) }
 
-    /// The leader's last report, if it names a committed entry that this node lacks; otherwise nil.
-    var reportOfLeaderAhead: SpaceReport? {
-        guard let report = consensus.leaderID.flatMap(capacity.lastReport),
-            report.committed.term == consensus.raft.term, report.committed.index > storage.log.lastIndex
-        else { return nil }
-        return report
-    }
-
     /// The leader's last report, if this node is a follower with a low disk that is behind; otherwise nil. Such a node
     /// may have no space for the entries that would free its old segments, so it deletes what the leader has deleted.
     var reportForEarlyDeletion: SpaceReport? {
-        guard isLow(context.node), let report = reportOfLeaderAhead else { return nil }
+        guard isLow(context.node), let report = consensus.leaderID.flatMap(capacity.lastReport),
+            report.committed.term == consensus.raft.term, report.committed.index > storage.log.lastIndex
+        else { return nil }
         // After an accepted loss, the new leader's log may lack the entry on which an earlier deletion relies.
         if let awaited = storage.log.awaitedEntry, awaited.term < storage.log.resumeTerm { return nil }
         return report
@@ -217,7 +211,12 @@ package final class DiskSpaceMonitor {
     package private(set) var logBytes: UInt64 = 0
 
     func report(to peers: [NodeID]) {
-        consensus.perform(capacity.reports(to: peers, firstIndex: storage.log.firstIndex, consensus.raft))
+        // A new leader may have to offer a snapshot before it can commit anything.
+        let (firstIndex, committed) =
+            consensus.raft.isReady
+            ? (storage.log.firstIndex, Position(index: consensus.raft.commitIndex, term: consensus.raft.term))
+            : (0, storage.log.deletionCommit)
+        consensus.perform(capacity.reports(to: peers, firstIndex: firstIndex, committed: committed))
     }
 
     func onReport(_ report: SpaceReport, from peer: NodeID) {

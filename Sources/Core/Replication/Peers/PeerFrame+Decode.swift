@@ -62,7 +62,8 @@ extension PeerFrame {
             .repairReply(
                 first: try reader.uint64(),
                 .absent(
-                    base: LogPoint(index: try reader.uint64(), term: try reader.uint64(), chain: try reader.uint64())))
+                    base: LogPoint(index: try reader.uint64(), term: try reader.uint64(), chain: try reader.uint64()),
+                    committed: try position(&reader), isMissing: try reader.flag()))
         case .repairDamaged:
             .repairReply(
                 first: try reader.uint64(), .damaged(first: try reader.uint64(), last: try reader.uint64()))

@@ -159,10 +159,12 @@ extension PeerFrame {
 
     private static func encode(_ reply: RepairReply, _ writer: inout FrameWriter) {
         switch reply {
-        case .absent(let base):
+        case .absent(let base, let committed, let isMissing):
             writer.bytes.uint64(base.index)
             writer.bytes.uint64(base.term)
             writer.bytes.uint64(base.chain)
+            writer.position(committed)
+            writer.bytes.uint8(isMissing ? 1 : 0)
         case .damaged(let first, let last):
             writer.bytes.uint64(first)
             writer.bytes.uint64(last)

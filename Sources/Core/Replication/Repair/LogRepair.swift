@@ -187,13 +187,19 @@ final class LogRepair {
         if first <= last, last > storage.log.flushedIndex, last <= storage.log.lastIndex { return }
         guard first <= last, first >= storage.log.firstIndex, last <= storage.log.lastIndex else {
             if last < storage.log.firstIndex { snapshots.renewForDamagedPeer() }
-            return consensus.send(.repairReply(first: first, .absent(base: storage.log.sharedBase)), to: peer)
+            return consensus.send(.repairReply(first: first, absentReply), to: peer)
         }
         if let range = storage.log.damagedRanges.first(where: { $0.first <= last && first <= $0.last }) {
             let reply = PeerFrame.RepairReply.damaged(first: range.first, last: range.last)
             return consensus.send(.repairReply(first: first, reply), to: peer)
         }
         readCopies(of: first...last, [], byteCount: 0, for: peer)
+    }
+
+    private var absentReply: PeerFrame.RepairReply {
+        .absent(
+            base: storage.log.sharedBase, committed: storage.log.deletionCommit,
+            isMissing: snapshots.missingDeletionIndex != nil)
     }
 
     /// Reads the `wanted` entries segment by segment, and sends them to `peer`. `copies` are the entries read so far.
@@ -216,8 +222,7 @@ final class LogRepair {
         let left = context.settings.maximumRepairBytes - byteCount
         guard left > 0, let run = storage.log.readableRun(from: next, through: wanted.upperBound, maximumBytes: left)
         else {
-            let reply: PeerFrame.RepairReply =
-                copies.isEmpty ? .absent(base: storage.log.sharedBase) : .entries(copies)
+            let reply = copies.isEmpty ? absentReply : .entries(copies)
             return consensus.send(.repairReply(first: wanted.lowerBound, reply), to: peer)
         }
         storage.readEntries(run) { [unowned self] entries in
@@ -236,7 +241,8 @@ final class LogRepair {
         if recovery.isProof(reply, first: first, from: peer) { return }
         guard let request = repair.request(from: first) else { return }
         switch reply {
-        case .absent(let base):
+        case .absent(let base, let committed, let isMissing):
+            recovery.onAbsent(at: peer, committed: committed, isMissing: isMissing)
             repair.record(.absent(base: base), of: peer)
             onDamageChanged()
         case .damaged(let first, let last): repair.record(.damaged(first: first, last: last), of: peer)

@@ -161,7 +161,9 @@ struct Repair {
 extension PeerFrame {
     enum RepairReply {
         case entries([LogEntry])
-        case absent(base: LogPoint)
+        /// See `Repair.Reply.absent`. `committed` is the sender's `LogStore.deletionCommit`. With `isMissing`, the
+        /// sender has deleted its segments before it has received that entry.
+        case absent(base: LogPoint, committed: Position, isMissing: Bool)
         /// Some wanted entries are damaged on the replying member, too: its damaged range is `first ... last`.
         case damaged(first: UInt64, last: UInt64)
     }

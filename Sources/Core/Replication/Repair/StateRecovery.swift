@@ -28,7 +28,9 @@ final class StateRecovery {
     /// Earliest tick at which another snapshot may be fetched.
     private var nextFetch = 0
     /// The damaged entries that the leader's next snapshot should cover; nil if this node does not wait for one.
-    private(set) var awaited: DamagedRange?
+    private(set) var uncoveredDamage: DamagedRange?
+    /// For each peer, the committed entry on which the start of its log relies. Without one, that start is not adopted.
+    private var commits: [NodeID: Position] = [:]
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -51,22 +53,29 @@ final class StateRecovery {
         self.transfers = transfers
     }
 
+    /// Called when `peer` replies that it lacks the damaged entries. If neither node has the entry `committed`, the
+    /// cluster may have lost it, and this log may have the last copy of the records that the peer has deleted.
+    func onAbsent(at peer: NodeID, committed: Position, isMissing: Bool) {
+        commits[peer] = isMissing && storage.log.lacks(committed) ? nil : committed
+    }
+
     /// Tries to leave out the damaged `range`. Called when the members were asked for copies, and too few have come.
     func skipDeletedDamage(_ range: DamagedRange, _ repair: Repair) {
         let segmentEnd = storage.log.sealedEnd(of: range.first)
         let point = storage.log.pointAfter(range)
+        let shared = consensus.isLeader ? nil : sharedBase(after: range, repair)
         let facts = DamageState(
             isLeader: consensus.isLeader,
             copies: consensus.isLeader ? copiesForLeader(repair) : copiesForFollower(repair),
             obsoleteSegmentEnd: segmentEnd.flatMap { isAppliedAndObsolete(through: $0) ? $0 : nil },
-            sharedBase: consensus.isLeader ? nil : sharedBase(after: range, repair),
+            sharedBase: shared?.base,
             obsoletePoint: point.flatMap { isAppliedAndObsolete(through: $0.index) ? $0 : nil },
             end: [point?.index, segmentEnd].compactMap { $0 }.min())
         switch RepairTable.decide(facts) {
         case .retry: break
         case .resignLeadership: resignLeadership(because: range)
         case .deleteSegment(let end): deleteApplied(through: end)
-        case .beginLog(let point): beginApplied(after: point)
+        case .beginLog(let point): beginApplied(after: point, awaiting: shared?.awaited)
         case .fetchState(let end, let peer, let base):
             guard context.ticks >= nextFetch, !transfers.isReplacingLog, !transfers.isActive else { return }
             transfers.fetch(.skipDamage(through: end, base: base), from: peer)
@@ -103,13 +112,14 @@ final class StateRecovery {
     }
 
     /// Finds `DamageState.sharedBase`. If a peer has deleted the damaged entries, no partition needs them, even if this
-    /// node's own state does not show that yet.
-    private func sharedBase(after range: DamagedRange, _ repair: Repair) -> LogPoint? {
+    /// node's own state does not show that yet. `awaited` is the entry that will show it.
+    private func sharedBase(after range: DamagedRange, _ repair: Repair) -> (base: LogPoint, awaited: LogPoint?)? {
         for member in consensus.otherMembers {
             guard case .absent(let base) = repair.reply(of: member), base.index >= range.last,
-                base.index <= machine.appliedIndex, base.index < storage.log.lastIndex, isInLocalLog(base)
+                base.index <= machine.appliedIndex, base.index < storage.log.lastIndex, isInLocalLog(base),
+                let committed = commits[member]
             else { continue }
-            return base
+            return (base, machine.state.awaitedEntry(committed, after: base.index))
         }
         return nil
     }
@@ -132,12 +142,13 @@ final class StateRecovery {
         if snapshots.canTake { snapshots.take() }
     }
 
-    private func beginApplied(after point: LogPoint) {
+    private func beginApplied(after point: LogPoint, awaiting entry: LogPoint?) {
         if transfers.isReplacingLog { return }
         if let snapshot = storage.log.newestSnapshot, snapshot.index >= point.index {
-            storage.restartProcess(
-                .damageSkipped(through: point.index),
-                after: storage.log.begin(insideSegmentAfter: point, with: snapshot))
+            snapshots.recordAppliedEntry()
+            var operations = entry.map { storage.log.setAwaitedEntry($0) } ?? []
+            operations += storage.log.begin(insideSegmentAfter: point, with: snapshot)
+            storage.restartProcess(.damageSkipped(through: point.index), after: operations)
         } else if snapshots.canTake {
             snapshots.take()
         }
@@ -174,19 +185,19 @@ final class StateRecovery {
         let coversDamage = range != nil && snapshot.index >= end && isObsolete(through: end, in: state)
         if !coversDamage { nextFetch = context.tick(in: Self.fetchBackoff) }
         guard let range else {
-            awaited = nil
+            uncoveredDamage = nil
             return
         }
         let facts = FetchedSnapshotState(
             coversDamage: coversDamage, isFromLeader: peer == consensus.leaderID, isAllDeleted: base.index >= end,
-            hasWaited: awaited == range,
+            hasWaited: uncoveredDamage == range,
             history: history(before: snapshot) ?? (range.last < storage.log.lastIndex ? .provable : .unprovable))
         switch RepairTable.decide(facts) {
         case .ignore: break
         case .adopt: beginLog(makeCandidate(snapshot, state, from: peer, after: range))
         case .requestProof: requestProof(of: makeCandidate(snapshot, state, from: peer, after: range))
-        case .awaitNext: awaited = range
-        case .resetLog: if mayReplaceLog { replaceLog(after: base, with: snapshot) }
+        case .awaitNext: uncoveredDamage = range
+        case .resetLog: if mayReplaceLog { replaceLog(after: base, with: fetched) }
         }
     }
 
@@ -247,11 +258,12 @@ final class StateRecovery {
     /// Deletes the log, and begins a new one where the leader's log begins. This node then lacks entries that it has
     /// acknowledged. Until the leader has sent them again, this node's vote is marked
     /// (`Raft+Rejoin.swift`).
-    private func replaceLog(after base: LogPoint, with snapshot: SnapshotMetadata) {
-        guard !transfers.isReplacingLog, case .notNeeded = storage.restart, base.index <= snapshot.index,
-            isNeeded(base)
+    private func replaceLog(after base: LogPoint, with fetched: FetchedSnapshot) {
+        guard !transfers.isReplacingLog, case .notNeeded = storage.restart, base.index <= fetched.metadata.index,
+            isNeeded(base), let committed = commits[fetched.peer]
         else { return }
-        storage.restart = .waiting(base: base, snapshot: snapshot)
+        let entry = fetched.state.awaitedEntry(committed, after: base.index)
+        storage.restart = .waiting(base: base, snapshot: fetched.metadata, awaited: entry)
         replaceLogIfPossible()
     }
 
@@ -261,9 +273,11 @@ final class StateRecovery {
 
     /// Replaces the log, unless a write is in progress. If there is no free file for a new log, the old one stays.
     func replaceLogIfPossible() {
-        guard case .waiting(let base, let snapshot) = storage.restart, storage.isIdle else { return }
+        guard case .waiting(let base, let snapshot, let entry) = storage.restart, storage.isIdle else { return }
         storage.restart = .notNeeded
-        guard isNeeded(base), let operations = storage.log.reset(to: snapshot, base: base) else { return }
+        guard isNeeded(base), let operations = storage.log.reset(to: snapshot, base: base, awaiting: entry) else {
+            return
+        }
         storage.restartProcess(.damageSkipped(through: base.index), after: operations, replacesLog: true)
     }
 

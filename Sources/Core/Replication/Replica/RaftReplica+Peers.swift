@@ -40,9 +40,7 @@ extension RaftReplica {
         case .stateSamples(let samples): comparison.onSamples(samples, from: peer)
         case .clockRequest(let sentAt): clusterClock.onRequest(sentAt: sentAt, from: peer)
         case .clock(let time, let requestedAt): clusterClock.onReply(time, requestedAt: requestedAt, from: peer)
-        case .space(let report):
-            diskSpace.onReport(report, from: peer)
-            snapshots.awaitLeadersDeletions()
+        case .space(let report): diskSpace.onReport(report, from: peer)
         case .voters(let status): membership.onVoterReport(status, from: peer)
         case .hello(let hello): membership.onHello(hello, from: peer)
         case .bootEpochs(let report): rollback.onReport(report, from: peer)
@@ -101,7 +99,7 @@ extension RaftReplica {
             consensus.send(.raft(message, entries: entries), to: NodeID(peer))
         case .snapshot(let offer):
             // The peer may have the only copy of the records that this node has deleted.
-            if let index = snapshots.lostDeletionIndex { return context.stop(.deletionLost(index: index)) }
+            if let index = snapshots.missingDeletionIndex { return context.stop(.deletionLost(index: index)) }
             // The snapshot erases the peer's log, so the peer first learns whether that has other committed entries.
             guard let index = witnesses.report(of: NodeID(peer))?.protected.index else { return }
             let term = index <= machine.appliedIndex ? machine.term(at: index) : nil

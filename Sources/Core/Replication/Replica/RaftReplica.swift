@@ -323,7 +323,7 @@ package final class RaftReplica {
     private func onApplyProgress() {
         owner?.onApplyProgress()
         snapshots.takeIfDue()
-        snapshots.checkEarlyDeletion()
+        snapshots.checkAwaitedEntry()
     }
 
     // MARK: Leadership

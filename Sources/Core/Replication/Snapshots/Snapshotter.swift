@@ -151,35 +151,36 @@ package final class Snapshotter {
     /// Value of `LogStore.awaitedEntry` for a log that begins after `base`, as that of `peer` does. The peer's snapshot
     /// may be older than the entries that freed its segments.
     func awaitedEntry(after base: UInt64, of peer: NodeID) -> LogPoint? {
-        machine.state.lowestLiveIndex ?? .max <= base ? diskSpace.lastReport(of: peer)?.committedPoint : nil
+        diskSpace.lastReport(of: peer).flatMap { machine.state.awaitedEntry($0.committed, after: base) }
     }
 
-    /// Sets `LogStore.awaitedEntry` if it is unset, although the entries that freed the deleted segments have not
-    /// arrived yet. That happens when a repair makes this log begin where a peer's log begins.
-    func awaitLeadersDeletions() {
-        guard storage.log.awaitedEntry == nil, !consensus.raft.isReceivingSnapshot, !storage.awaitsReset,
-            let report = diskSpace.reportOfLeaderAhead, report.committed.index > machine.appliedIndex, lacksLiveEntries
-        else { return }
-        storage.submit(storage.log.setAwaitedEntry(report.committedPoint))
+    /// Raises `LogStore.appliedAtDeletion`. Called before the log relies on the applied state for its start.
+    func recordAppliedEntry() {
+        let index = machine.appliedIndex
+        guard index > storage.log.appliedAtDeletion.index, let term = term(ofApplied: index) else { return }
+        storage.log.appliedAtDeletion = LogPoint(index: index, term: term, chain: 0)
+    }
+
+    private func term(ofApplied index: UInt64) -> UInt64? {
+        storage.log.knownTerm(at: index) ?? machine.term(at: index)
     }
 
     /// Compares the applied entries with `LogStore.awaitedEntry`. If the cluster has lost that entry and the deletion
     /// before it, this node lacks live records, and stops before it could serve as a leader or make a backup.
-    func checkEarlyDeletion() {
+    func checkAwaitedEntry() {
         guard let awaited = storage.log.awaitedEntry, !consensus.raft.isReceivingSnapshot else { return }
         let index = min(machine.appliedIndex, awaited.index)
-        let term = storage.log.term(at: index) ?? machine.term(at: index) ?? awaited.term
+        let term = term(ofApplied: index) ?? awaited.term
         if index < awaited.index, term <= awaited.term { return }
         if term != awaited.term, lacksLiveEntries { return context.stop(.deletionLost(index: awaited.index)) }
+        recordAppliedEntry()
         storage.submit(storage.log.setAwaitedEntry(nil))
     }
 
-    /// For a leader: the index of `LogStore.awaitedEntry` if the cluster has lost that entry; otherwise nil. A leader's
-    /// log shows this before anything is applied, because it has all committed entries (Raft paper, §5.4.1).
-    var lostDeletionIndex: UInt64? {
-        guard let awaited = storage.log.awaitedEntry, lacksLiveEntries else { return nil }
-        let isReplaced = storage.log.term(at: awaited.index) ?? awaited.term != awaited.term
-        return awaited.index > storage.log.lastIndex || isReplaced ? awaited.index : nil
+    /// The index of `LogStore.awaitedEntry` if this log lacks both that entry and live records; otherwise nil. A leader
+    /// has all committed entries (Raft paper, §5.4.1), so there this shows that the cluster has lost the entry.
+    var missingDeletionIndex: UInt64? {
+        storage.log.awaitedEntry.flatMap { storage.log.lacks($0.position) && lacksLiveEntries ? $0.index : nil }
     }
 
     /// Deletes the oldest segments because the disk is low. If the newest snapshot does not cover the first segment
@@ -236,9 +237,10 @@ package final class Snapshotter {
             keep = min(keep, hold.lowerBound)
         }
         holds.onHeld(obsolete.filter { $0.last >= keep })
-        let isEarly = keep > machine.state.lowestLiveIndex ?? .max
-        let awaited = isEarly ? diskSpace.reportForEarlyDeletion?.committedPoint : nil
+        let report = diskSpace.reportForEarlyDeletion
+        let awaited = report.flatMap { machine.state.awaitedEntry($0.committed, after: max(keep, 1) - 1) }
         let first = storage.log.firstIndex
+        if !obsolete.isEmpty { recordAppliedEntry() }
         let operations = storage.log.deletePrefix(before: keep, awaiting: awaited)
         guard !operations.isEmpty else { return }
         // A peer with damage in the deleted entries needs a newer snapshot, so the next one may be taken at once.
@@ -254,6 +256,10 @@ package final class Snapshotter {
     }
 }
 
-extension SpaceReport {
-    fileprivate var committedPoint: LogPoint { LogPoint(index: committed.index, term: committed.term, chain: 0) }
+extension ReplicatedState {
+    /// Value of `LogStore.awaitedEntry` for a log that begins after `base`, because a peer has applied `committed`.
+    /// It is nil if this state needs no entry up to `base`.
+    func awaitedEntry(_ committed: Position, after base: UInt64) -> LogPoint? {
+        lowestLiveIndex ?? .max <= base ? LogPoint(index: committed.index, term: committed.term, chain: 0) : nil
+    }
 }

@@ -207,7 +207,7 @@ import Testing
         try damage(member, 12)
         try cluster.restart(member)
         if isNextLate {
-            #expect(cluster.run(until: { member.node?.replica.replication.repair.recovery.awaited != nil }))
+            #expect(cluster.run(until: { member.node?.replica.replication.repair.recovery.uncoveredDamage != nil }))
             #expect(leader.log.newestSnapshot?.index == snapshot)
         }
         #expect(try completeRepair(member, scene) == 1)
@@ -215,6 +215,23 @@ import Testing
         try scene.produce(3)
         cluster.run(milliseconds: 200)
         #expect(try scene.writer.readAll(at: member, cluster) == scene.kept)
+    }
+
+    /// No newer snapshot comes, so the follower adopts a state that refers to entries before its new log.
+    @Test(.slow) func aReplacedLogAwaitsTheDeletionAfterItsSnapshot() throws {
+        let scene = try begin(seed: 90, isStateOld: true)
+        let cluster = scene.cluster
+        let leader = try #require(cluster.leader?.node?.replica)
+        let member = try #require(firstFollower(cluster))
+        for other in others(than: member, cluster) { other.node?.replica.snapshots.deleteObsoleteSegments() }
+        leader.snapshots.schedule.nextRenewal = .max
+        try damage(member, 12)
+        try cluster.restart(member)
+        let log = try #require(member.node?.replica.log)
+        try #require(cluster.run(until: { member.fault != nil }))
+        #expect(log.lossCount == 1 && log.awaitedEntry?.index ?? 0 > log.newestSnapshot?.index ?? .max)
+        #expect(try completeRepair(member, scene) == 1)
+        #expect(member.node?.replica.log.awaitedEntry == nil)
     }
 
     /// Simulator seed 3025914.

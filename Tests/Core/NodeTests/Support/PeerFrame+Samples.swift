@@ -22,6 +22,7 @@ extension PeerFrame {
         let append = AppendRequest(
             term: 3, previous: position, last: 7,
             runs: [TermRun(term: 2, first: 6), TermRun(term: 3, first: 7)], commit: 4)
+        let base = LogPoint(index: 9, term: 3, chain: change.chain)
         var bootEpochs = BootEpochs()
         bootEpochs.add(tag: 1)
         bootEpochs.remember(bootEpochs, of: 8)
@@ -67,8 +68,9 @@ extension PeerFrame {
             .snapshotRead(snapshot: 5, offset: 0, length: 100),
             .snapshotPart(term: 3, source: position, offset: 0, total: 4, bytes: ByteSlice([1, 2, 3, 4])),
             .repairRead(first: 6, last: 7), .repairReply(first: 6, .entries([command, change])),
-            .repairReply(first: 6, .damaged(first: 6, last: 6)), .repairReply(first: 6, .absent(base: .zero)),
-            .repairReply(first: 6, .absent(base: LogPoint(index: 9, term: 3, chain: change.chain))),
+            .repairReply(first: 6, .damaged(first: 6, last: 6)),
+            .repairReply(first: 6, .absent(base: .zero, committed: .zero, isMissing: false)),
+            .repairReply(first: 6, .absent(base: base, committed: Position(index: 12, term: 4), isMissing: true)),
             .raft(.preVoteReply(VoteReply(term: 3, isGranted: true, isRejoining: true)), entries: []),
             .raft(.voteRequest(VoteRequest(term: 3, last: position, isTransfer: true, ledLastTerm: true)), entries: []),
             .chain(index: 5, chain: 6), .level(.test),
