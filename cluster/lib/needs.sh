@@ -288,6 +288,14 @@ have_venv() { venv_has "$(python_clients "$@" && rocketmq_clients)"; }
 # Succeeds if the client tests of cluster/test --quick can run.
 have_quick_tools() { have_venv fast && have_package kcat && have_package openssl; }
 
+# test_python: prints the interpreter for .venv/. The system's Python is preferred if it has the same minor version:
+# distributions build it with profile-guided optimisation, which pyenv leaves out.
+test_python() {
+    local system
+    system="/usr/bin/python3.$(python3 -c 'import sys; print(sys.version_info.minor)')"
+    if "$system" -c 'import ensurepip' 2>/dev/null; then echo "$system"; else echo python3; fi
+}
+
 # require_venv [fast]: installs the Python packages of all tests, or of the fast tier, in .venv/. Others in there stay.
 require_venv() {
     local client pip=("$venv/bin/python3" -m pip install --quiet --disable-pip-version-check)
@@ -296,8 +304,8 @@ require_venv() {
     require_packages python3-venv
     say "installing the Python clients into .venv/"
     # The module venv would keep the links to an earlier Python, which may be too old for these packages.
-    rm -rf "$venv/requirements.installed" "$venv/rocketmq" "$venv"/bin/python{,3}
-    python3 -m venv "$venv" || fail "python3 -m venv failed"
+    rm -rf "$venv/requirements.installed" "$venv/rocketmq" "$venv"/bin/python{,3,3.*}
+    "$(test_python)" -m venv "$venv" || fail "python3 -m venv failed"
     # Compiling all files would take half of the time, and the tests import few of them.
     "${pip[@]}" --no-compile --no-deps -r <(python_clients "$@") >&2 \
         || fail "pip could not install the packages in cluster/lib/requirements.txt"

@@ -1,5 +1,6 @@
 """Fixtures of the client tests. Most tests share a three-node cluster; those that break things have their own."""
 
+import gc
 import itertools
 import os
 import shutil
@@ -14,13 +15,16 @@ from types import SimpleNamespace
 import pytest
 from aiokafka.consumer.fetcher import Fetcher
 from aiokafka.errors import NotLeaderForPartitionError
+from crc32c import crc32c
 from kafka.cluster import ClusterMetadata
 from kafka.protocol.schemas import StructField
 
+from holdfast_cluster import wire
 from holdfast_cluster.certificates import make_certificates
 from holdfast_cluster.keys import admin_token
 from holdfast_cluster.nodes import Cluster, ephemeral_cluster
 from holdfast_cluster.paths import REPOSITORY, default_root, require_binary
+from holdfast_cluster.planted.main import TEST_BUILD, build
 from holdfast_cluster.shards import ephemeral_shards
 from holdfast_cluster.testing.amqp_client import Client
 from holdfast_cluster.testing.api_client import Api
@@ -90,6 +94,10 @@ def pytest_configure(config):
     refresh_metadata_after_refused_offset_requests_of_aiokafka()
     lock_decoder_cache_of_kafka_python()
     retry_outdated_metadata_requests_of_kafka_python()
+    # `wire` may use only the standard library, so its own checksum is slow for large batches.
+    wire.crc32c = crc32c
+    # With the default of 700 objects, garbage collection takes an eighth of the time that a worker computes.
+    gc.set_threshold(50_000)
     # SIGTERM and SIGHUP interrupt the run as Ctrl-C does, so that the fixtures stop their nodes.
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
@@ -200,6 +208,23 @@ def unpackaged_program():
     """Skips the test on the program of a package, which is static and stripped."""
     if "INTERP" not in subprocess.check_output(["readelf", "-lW", require_binary()], text=True):
         pytest.skip("the program of a package has no symbols, and ignores LD_PRELOAD")
+
+
+@pytest.fixture
+def plant(monkeypatch):
+    """Function that makes the test use a program with the named defect.
+
+    The program is built here, unless CLUSTER_PLANTED_HOLDFAST names one that `cluster/dev/planted --build` has built.
+    """
+
+    def use(defect):
+        if not (given := os.environ.get("CLUSTER_PLANTED_HOLDFAST")):
+            build(["holdfast"], TEST_BUILD)
+        monkeypatch.setenv("CLUSTER_HOLDFAST", given or str(TEST_BUILD.products / "holdfast"))
+        monkeypatch.setenv("PLANTED_BUG_NAME", defect)
+        monkeypatch.setenv("SWIFT_BACKTRACE", "enable=no")
+
+    return use
 
 
 @pytest.fixture

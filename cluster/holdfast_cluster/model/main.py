@@ -7,6 +7,7 @@ import argparse
 import os
 import platform
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -44,8 +45,9 @@ def check(constants):
     text = MODEL.read_text()
     for name, value in constants.items():
         text = re.sub(rf"(?m)^  {name}: \w+;", f"  {name}: {value};", text, count=1)
-    # A counterexample is found early, so an optimised checker would not pay for its compilation.
-    flags = ["-O2" if constants["WITHOUT"] == "None" else "-O1"] + ["-mcx16"] * (platform.machine() == "x86_64")
+    # The checker is several times faster with clang, which comes with Swift.
+    compiler = shutil.which("clang") or "gcc"
+    flags = ["-O3"] + ["-mcx16", "-march=native"] * (platform.machine() == "x86_64")
     with tempfile.TemporaryDirectory() as folder:
         (Path(folder) / "model.m").write_text(text)
         for command in (
@@ -63,7 +65,7 @@ def check(constants):
                 "model.c",
                 "model.m",
             ],
-            ["gcc", "-std=c11", *flags, "-o", "model", "model.c", "-lpthread", "-latomic"],
+            [compiler, "-std=c11", *flags, "-o", "model", "model.c", "-lpthread", "-latomic"],
         ):
             done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
             if done.returncode != 0:

@@ -17,11 +17,19 @@ import re
 import statistics
 import subprocess
 import sys
-from collections.abc import Iterable
+from collections.abc import Collection
 from pathlib import Path
 
 from holdfast_cluster.arguments import positive
-from holdfast_cluster.builds import RELEASE_TESTS, Progress, copy_package, fast_allocator, module_folders
+from holdfast_cluster.builds import (
+    DEVELOPMENT,
+    RELEASE_TESTS,
+    Build,
+    Progress,
+    copy_package,
+    fast_allocator,
+    module_folders,
+)
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.fuzz.build import replayer
 from holdfast_cluster.fuzz.main import WORK, explain, replay_saved, targets
@@ -32,6 +40,8 @@ DEFECTS = Path(__file__).resolve().with_name("defects")
 COPY = REPOSITORY / ".build" / "planted"
 # The fuzz targets need the internal declarations of a test build.
 BUILD = RELEASE_TESTS.of_copy(COPY)
+# The tests with real nodes send only a few messages, so optimisation would not pay for its compile time.
+TEST_BUILD = DEVELOPMENT.of_copy(COPY.with_name("planted-development"))
 FOUND = re.compile(r"seed (\d+)(?:: FAILED|\s+of the simulation)")
 # These defects keep a cluster without a leader while some links are down for good, as in the link graphs.
 IN_LINK_GRAPHS = {"no-pre-vote", "no-check-quorum"}
@@ -134,11 +144,11 @@ def planted_files() -> dict[str, str]:
     }
 
 
-def build(programs: Iterable[str]) -> None:
+def build(programs: Collection[str], kind: Build = BUILD) -> None:
     """Builds `programs` with all defects."""
-    with lock(COPY):
-        copy_package(COPY, planted_files())
-        BUILD.run(*programs, progress=Progress(f"building {' and '.join(programs)} with the planted defects"))
+    with lock(kind.package):
+        copy_package(kind.package, planted_files())
+        kind.run(*programs, progress=Progress(f"building {' and '.join(programs)} with the planted defects"))
 
 
 def check_without_defect(program, jobs):

@@ -14,7 +14,6 @@ import pytest
 
 from holdfast_cluster.certificates import make_certificates
 from holdfast_cluster.errors import ClusterError
-from holdfast_cluster.planted.main import BUILD, build
 from holdfast_cluster.seaweedfs import KEY_ID, SECRET
 from holdfast_cluster.testing.buckets import Answer, Proxy, Service, error, write_key
 from holdfast_cluster.testing.clusters import kafka_ports
@@ -218,6 +217,8 @@ def test_a_temporary_key_is_renewed_while_uploads_go_on(kind, new_cluster, bucke
 
 
 @pytest.mark.long
+@pytest.mark.slow(seconds=150)
+@pytest.mark.xdist_group("planted")
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize(
     ("defect", "words"),
@@ -227,12 +228,8 @@ def test_a_temporary_key_is_renewed_while_uploads_go_on(kind, new_cluster, bucke
         ("reads-token-once", "token is an old one"),
     ],
 )
-def test_the_checks_find_their_planted_defects(defect, words, new_cluster, bucket, scratch, monkeypatch):
-    program = os.environ.get("CLUSTER_PLANTED_HOLDFAST")
-    if not program:
-        build(["holdfast"])
-    monkeypatch.setenv("CLUSTER_HOLDFAST", program or str(BUILD.products / "holdfast"))
-    monkeypatch.setenv("PLANTED_BUG_NAME", defect)
+def test_the_checks_find_their_planted_defects(defect, words, plant, new_cluster, bucket, scratch, monkeypatch):
+    plant(defect)
     with pytest.raises((AssertionError, ClusterError), match=words):
         if defect == "put-without-checksum":
             check_checksums(new_cluster, bucket)

@@ -1,11 +1,9 @@
 """The handbook's steps for a log entry at which all nodes crash, with a program that has a planted trap."""
 
-import os
 import re
 
 import pytest
 
-from holdfast_cluster.planted.main import BUILD, build
 from holdfast_cluster.testing.amqp_client import Client
 from holdfast_cluster.testing.backups import SEGMENTS, SMALL, cluster_id
 from holdfast_cluster.testing.clients import Kcat
@@ -18,20 +16,6 @@ CRASH = re.compile(
     r"crashed while applying log entry (\d+) \(term (\d+), kind records\.produce\)"
     r".*'holdfast help skip-entry', and use --entry \1:\2\n"
 )
-
-
-@pytest.fixture
-def planted(monkeypatch):
-    """Makes the test use a program that traps when it applies a batch of 13 records.
-
-    The program is built here, unless CLUSTER_PLANTED_HOLDFAST names one that `cluster/dev/planted --build` has built.
-    """
-    program = os.environ.get("CLUSTER_PLANTED_HOLDFAST")
-    if not program:
-        build(["holdfast"])
-    monkeypatch.setenv("CLUSTER_HOLDFAST", program or str(BUILD.products / "holdfast"))
-    monkeypatch.setenv("PLANTED_BUG_NAME", "traps-at-13-records")
-    monkeypatch.setenv("SWIFT_BACKTRACE", "enable=no")
 
 
 def write(cluster, *values):
@@ -48,8 +32,11 @@ def wait_for_crashes(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.slow(seconds=150)
+@pytest.mark.xdist_group("planted")
 @pytest.mark.timeout(3600)
-def test_skip_entry_brings_back_a_cluster_that_crashes_at_every_start(planted, new_cluster):
+def test_skip_entry_brings_back_a_cluster_that_crashes_at_every_start(plant, new_cluster):
+    plant("traps-at-13-records")
     cluster = new_cluster(**SMALL)
     create_topic(kafka_ports(cluster), "t", 1)
     with Client(cluster.leader().amqp_port) as client:

@@ -42,13 +42,6 @@ def test_no_seed_fails(seeds):
     assert code == 0, words[-4000:]
 
 
-@pytest.mark.long
-@pytest.mark.optimised
-def test_every_fault_and_pair_of_features_occurs():
-    code, words = simulate("--seeds", f"{SEEDS + 1}..1000")
-    assert code == 0 and "never met, without a reason: 0\n" in words, words[-4000:]
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("plan", sorted(path.name for path in PLANS.glob("*.plan")))
 def test_a_stored_plan_passes(plan):
@@ -147,3 +140,11 @@ def test_wrong_arguments_are_refused(arguments, words):
     """The error names the argument."""
     code, said = simulate(*arguments)
     assert code != 0 and words in said, said
+
+
+# This test comes last, because it can use all cores once the client tests have ended.
+@pytest.mark.long
+@pytest.mark.optimised
+def test_every_fault_and_pair_of_features_occurs():
+    code, words = simulate("--seeds", f"{SEEDS + 1}..1000")
+    assert code == 0 and "never met, without a reason: 0\n" in words, words[-4000:]
