@@ -99,7 +99,8 @@ def pytest_configure(config):
     # With the default of 700 objects, garbage collection takes an eighth of the time that a worker computes.
     gc.set_threshold(50_000)
     # SIGTERM and SIGHUP interrupt the run as Ctrl-C does, so that the fixtures stop their nodes.
-    for number in (signal.SIGTERM, signal.SIGHUP):
+    # A background job starts with SIGINT ignored, and the programs that the tests interrupt would inherit that.
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
     # cluster/test sends SIGTERM to the workers, too. Their controller waits until they have exited: if it were
     # interrupted itself, it would kill them before their fixtures have stopped.
