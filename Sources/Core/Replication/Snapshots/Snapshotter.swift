@@ -257,8 +257,8 @@ package final class Snapshotter {
 }
 
 extension ReplicatedState {
-    /// Value of `LogStore.awaitedEntry` for a log that begins after `base`, because a peer has applied `committed`.
-    /// It is nil if this state needs no entry up to `base`.
+    /// The entry to await (`LogStore.awaitedEntry`) if the log drops all entries up to `base`: the peer's entry
+    /// `committed`, which makes their records obsolete. Returns nil if this state has no live record in them.
     func awaitedEntry(_ committed: Position, after base: UInt64) -> LogPoint? {
         lowestLiveIndex ?? .max <= base ? LogPoint(index: committed.index, term: committed.term, chain: 0) : nil
     }
