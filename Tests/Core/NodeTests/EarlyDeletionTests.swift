@@ -70,6 +70,51 @@ import Testing
         #expect(third.node?.replica.log.firstIndex == 1)
     }
 
+    /// Both other nodes return from copies, and the older one needs a snapshot. The awaited entry is lost in each case.
+    @Test(.slow, arguments: [false, true]) func aLeaderAppliesItsLogBeforeItOffersASnapshot(hasDeletion: Bool) throws {
+        let scene = try Scene {
+            ($0.minimumFreeBytes, $0.maximumHeldBytes) = (3 * Self.segmentBytes, 0)
+            ($0.raft.maximumAppendBytes, $0.raft.maximumInflightAppends) = (16 << 10, 1)
+        }
+        let (cluster, former) = (scene.cluster, try #require(scene.cluster.leader))
+        let others = cluster.members.filter { $0 !== former }
+        let (full, third) = (others[0], others[1])
+        let log = try #require(full.node?.replica.log)
+        try scene.passing.produce(scene.values(segments: 1))
+        let olderCopy = former.disk.duplicate(seed: 1)
+        try scene.passing.produce(scene.values(segments: 3))
+        try scene.kept.produce(scene.values(segments: 2))
+        let newerCopy = third.disk.duplicate(seed: 1)
+        try scene.kept.produce(["last"])
+        full.disk.reportedFreeBytes = 0
+        cluster.run(milliseconds: 2_000)
+        try scene.kept.produce(scene.values(segments: 2))
+        cluster.network.setLink(full.id, former.id, up: false)
+        try scene.passing.recreateTopic()
+        let deletion = try scene.leader.log.lastIndex
+        try scene.kept.produce(scene.values(segments: 8))
+        cluster.network.setLink(full.id, former.id, up: true)
+        try #require(cluster.run(until: { log.awaitedEntry != nil && full.node?.replica.storage.isIdle == true }))
+        full.disk.reportedFreeBytes = nil
+        // A whole tick would also bring the awaited entry.
+        for _ in 0..<100_000 where hasDeletion && log.flushedIndex < deletion && !cluster.step() { cluster.tick() }
+        for member in cluster.members { cluster.crash(member, losesPower: false) }
+        former.disk.restore(olderCopy, asImage: false)
+        third.disk.restore(newerCopy, asImage: false)
+        for member in cluster.members { try cluster.start(member) }
+        let replica = try #require(full.node?.replica)
+        let lost = try #require(replica.snapshots.missingDeletion)
+        try #require(cluster.run(until: { full.fault != nil || former.node?.replica.log.firstIndex ?? 0 > 1 }))
+        if hasDeletion { return #expect(full.fault == nil && cluster.leader === full) }
+        #expect(full.fault?.description.contains("deleted old records") == true)
+        #expect(former.node?.replica.log.firstIndex == 1 && third.node?.replica.log.firstIndex == 1)
+        // A later term on disk must not hide the loss from a damaged peer.
+        replica.log.appliedAtDeletion = LogPoint(index: replica.log.lastIndex, term: lost.term + 1, chain: 0)
+        let reply = replica.replication.repair.absentReply
+        if case .absent(_, lost, true) = reply { return }
+        Issue.record("\(reply) does not name the lost entry")
+    }
+
     /// The leader's snapshot is older than its deletion, so it refers to records that the follower never gets.
     @Test(.slow) func aFollowerStopsIfTheDeletionAfterItsSnapshotIsLost() throws {
         let scene = try Scene { ($0.maximumHeldBytes, $0.minimumFreeBytes) = (0, 3 * Self.segmentBytes) }

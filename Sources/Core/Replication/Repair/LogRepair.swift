@@ -196,10 +196,11 @@ final class LogRepair {
         readCopies(of: first...last, [], byteCount: 0, for: peer)
     }
 
-    private var absentReply: PeerFrame.RepairReply {
-        .absent(
-            base: storage.log.sharedBase, committed: storage.log.deletionCommit,
-            isMissing: snapshots.missingDeletionIndex != nil)
+    var absentReply: PeerFrame.RepairReply {
+        // A snapshot of a later term does not replace a missing deletion: the cluster may have lost that.
+        let missing = snapshots.missingDeletion
+        return .absent(
+            base: storage.log.sharedBase, committed: missing ?? storage.log.deletionCommit, isMissing: missing != nil)
     }
 
     /// Reads the `wanted` entries segment by segment, and sends them to `peer`. `copies` are the entries read so far.

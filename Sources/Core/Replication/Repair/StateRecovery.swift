@@ -146,6 +146,7 @@ final class StateRecovery {
         if transfers.isReplacingLog { return }
         if let snapshot = storage.log.newestSnapshot, snapshot.index >= point.index {
             snapshots.recordAppliedEntry()
+            // `entry` frees all records up to `point`, so an earlier awaited entry is not needed, even if it is lost.
             var operations = entry.map { storage.log.setAwaitedEntry($0) } ?? []
             operations += storage.log.begin(insideSegmentAfter: point, with: snapshot)
             storage.restartProcess(.damageSkipped(through: point.index), after: operations)

@@ -99,7 +99,7 @@ extension RaftReplica {
             consensus.send(.raft(message, entries: entries), to: NodeID(peer))
         case .snapshot(let offer):
             // The peer may have the only copy of the records that this node has deleted.
-            if let index = snapshots.missingDeletionIndex { return context.stop(.deletionLost(index: index)) }
+            if let entry = snapshots.missingDeletion { return snapshots.onOfferWithheld(lacking: entry) }
             // The snapshot erases the peer's log, so the peer first learns whether that has other committed entries.
             guard let index = witnesses.report(of: NodeID(peer))?.protected.index else { return }
             let term = index <= machine.appliedIndex ? machine.term(at: index) : nil

@@ -7,6 +7,7 @@ import HoldfastRaft
 package final class Snapshotter {
     private static let renewalInterval = Duration.minutes(1)
     private static let lowSpaceInterval = Duration.seconds(5)
+    private static let withheldOfferTimeout = Duration.seconds(10)
 
     var schedule: SnapshotSchedule
     package let holds: LogHolds
@@ -14,6 +15,8 @@ package final class Snapshotter {
     private var nextLowSpaceTick = 0
     /// Whether the last snapshot has failed because the disk is full.
     private var isOutOfSpace = false
+    /// The leader's progress when it last withheld an offer, and the tick at which it stops without further progress.
+    private var withheldOffer: (progress: [UInt64], deadline: Int) = ([], 0)
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -177,10 +180,22 @@ package final class Snapshotter {
         storage.submit(storage.log.setAwaitedEntry(nil))
     }
 
-    /// The index of `LogStore.awaitedEntry` if this log lacks both that entry and live records; otherwise nil. A leader
-    /// has all committed entries (Raft paper, §5.4.1), so there this shows that the cluster has lost the entry.
-    var missingDeletionIndex: UInt64? {
-        storage.log.awaitedEntry.flatMap { storage.log.lacks($0.position) && lacksLiveEntries ? $0.index : nil }
+    /// `LogStore.awaitedEntry` if this log lacks both that entry and live records; otherwise nil. A leader has all
+    /// committed entries (Raft paper, §5.4.1), so there this shows that the cluster has lost the entry.
+    var missingDeletion: Position? {
+        storage.log.awaitedEntry.flatMap { storage.log.lacks($0.position) && lacksLiveEntries ? $0.position : nil }
+    }
+
+    /// Called at each heartbeat at which a leader withholds its snapshot because of `missingDeletion`. The log may have
+    /// the deletion itself, which `checkAwaitedEntry` finds once the log is applied. Stops the node if that is stalled.
+    func onOfferWithheld(lacking entry: Position) {
+        let matched = consensus.raft.membership.voters.map { consensus.raft.progress(of: $0)?.matched ?? 0 }
+        let progress = [consensus.raft.term, machine.appliedIndex] + matched
+        if progress != withheldOffer.progress {
+            withheldOffer = (progress, context.tick(in: Self.withheldOfferTimeout))
+        } else if context.ticks >= withheldOffer.deadline {
+            context.stop(.deletionLost(index: entry.index))
+        }
     }
 
     /// Deletes the oldest segments because the disk is low. If the newest snapshot does not cover the first segment
