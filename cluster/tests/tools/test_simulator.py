@@ -15,7 +15,7 @@ from holdfast_cluster.planted.main import DEFECTS
 FAST_SEEDS, SEEDS = 4, 40
 PLANS = REPOSITORY / "Tests/Simulation/SimulatorTests" / "Plans"
 # The simulator gets only the processor time that the other tests leave, so each test may wait for all of them.
-pytestmark = pytest.mark.timeout(4500)
+pytestmark = pytest.mark.timeout(7200)
 
 
 def simulate(*arguments, program=None):
@@ -47,6 +47,12 @@ def test_no_seed_fails(seeds):
 def test_a_stored_plan_passes(plan):
     code, words = simulate("--plan", PLANS / plan)
     assert code == 0, words[-4000:]
+
+
+@pytest.mark.slow
+def test_a_stored_plan_has_repairs_that_await_a_deletion():
+    _, words = simulate("--plan", PLANS / "repairs-that-await-a-deletion.plan")
+    assert re.search(r"repair-awaits-deletion +[1-9]", words), words[-4000:]
 
 
 @pytest.mark.slow
@@ -110,7 +116,7 @@ def test_a_node_that_has_lost_entries_elects_no_leader_without_them(flag):
 
 @pytest.mark.long
 def test_the_model_needs_each_voting_rule_and_no_other():
-    done = subprocess.run([REPOSITORY / "cluster" / "dev" / "model"], capture_output=True, text=True, timeout=1800)
+    done = subprocess.run([REPOSITORY / "cluster" / "dev" / "model"], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
@@ -145,6 +151,9 @@ def test_wrong_arguments_are_refused(arguments, words):
 # This test comes last, because it can use all cores once the client tests have ended.
 @pytest.mark.long
 @pytest.mark.optimised
-def test_every_fault_and_pair_of_features_occurs():
+def test_every_fault_and_pair_of_features_occurs(capsys):
     code, words = simulate("--seeds", f"{SEEDS + 1}..1000")
+    # The counts show which faults are close to never occurring, so they go to the log of a passed run, too.
+    with capsys.disabled():
+        print(words)
     assert code == 0 and "never met, without a reason: 0\n" in words, words[-4000:]

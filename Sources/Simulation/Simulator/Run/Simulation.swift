@@ -339,6 +339,9 @@ package final class Simulation {
 
     private func processExited(_ machine: Machine, _ fault: NodeError) {
         logEvent("node \(machine.id)", "stopped", "\(fault)")
+        if case .damageSkipped = fault, machine.node?.replica.log.awaitedEntry != nil {
+            coverage[.repairAwaitsDeletion] += 1
+        }
         crash(machine, .killed)
         if machine.data == .falseInitialVoter, case .wrongDataDirectory = fault {
             return refused(machine, .lostDiskAsInitialVoter)
