@@ -18,7 +18,15 @@ from holdfast_cluster.test_runner.reports import Counts
 from holdfast_cluster.test_runner.runs import PROGRAMS, PYTHON_TESTS, RESULTS, PythonRun, SwiftRun, workers
 from holdfast_cluster.test_runner.skips import unexpected
 from holdfast_cluster.test_runner.style import changed_paths, check_style, check_types
-from holdfast_cluster.test_runner.tiers import TIERS, append_history, current_commit, describe_left
+from holdfast_cluster.test_runner.tiers import (
+    TIERS,
+    append_history,
+    clean_commit,
+    current_commit,
+    describe_left,
+    save_release_pass,
+    take_release_pass,
+)
 
 SIMULATOR_TESTS = PYTHON_TESTS / "tools" / "test_simulator.py"
 # Niceness of the work beside the client tests, which have deadlines. It gets a third of a normal share of a core.
@@ -118,9 +126,10 @@ def selected_parts(arguments, build):
     return [programs, selected, *(swift_parts(build, arguments.filter, (selected,)) if arguments.filter else [])]
 
 
-def tier_parts(arguments, build):
+def tier_parts(arguments, build, has_release_passed):
     """The client tests run while the Swift tests compile. Both have deadlines, so they never run at the same time."""
     tier = arguments.tier
+    selection = ["--first-tier=all"] if tier == "all" and has_release_passed else []
     # The fast client tests need only the program that cluster/up has built.
     names = ["holdfast"] if tier == "fast" else PROGRAMS.values()
     installed, programs = installation(tier), programs_part(build, names)
@@ -128,13 +137,17 @@ def tier_parts(arguments, build):
         "client tests",
         build,
         tier,
+        *selection,
         f"--ignore={SIMULATOR_TESTS}",
         *workers(arguments.workers or (3 if tier == "fast" else 6)),
     ).part(installed, programs)
     if arguments.only == "clients":
         return [installed, programs, clients]
+    simulator = PythonRun("simulator", build, tier, *selection, paths=[SIMULATOR_TESTS])
+    if selection:
+        say("cluster/test --release has just passed on this commit, so its tests are not repeated")
+        return [installed, programs, clients, simulator.part(installed, programs, niceness=BACKGROUND)]
     built = build_part("build Swift tests", build, needs=(programs,), niceness=BACKGROUND, done=names)
-    simulator = PythonRun("simulator", build, tier, paths=[SIMULATOR_TESTS])
     # The formatter needs over a minute for all files, so the fast tier checks only those that are not committed.
     style = Part("style", lambda: check_style(changed_paths() if tier == "fast" else None), (installed,))
     return [
@@ -175,7 +188,7 @@ def quick_parts(arguments):
     return [built, Part("style", lambda: check_style(changed)), swift, clients]
 
 
-def chosen_parts(arguments):
+def chosen_parts(arguments, has_release_passed):
     build = DEVELOPMENT if arguments.tier == "fast" else RELEASE_TESTS
     if arguments.install:
         return [installation(arguments.tier)]
@@ -185,7 +198,7 @@ def chosen_parts(arguments):
         return selected_parts(arguments, build)
     if arguments.only == "swift" or arguments.filter:
         return swift_parts(build, arguments.filter)
-    return tier_parts(arguments, build)
+    return tier_parts(arguments, build, has_release_passed)
 
 
 def is_complete(arguments: argparse.Namespace) -> bool:
@@ -237,7 +250,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         "--all",
         action="store_true",
         help="like --release, and add containers, Kubernetes, every class of faults, and the tests "
-        "that compile other builds",
+        "that compile other builds; right after --release has passed on the same commit, runs only what it adds",
     )
     kind = parser.add_mutually_exclusive_group()
     kind.add_argument(
@@ -292,7 +305,13 @@ def main() -> int:
             shutil.rmtree(RESULTS)
         RESULTS.mkdir()
         commit, began = current_commit(), time.monotonic()
-        counts = run_parts(chosen_parts(arguments))
+        # These variables replace the programs, or select tests.
+        is_customised = any(map(os.environ.get, [*PROGRAMS, "PYTEST_ADDOPTS"]))
+        tested = clean_commit() if is_complete(arguments) and not is_customised else None
+        counts = run_parts(chosen_parts(arguments, take_release_pass(tested)))
+        has_passed = not counts.problems and not unexpected(counts.skipped)
+        if arguments.tier == "release" and has_passed and tested and tested == clean_commit():
+            save_release_pass(tested)
     for words in counts.skipped:
         print(f"skipped: {words}")
     if arguments.check_skips:

@@ -10,6 +10,7 @@ from holdfast_cluster.test_runner.tiers import TIERS, tier_of
 
 def pytest_addoption(parser):
     parser.addoption("--tier", choices=TIERS, default="all", help="leave out the tests of slower tiers")
+    parser.addoption("--first-tier", choices=TIERS, default=TIERS[0], help="leave out the tests of faster tiers")
     parser.addoption("--events", metavar="FILE", help="append the selection and each finished test, as lines of JSON")
 
 
@@ -22,13 +23,13 @@ def append_event(config, **event):
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
     tiers = {item: tier_of({mark.name for mark in item.iter_markers()}) for item in items}
-    wanted = TIERS[: TIERS.index(config.getoption("tier")) + 1]
-    items[:] = [item for item in items if tiers[item] in wanted]
+    first, last = (TIERS.index(config.getoption(name)) for name in ("first_tier", "tier"))
+    items[:] = [item for item in items if tiers[item] in TIERS[first : last + 1]]
     append_event(
         config,
         kind="selection",
         selected=Counter(tiers[item] for item in items),
-        left=Counter(tier for tier in tiers.values() if tier not in wanted),
+        left=Counter(tier for tier in tiers.values() if tier in TIERS[last + 1 :]),
         optimised=any(item.get_closest_marker("optimised") for item in items),
     )
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import time
 from collections.abc import Mapping
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
 TIERS = ("quick", "fast", "release", "all")
 # Start of the reason with which a debug build skips a slow Swift test; see Tests/TestTiers.
 SLOW_SWIFT_TEST = "slow: runs in a release build"
+# File with the commit on which the release tier has just passed. Each user has one, because root runs more tests.
+RELEASE_PASS = f"test-release-pass-{os.geteuid()}"
 
 
 def tier_of(markers: set[str]) -> str:
@@ -44,6 +47,24 @@ def current_commit() -> str:
         ["git", "describe", "--always", "--dirty", "--exclude=*"], cwd=REPOSITORY, capture_output=True, text=True
     )
     return done.stdout.strip() or "unknown"
+
+
+def clean_commit() -> str | None:
+    """Short hash of the checkout. None if a file is changed or new, or outside of a Git repository."""
+    done = subprocess.run(["git", "status", "--porcelain", "--untracked-files"], cwd=REPOSITORY, capture_output=True)
+    return None if done.returncode or done.stdout else current_commit()
+
+
+def save_release_pass(commit: str) -> None:
+    (default_root() / RELEASE_PASS).write_text(commit)
+
+
+def take_release_pass(commit: str | None) -> bool:
+    """Whether `save_release_pass` was called for `commit` since the last call of this function."""
+    path = default_root() / RELEASE_PASS
+    has_passed = path.exists() and path.read_text() == commit
+    path.unlink(missing_ok=True)
+    return has_passed
 
 
 def append_history(commit: str, tier: str, seconds: float, counts: Counts) -> None:

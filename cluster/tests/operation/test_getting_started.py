@@ -90,7 +90,7 @@ def test_the_demo_loses_only_records_with_leader_acks():
 
 
 @pytest.mark.slow(seconds=60)
-@pytest.mark.xdist_group("readme-faults")
+@pytest.mark.xdist_group("faults")
 def test_readmes_command_for_the_fault_suite_passes_its_first_round():
     assert FAULTS in dict(EXAMPLES)
     run_fault_suite(until=lambda output: re.search(r"^ +1/\d+ .* ok$", output, re.MULTILINE))
@@ -99,7 +99,7 @@ def test_readmes_command_for_the_fault_suite_passes_its_first_round():
 @pytest.mark.slow(seconds=60)
 @pytest.mark.long
 @pytest.mark.timeout(1500)
-@pytest.mark.xdist_group("readme-faults")
+@pytest.mark.xdist_group("faults")
 def test_readmes_command_for_the_fault_suite_passes_all_rounds():
     shown = dict(EXAMPLES)[FAULTS]
     assert shown.startswith("Passed.")

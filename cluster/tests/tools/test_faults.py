@@ -25,9 +25,9 @@ def command(*arguments):
     return [sys.executable, str(PROGRAM), "--port-offset", str(next_offset()), *arguments]
 
 
-def classes():
-    """All fault classes, as {name: reason why it cannot run here, or None}"""
-    done = subprocess.run(command("--list"), capture_output=True, text=True, timeout=60, check=True)
+def classes(*selection):
+    """The selected fault classes, or all, as {name: reason why it cannot run here, or None}"""
+    done = subprocess.run(command("--list", *selection), capture_output=True, text=True, timeout=60, check=True)
     found = {}
     for line in done.stdout.splitlines():
         reason = re.search(r"\[cannot run here: (.*)\]$", line)
@@ -127,7 +127,10 @@ def test_a_damaged_history_is_refused(content, words, scratch):
 @pytest.mark.parametrize("part", range(PARTS))
 def test_every_class_passes(known, part):
     """The order of the list keeps classes together that share a cluster."""
-    play(known, list(known)[part * len(known) // PARTS : (part + 1) * len(known) // PARTS])
+    # test_getting_started.py plays the partition family at full length, with README's command.
+    partitions = classes("--only", "partition")
+    names = [name for name in known if name not in partitions]
+    play(known, names[part * len(names) // PARTS : (part + 1) * len(names) // PARTS])
 
 
 @pytest.mark.slow

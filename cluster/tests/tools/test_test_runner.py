@@ -12,7 +12,13 @@ from holdfast_cluster.test_runner.parts import Part
 from holdfast_cluster.test_runner.reports import Counts, count
 from holdfast_cluster.test_runner.runs import PythonRun, workers
 from holdfast_cluster.test_runner.skips import unexpected
-from holdfast_cluster.test_runner.tiers import SLOW_SWIFT_TEST, append_history
+from holdfast_cluster.test_runner.tiers import (
+    SLOW_SWIFT_TEST,
+    append_history,
+    clean_commit,
+    save_release_pass,
+    take_release_pass,
+)
 
 PASSED, FAILED = '<testcase name="a"/>', '<testcase name="b"><failure message="wrong"/></testcase>'
 
@@ -98,15 +104,16 @@ def test_a_slow_swift_test_is_left_to_the_release_tier_and_other_skips_are_repor
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "tier, passed, left",
+    "first, tier, passed, left",
     [
-        ("quick", 1, {"fast": 1, "release": 2, "all": 1}),
-        ("fast", 2, {"release": 2, "all": 1}),
-        ("release", 4, {"all": 1}),
-        ("all", 5, {}),
+        ("quick", "quick", 1, {"fast": 1, "release": 2, "all": 1}),
+        ("quick", "fast", 2, {"release": 2, "all": 1}),
+        ("quick", "release", 4, {"all": 1}),
+        ("quick", "all", 5, {}),
+        ("all", "all", 1, {}),
     ],
 )
-def test_each_client_test_runs_or_is_left_to_a_slower_tier(tmp_path, monkeypatch, tier, passed, left):
+def test_each_client_test_runs_or_is_left_to_a_slower_tier(tmp_path, monkeypatch, first, tier, passed, left):
     markers = [], ["slow", "essential"], ["slow"], ["optimised"], ["slow", "long"]
     (tmp_path / "test_tiers.py").write_text(
         "import pytest\n"
@@ -116,9 +123,27 @@ def test_each_client_test_runs_or_is_left_to_a_slower_tier(tmp_path, monkeypatch
         )
     )
     monkeypatch.setattr("holdfast_cluster.test_runner.runs.RESULTS", tmp_path)
-    run = PythonRun("run", DEVELOPMENT, tier, *workers(2), paths=[tmp_path])
+    run = PythonRun("run", DEVELOPMENT, tier, f"--first-tier={first}", *workers(2), paths=[tmp_path])
     assert run.run(niceness=0) == Counts(passed=passed, left=left)
     assert run.progress() == f"{passed} of {passed}"
+
+
+def test_a_pass_of_the_release_tier_counts_once_and_only_for_its_commit(tmp_path, monkeypatch):
+    monkeypatch.setenv("CLUSTER_ROOT", str(tmp_path))
+    for commit, has_passed in (("abc", True), ("other", False), (None, False)):
+        save_release_pass("abc")
+        assert take_release_pass(commit) == has_passed
+        assert not take_release_pass("abc")
+
+
+def test_a_new_file_makes_a_checkout_unclean(tmp_path, monkeypatch):
+    monkeypatch.setattr("holdfast_cluster.test_runner.tiers.REPOSITORY", tmp_path)
+    monkeypatch.setenv("GIT_CONFIG_GLOBAL", "/dev/null")
+    for words in ("init", "-c user.name=test -c user.email=test@localhost commit --allow-empty --message=First"):
+        subprocess.run(["git", *words.split()], cwd=tmp_path, check=True)
+    assert clean_commit()
+    (tmp_path / "New.swift").touch()
+    assert clean_commit() is None
 
 
 def test_the_history_has_a_line_for_each_complete_run(tmp_path, monkeypatch):
