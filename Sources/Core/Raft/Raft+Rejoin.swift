@@ -40,6 +40,14 @@ extension Raft {
         if let term = log.term(at: index) { knownCommit = max(knownCommit, Position(index: index, term: term)) }
     }
 
+    /// Raises a leader's commit index to `knownCommit`, without waiting for a majority. After a restart, the commit
+    /// index is only that of the snapshot. Does nothing unless this log has the entry.
+    package mutating func commitKnownEntries() {
+        defer { finishInput() }
+        guard role == .leader, knownCommit.index <= intactIndex, !lacks(knownCommit) else { return }
+        commit(through: knownCommit.index)
+    }
+
     /// Last entry of the log before any damage, flushed or not.
     package var lastIntactPosition: Position {
         log.lastPosition(atOrBelow: readable(log.last), termAtMost: .max) ?? log.base

@@ -70,8 +70,9 @@ import Testing
         #expect(third.node?.replica.log.firstIndex == 1)
     }
 
-    /// Both other nodes return from copies, and the older one needs a snapshot. The awaited entry is lost in each case.
-    @Test(.slow, arguments: [false, true]) func aLeaderAppliesItsLogBeforeItOffersASnapshot(hasDeletion: Bool) throws {
+    /// The former leader returns from a copy that needs a snapshot. The awaited entry is lost in each case.
+    @Test(.slow, arguments: [false, true], [false, true])
+    func aLeaderAppliesItsLogBeforeItOffersASnapshot(hasDeletion: Bool, isThirdUp: Bool) throws {
         let scene = try Scene {
             ($0.minimumFreeBytes, $0.maximumHeldBytes) = (3 * Self.segmentBytes, 0)
             ($0.raft.maximumAppendBytes, $0.raft.maximumInflightAppends) = (16 << 10, 1)
@@ -96,18 +97,22 @@ import Testing
         cluster.network.setLink(full.id, former.id, up: true)
         try #require(cluster.run(until: { log.awaitedEntry != nil && full.node?.replica.storage.isIdle == true }))
         full.disk.reportedFreeBytes = nil
-        // A whole tick would also bring the awaited entry.
-        for _ in 0..<100_000 where hasDeletion && log.flushedIndex < deletion && !cluster.step() { cluster.tick() }
+        // The next entries store the deletion's commit. A whole tick would also bring the awaited entry.
+        for _ in 0..<100_000 where hasDeletion && log.flushedIndex < deletion + 4 && !cluster.step() { cluster.tick() }
         for member in cluster.members { cluster.crash(member, losesPower: false) }
         former.disk.restore(olderCopy, asImage: false)
         third.disk.restore(newerCopy, asImage: false)
-        for member in cluster.members { try cluster.start(member) }
+        if isThirdUp {
+            for member in cluster.members { try cluster.start(member) }
+        } else {
+            try scene.acceptLoss(at: former, starting: [former, full])
+        }
         let replica = try #require(full.node?.replica)
         let lost = try #require(replica.snapshots.missingDeletion)
         try #require(cluster.run(until: { full.fault != nil || former.node?.replica.log.firstIndex ?? 0 > 1 }))
-        if hasDeletion { return #expect(full.fault == nil && cluster.leader === full) }
+        if hasDeletion { return #expect(cluster.run(until: { cluster.leader === full }) && full.fault == nil) }
         #expect(full.fault?.description.contains("deleted old records") == true)
-        #expect(former.node?.replica.log.firstIndex == 1 && third.node?.replica.log.firstIndex == 1)
+        #expect(former.node?.replica.log.firstIndex == 1 && third.node?.replica.log.firstIndex ?? 1 == 1)
         // A later term on disk must not hide the loss from a damaged peer.
         replica.log.appliedAtDeletion = LogPoint(index: replica.log.lastIndex, term: lost.term + 1, chain: 0)
         let reply = replica.replication.repair.absentReply

@@ -187,8 +187,10 @@ package final class Snapshotter {
     }
 
     /// Called at each heartbeat at which a leader withholds its snapshot because of `missingDeletion`. The log may have
-    /// the deletion itself, which `checkAwaitedEntry` finds once the log is applied. Stops the node if that is stalled.
+    /// the deletion itself, so the leader applies what it can. Stops the node if that makes no progress.
     func onOfferWithheld(lacking entry: Position) {
+        // The majority for a new commit may include the peer that needs the snapshot.
+        consensus.raft.commitKnownEntries()
         let matched = consensus.raft.membership.voters.map { consensus.raft.progress(of: $0)?.matched ?? 0 }
         let progress = [consensus.raft.term, machine.appliedIndex] + matched
         if progress != withheldOffer.progress {
