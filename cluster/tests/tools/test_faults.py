@@ -164,6 +164,9 @@ def test_a_short_measurement_ends_with_its_table(known, words):
         pytest.skip(known["slow-links"])
     measure = [REPOSITORY / "cluster/dev/measure", *words.split(), "--port-offset", str(next_offset())]
     done = subprocess.run(measure, capture_output=True, text=True, timeout=400)
+    # A failed measurement keeps the logs of its nodes, but the next one replaces them.
+    for log in sorted(default_root().glob("slow-links.run/node-*/log")):
+        print(log.read_text()[-20000:])
     assert "elections" in done.stdout, done.stdout + done.stderr
     assert done.returncode == 0 or re.search(r"FAILED\. The producer paused for \S+ s\.$", done.stderr), done.stderr
 
