@@ -40,8 +40,6 @@ from holdfast_cluster.wire import create_topic
 QUICK_MEMBERS = ("--group-consumer-session-ms", "6000", "--group-consumer-heartbeat-ms", "500")
 # Port of a RabbitMQ on this machine. The AMQP tests then run against it, which checks what they expect.
 RABBITMQ = int(os.environ.get("CLUSTER_TEST_RABBITMQ") or 0)
-# Default timeout of the tests of --all, which share the processors with several builds.
-LONG_TEST_SECONDS = 1500
 _numbers = itertools.count(1)
 
 
@@ -117,9 +115,6 @@ def pytest_configure(config):
 
 
 def pytest_collection_modifyitems(items):
-    for item in items:
-        if item.get_closest_marker("long") and not item.get_closest_marker("timeout"):
-            item.add_marker(pytest.mark.timeout(LONG_TEST_SECONDS))
     # The longest tests come first, so that all workers end at about the same time.
     items.sort(key=lambda item: -max((mark.kwargs.get("seconds", 0) for mark in item.iter_markers("slow")), default=0))
 

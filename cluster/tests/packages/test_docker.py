@@ -72,7 +72,7 @@ def test_the_image_is_a_static_binary_and_runs_as_a_user(static_binary):
 
 
 @pytest.mark.slow(seconds=420)
-@pytest.mark.timeout(7200)
+@pytest.mark.timeout(3600)
 def test_the_program_of_a_package_is_small(scratch):
     """The other tests get their packages from the test build, whose program is larger."""
     variables = {name: value for name, value in os.environ.items() if name != "CLUSTER_HOLDFAST"}

@@ -31,7 +31,7 @@ pytestmark = [
     pytest.mark.long,
     pytest.mark.slow(seconds=200),
     pytest.mark.xdist_group("swift-client"),
-    pytest.mark.timeout(3600),
+    pytest.mark.timeout(1800),
 ]
 GUIDE = REPOSITORY / "Sources/Handbook/Guides/SwiftClient.md"
 BY_PATH = 'name: "Holdfast", path: "../holdfast"'

@@ -15,7 +15,7 @@ from holdfast_cluster.planted.main import DEFECTS
 FAST_SEEDS, SEEDS = 4, 40
 PLANS = REPOSITORY / "Tests/Simulation/SimulatorTests" / "Plans"
 # The simulator gets only the processor time that the other tests leave, so each test may wait for all of them.
-pytestmark = pytest.mark.timeout(7200)
+pytestmark = pytest.mark.timeout(4500)
 
 
 def simulate(*arguments, program=None):
@@ -116,7 +116,7 @@ def test_a_node_that_has_lost_entries_elects_no_leader_without_them(flag):
 
 @pytest.mark.long
 def test_the_model_needs_each_voting_rule_and_no_other():
-    done = subprocess.run([REPOSITORY / "cluster" / "dev" / "model"], capture_output=True, text=True)
+    done = subprocess.run([REPOSITORY / "cluster" / "dev" / "model"], capture_output=True, text=True, timeout=1800)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
