@@ -11,7 +11,7 @@ extension Stage {
         case "deliver", "drop", "repeat", "reverse", "cut", "heal", "isolate", "disconnect", "connect", "inject":
             executeNetwork(words[0], rest)
         case "disk", "flush", "loads", "load": executeShell(words[0], rest)
-        case "lose", "roll-back", "store-commit", "peers", "accept-loss": executeLoss(words[0], rest)
+        case "lose", "roll-back", "store-commit", "commit-known", "peers", "accept-loss": executeLoss(words[0], rest)
         case "state": for member in rest.isEmpty ? members : rest.map(member) { say(Describe.state(member)) }
         case "progress": for line in Describe.progress(member(rest[0])) { say(line) }
         case "count": say("\(network.count) messages under way")
@@ -44,6 +44,9 @@ extension Stage {
         let numbers = words.dropFirst().compactMap { MemberID($0) }
         switch command {
         case "store-commit": member.disk.knownCommit = member.raft.knownCommit
+        case "commit-known":
+            member.raft.commitKnownEntries()
+            drain(member)
         case "peers": member.raft.possibleMembers = numbers
         case "accept-loss":
             member.raft.waivedWitnesses = numbers

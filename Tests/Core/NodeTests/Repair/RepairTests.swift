@@ -318,6 +318,23 @@ import Testing
         try converge(cluster, writer, "two segments")
     }
 
+    /// The entry may be the awaited one, so a guessed term must not prove that the cluster has lost it.
+    @Test(.slow) func anEntryWithAGuessedTermIsNotMissing() throws {
+        let (cluster, _) = try begin(seed: 88)
+        let member = cluster.members[2]
+        let places = try [11, 12, 13].map { try member.place(of: $0) }
+        try #require(places[0].path == places[2].path)
+        cluster.crash(member, losesPower: true)
+        try removeSegmentIndexes(member)
+        for (path, location) in places.dropLast() { damage(.header, path, location, member) }
+        try cluster.start(member)
+        let log = try #require(member.node?.replica.log)
+        let term = try #require(log.knownTerm(at: 10))
+        #expect(log.knownTerm(at: 11) == nil && !log.lacks(Position(index: 11, term: term + 1)))
+        // The header of entry 13 identifies entry 12.
+        #expect(log.knownTerm(at: 12) == term && log.lacks(Position(index: 12, term: term + 1)))
+    }
+
     /// The job that makes an index of a segment finds the damage, before the background check does.
     @Test(.slow, arguments: [".idx", ".rows"]) func damageThatPreventsAnIndexIsRepairedAtOnce(_ suffix: String) throws {
         var settings = settings()
