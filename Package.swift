@@ -181,7 +181,8 @@ for target in package.targets where target.type != .system {
         settings.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
     } else if target.isTest {
         // Tests take much longer to compile than to run, and no other module waits for their module files.
-        settings.append(.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"]))
+        // SwiftPM indexes them only to discover the tests.
+        settings.append(.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo", "-index-ignore-system-modules"]))
     }
     target.swiftSettings = settings
     // A program with its own copy of Swift's runtime starts faster.

@@ -22,9 +22,10 @@ SECONDS = 60
 def chromium() -> Generator[Browser]:
     from playwright.sync_api import sync_playwright
 
-    program = shutil.which("chromium")
+    # The headless shell is the same browser without its own user interface, and starts in less than half the time.
+    program = shutil.which("chromium-headless-shell") or shutil.which("chromium")
     if program is None:
-        raise ClusterError("chromium is not on PATH; as root, run: apt-get install chromium")
+        raise ClusterError("Chromium is not on PATH; as root, run: apt-get install chromium-headless-shell")
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=program, args=["--disable-gpu"])
         try:

@@ -73,7 +73,8 @@ have_package() {
     case "$1" in
         python3) command -v python3 >/dev/null ;;
         python3-venv) python3 -c 'import ensurepip, venv' 2>/dev/null ;;
-        kcat | curl | gcc | g++ | git | shellcheck | openssl | chromium) command -v "$1" >/dev/null ;;
+        kcat | curl | gcc | g++ | git | shellcheck | openssl) command -v "$1" >/dev/null ;;
+        chromium-headless-shell) command -v "$1" >/dev/null || command -v chromium >/dev/null ;;
         libc6-dev) have_header stdio.h ;;
         librdkafka-dev) have_header librdkafka/rdkafka.h ;;
         *)
@@ -416,7 +417,8 @@ require_containers() {
 test_packages() {
     printf '%s\n' python3-venv kcat gcc shellcheck openssl curl git procps
     [ "$1" != fast ] || return 0
-    printf '%s\n' librdkafka-dev binutils groff-base chromium zsh fish default-jdk-headless librabbitmq-client-java
+    printf '%s\n' librdkafka-dev binutils groff-base chromium-headless-shell zsh fish default-jdk-headless \
+        librabbitmq-client-java
     [ "$(id -u)" -ne 0 ] || printf '%s\n' "${fault_packages[@]}"
     [ "$1" != all ] || printf '%s\n' adduser qemu-user libc6-dev-arm64-cross libgcc-12-dev-arm64-cross
 }

@@ -144,11 +144,12 @@ def planted_files() -> dict[str, str]:
     }
 
 
-def build(programs: Collection[str], kind: Build = BUILD) -> None:
+def build(programs: Collection[str], kind: Build = BUILD, progress: Progress | None = None) -> None:
     """Builds `programs` with all defects."""
     with lock(kind.package):
         copy_package(kind.package, planted_files())
-        kind.run(*programs, progress=Progress(f"building {' and '.join(programs)} with the planted defects"))
+        title = f"building {' and '.join(programs)} with the planted defects"
+        kind.run(*programs, progress=progress or Progress(title))
 
 
 def check_without_defect(program, jobs):

@@ -9,9 +9,10 @@ import time
 from collections.abc import Sequence
 
 from holdfast_cluster.arguments import positive
-from holdfast_cluster.builds import DEVELOPMENT, RELEASE_TESTS, Progress, module_folders, tests_folder
+from holdfast_cluster.builds import DEVELOPMENT, RELEASE, RELEASE_TESTS, Progress, module_folders, tests_folder
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.paths import REPOSITORY, default_root
+from holdfast_cluster.planted import main as planted
 from holdfast_cluster.processes import lock, running_as
 from holdfast_cluster.test_runner.parts import Part, run_parts, say
 from holdfast_cluster.test_runner.reports import Counts
@@ -102,6 +103,20 @@ def programs_part(build, names):
     return build_part("build programs", build, *names)
 
 
+def other_builds(programs):
+    """The large builds that tests of --all need. They come first, because tests beside them would time out."""
+    progress = Progress()
+
+    def build_defects():
+        if not os.environ.get("CLUSTER_PLANTED_HOLDFAST"):
+            planted.build(["holdfast"], planted.TEST_BUILD, progress)
+
+    return [
+        build_part("build package program", RELEASE, "holdfast", needs=(programs,)),
+        Part("build planted defects", build_defects, (programs,), progress=progress.__str__),
+    ]
+
+
 def swift_parts(build, pattern, after=()):
     built = build_part("build Swift tests", build)
     return [built, SwiftRun(build, pattern).part(built, after=after)]
@@ -133,26 +148,30 @@ def tier_parts(arguments, build, has_release_passed):
     # The fast client tests need only the program that cluster/up has built.
     names = ["holdfast"] if tier == "fast" else PROGRAMS.values()
     installed, programs = installation(tier), programs_part(build, names)
+    others = other_builds(programs) if tier == "all" else []
     clients = PythonRun(
         "client tests",
         build,
         tier,
         *selection,
         f"--ignore={SIMULATOR_TESTS}",
-        *workers(arguments.workers or (3 if tier == "fast" else 6)),
-    ).part(installed, programs)
+        *workers(arguments.workers or (3 if tier == "fast" else 4)),
+    ).part(installed, programs, after=tuple(others))
     if arguments.only == "clients":
-        return [installed, programs, clients]
+        return [installed, programs, *others, clients]
     simulator = PythonRun("simulator", build, tier, *selection, paths=[SIMULATOR_TESTS])
     if selection:
         say("cluster/test --release has just passed on this commit, so its tests are not repeated")
-        return [installed, programs, clients, simulator.part(installed, programs, niceness=BACKGROUND)]
-    built = build_part("build Swift tests", build, needs=(programs,), niceness=BACKGROUND, done=names)
+        return [installed, programs, *others, clients, simulator.part(installed, programs, niceness=BACKGROUND)]
+    # The last steps of this build use one core. In the slower tiers, it gets half a share, so that it ends first.
+    niceness = BACKGROUND if tier == "fast" else 3
+    built = build_part("build Swift tests", build, needs=(programs,), niceness=niceness, done=names)
     # The formatter needs over a minute for all files, so the fast tier checks only those that are not committed.
     style = Part("style", lambda: check_style(changed_paths() if tier == "fast" else None), (installed,))
     return [
         installed,
         programs,
+        *others,
         style,
         *([] if tier == "fast" else [Part("Python types", check_types, (installed,))]),
         clients,
@@ -281,7 +300,7 @@ def parse(arguments: Sequence[str]) -> argparse.Namespace:
         "--workers",
         type=positive,
         metavar="N",
-        help="client tests that run at once (default 3; 6 with --release, 1 with --select)",
+        help="client tests that run at once (default 3; 4 with --release, 1 with --select)",
     )
     parsed = parser.parse_args(arguments)
     parsed.tier = "all" if parsed.all else "release" if parsed.release else "fast"

@@ -429,6 +429,7 @@ def assert_named(scene, expected, tab, prometheus):
     assert_alerts(series, list(expected), prometheus, scene.folder)
 
 
+@pytest.mark.long
 @pytest.mark.slow(seconds=120)
 def test_each_problem_is_named_everywhere_and_clears(new_cluster, prometheus, scratch):
     with Scene(new_cluster(serve_options=OPTIONS), scratch) as scene, chromium() as browser:

@@ -106,14 +106,10 @@ def read_through_faults(reader, cluster, bucket, count):
     await_alarms_end(cluster)
 
 
-@pytest.mark.parametrize("kind", ["topic", pytest.param("stream", marks=pytest.mark.long)])
-@pytest.mark.parametrize(
-    "megabytes",
-    [
-        pytest.param(16, marks=pytest.mark.slow(seconds=40)),
-        pytest.param(64, marks=[pytest.mark.long, pytest.mark.slow(seconds=120)]),
-    ],
-)
+@pytest.mark.long
+@pytest.mark.slow(seconds=40)
+@pytest.mark.parametrize("kind", ["topic", "stream"])
+@pytest.mark.parametrize("megabytes", [16, pytest.param(64, marks=pytest.mark.slow(seconds=120))])
 def test_a_topic_of_ten_times_the_disks_survives_faults(megabytes, kind, bucket, small_disk, new_cluster):
     is_stream = kind == "stream"
     disk = megabytes << 20

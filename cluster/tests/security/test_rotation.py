@@ -192,6 +192,7 @@ def greet(node, context, key):
     return link, ask(link, proof(key, first + ask(link, first)))[4]
 
 
+@pytest.mark.long
 def test_certificates_authority_and_key_change_under_load_without_a_failed_request(new_cluster, scratch):
     old, new, mount = authority(scratch / "old"), authority(scratch / "new"), scratch / "mount"
     publish(mount, old, old)

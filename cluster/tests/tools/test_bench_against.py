@@ -107,6 +107,7 @@ def load_with_answer(bench, answer, *options):
         return result.result()
 
 
+@pytest.mark.long
 @pytest.mark.slow(seconds=5)
 def test_the_load_generator_in_each_protocol(bench, new_cluster, capfd):
     leader = new_cluster().wait_ready()
@@ -125,6 +126,7 @@ def test_the_load_generator_in_each_protocol(bench, new_cluster, capfd):
     assert result["records"] + result["missed"] == 2000 and result["median_us"] > 1000
 
 
+@pytest.mark.long
 @pytest.mark.slow(seconds=3)
 def test_each_message_reaches_the_consumer_at_the_leader_and_at_a_follower(bench, new_cluster):
     bench.cluster = new_cluster(node_type=RackedNode)
@@ -135,6 +137,7 @@ def test_each_message_reaches_the_consumer_at_the_leader_and_at_a_follower(bench
     assert metric(bench.followers()[0], "kafka_follower_fetched_bytes_total") > 0
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_the_baseline_ends_all_its_processes_and_leaves_no_file(bench, scratch):
     assert bench.run("baseline", scratch, "ack", 10)["records"] > 0

@@ -186,6 +186,7 @@ def test_a_lying_disk_is_noticed(known):
     assert done.returncode == 1 and re.search(r"\b[1-9][\d,]* lost \(records\)", done.stdout), done.stdout
 
 
+@pytest.mark.long
 @pytest.mark.slow
 def test_a_node_that_traps_is_noticed(known, scratch):
     """The crash loses no record, and healing starts the node again. The suite must fail all the same."""

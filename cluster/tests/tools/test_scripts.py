@@ -147,6 +147,7 @@ def test_up_down_kill_and_start_can_be_repeated(scratch):
         assert gone.returncode == 0, gone.stderr
 
 
+@pytest.mark.long
 @pytest.mark.slow(seconds=10)
 def test_a_cluster_gets_a_second_shard_and_the_commands_reach_each(scratch):
     ports = free_ports(next_offset())

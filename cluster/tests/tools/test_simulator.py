@@ -12,10 +12,13 @@ from holdfast_cluster.planted.main import DEFECTS
 
 # Last seeds of the fast and the release tier. The rarest planted defect without a stored plan first shows in seed 229,
 # which --all runs.
-FAST_SEEDS, SEEDS = 4, 40
+FAST_SEEDS, SEEDS = 4, 20
 PLANS = REPOSITORY / "Tests/Simulation/SimulatorTests" / "Plans"
+# Stored plans that must provoke a rare event, each with the event's name.
+PROVOKED = {"repairs-that-await-a-deletion.plan": "repair-awaits-deletion"}
 # The simulator gets only the processor time that the other tests leave, so each test may wait for all of them.
-pytestmark = pytest.mark.timeout(4500)
+# The timeout is therefore the budget of cluster/test --all.
+pytestmark = pytest.mark.timeout(2 * 3600)
 
 
 def simulate(*arguments, program=None):
@@ -43,16 +46,12 @@ def test_no_seed_fails(seeds):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("plan", sorted(path.name for path in PLANS.glob("*.plan")))
+@pytest.mark.parametrize("plan", sorted({path.name for path in PLANS.glob("*.plan")} | set(PROVOKED)))
 def test_a_stored_plan_passes(plan):
     code, words = simulate("--plan", PLANS / plan)
     assert code == 0, words[-4000:]
-
-
-@pytest.mark.slow
-def test_a_stored_plan_has_repairs_that_await_a_deletion():
-    _, words = simulate("--plan", PLANS / "repairs-that-await-a-deletion.plan")
-    assert re.search(r"repair-awaits-deletion +[1-9]", words), words[-4000:]
+    if plan in PROVOKED:
+        assert re.search(rf"{PROVOKED[plan]} +[1-9]", words), words[-4000:]
 
 
 @pytest.mark.slow
@@ -116,14 +115,15 @@ def test_a_node_that_has_lost_entries_elects_no_leader_without_them(flag):
 
 @pytest.mark.long
 def test_the_model_needs_each_voting_rule_and_no_other():
-    done = subprocess.run([REPOSITORY / "cluster" / "dev" / "model"], capture_output=True, text=True, timeout=1800)
+    done = subprocess.run([REPOSITORY / "cluster" / "dev" / "model"], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
 @pytest.mark.slow
-def test_the_continuous_backup_survives_its_schedules():
-    code, words = simulate("--bucket", "--seeds", "1..6")
-    assert code == 0 and "6 bucket runs, 0 failed" in words, words[-4000:]
+@pytest.mark.parametrize("first, last", [(1, 2), pytest.param(3, 6, marks=pytest.mark.long)])
+def test_the_continuous_backup_survives_its_schedules(first, last):
+    code, words = simulate("--bucket", "--seeds", f"{first}..{last}")
+    assert code == 0 and f"{last - first + 1} bucket runs, 0 failed" in words, words[-4000:]
 
 
 @pytest.mark.parametrize(
