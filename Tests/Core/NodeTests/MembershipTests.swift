@@ -310,6 +310,19 @@ import Testing
         #expect(old.isRemoved)
     }
 
+    /// A leader can propose its removal before it has applied the previous configuration. The removal may be lost.
+    @Test func aLeaderStaysUntilItsRemovalIsCommitted() throws {
+        let story = try Story(seed: 15)
+        try story.produce(5)
+        let leader = try #require(story.cluster.leader)
+        let replica = try #require(leader.node?.replica)
+        let previous = replica.membership.configurations.lastIndex
+        let others = Membership(voters: story.voters.filter { $0 != leader.id.rawValue })
+        replica.consensus.remember(GroupConfiguration(membership: others), at: replica.log.lastIndex + 1)
+        replica.membership.onApplied(configuration: previous)
+        #expect(!leader.isRemoved)
+    }
+
     /// A member with a lost disk is removed, and added again under its old id. It gets a snapshot and the live entries.
     @Test(.slow, arguments: [true, false]) func aLostDiskIsSeededAgain(_ isUpWhenAdded: Bool) throws {
         let story = try Story(seed: 10, settings: Story.settings(snapshotEntries: 20))

@@ -225,7 +225,7 @@ struct Members {
         return [wasMember ? .stop(.wrongDataDirectory(NodeID(node))) : .report(.nodeIDInUse)]
     }
 
-    mutating func leave(at index: UInt64) -> [ReplicaAction] {
+    private mutating func leave(at index: UInt64) -> [ReplicaAction] {
         guard removedAt == nil else { return [] }
         removedAt = index
         return [.leave(index)]

@@ -31,13 +31,11 @@ package final class MembershipManager {
     let context: ReplicaContext
     let consensus: Consensus
     let machine: any StateMachine
-    private let transfer: LeadershipTransfer
 
-    init(context: ReplicaContext, consensus: Consensus, machine: any StateMachine, transfer: LeadershipTransfer) {
+    init(context: ReplicaContext, consensus: Consensus, machine: any StateMachine) {
         self.context = context
         self.consensus = consensus
         self.machine = machine
-        self.transfer = transfer
     }
 
     package var configurations: ConfigurationLog { consensus.members.configurations }
@@ -188,10 +186,6 @@ package final class MembershipManager {
     func onApplied(configuration index: UInt64) {
         if let level = configurations.entry(at: index).configuration.level { machine.level = level }
         consensus.perform(consensus.members.onApplied(index))
-        guard consensus.isLeader, !configuration.membership.contains(context.node.rawValue) else { return }
-        // This leader was removed, and Raft has told another member to take over.
-        transfer.onRemoved()
-        consensus.perform(consensus.members.leave(at: index))
     }
 
     /// Time for which each other connected voter keeps backups, in milliseconds; nil for a voter without a bucket.

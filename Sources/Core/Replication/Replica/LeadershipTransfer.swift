@@ -39,10 +39,6 @@ package final class LeadershipTransfer {
         consensus.drain()
     }
 
-    /// Starts to hold clients' requests. Called when this leader was removed from the cluster, and Raft has told
-    /// another member to take over.
-    func onRemoved() { ticks = 0 }
-
     func onRoleChange() {
         let isOver = consensus.isLeader ? consensus.raft.transferTarget == nil : consensus.raft.leader != nil
         if isOver { ticks = nil }

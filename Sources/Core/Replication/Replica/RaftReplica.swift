@@ -72,7 +72,7 @@ package final class RaftReplica {
         applier = Applier(context: context, storage: storage, consensus: consensus, machine: machine, locator: locator)
         followers = FollowerEntryLoader(context: context, storage: storage, consensus: consensus, locator: locator)
         transfer = LeadershipTransfer(context, consensus)
-        membership = MembershipManager(context: context, consensus: consensus, machine: machine, transfer: transfer)
+        membership = MembershipManager(context: context, consensus: consensus, machine: machine)
         witnesses = WitnessMonitor(context, storage, consensus, appender)
         rollback = RollbackDetector(context, storage, consensus, appender, witnesses)
         diskSpace = DiskSpaceMonitor(context: context, storage: storage, consensus: consensus, transfer: transfer)
