@@ -220,6 +220,18 @@ package final class WitnessMonitor {
         raiseResumeTerm(to: survey.answers.reduce(0) { max($0, $1.report.term &+ 1) })
         abandoned += absentNodes(survey).filter(loss.absent.contains).map(\.rawValue)
         guard let index = loss.entries?.upperBound, consensus.raft.knownCommit.index <= index else { return }
+        forgetLostCommit()
+    }
+
+    /// Applies an operator's decision that this node has missed, before it handles an append of `term`. A leader that
+    /// was elected after the decision may send other entries in place of the lost ones. They are not committed yet.
+    func beforeAppend(of term: Term) {
+        let known = consensus.raft.knownCommit
+        guard wasLossAccepted(since: known.term), !wasLossAccepted(since: term) else { return }
+        if known > consensus.raft.lastIntactPosition { forgetLostCommit() }
+    }
+
+    private func forgetLostCommit() {
         consensus.raft.acceptLossOfCommittedEntries()
         appender.recordCommit()
         storage.submit(storage.log.rewriteState())

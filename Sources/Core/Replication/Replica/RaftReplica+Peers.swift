@@ -72,6 +72,7 @@ extension RaftReplica {
         if case .preVoteRequest = message {
             consensus.perform(consensus.members.notifications(to: [peer.rawValue], applied: machine.appliedIndex))
         }
+        if case .append(let request) = message { witnesses.beforeAppend(of: request.term) }
         incoming = entries
         consensus.raft.step(message, from: peer.rawValue)
         consensus.drain()

@@ -233,6 +233,57 @@ import Testing
         #expect(cluster.run(until: { cluster.leader != nil && restored.node?.status.isRejoining == false }))
     }
 
+    /// The first leader's last entries were never committed. It leads again after an accepted loss, and sends them to
+    /// a node that has lost committed entries of a later term. That node must not take them for the lost ones.
+    @Test(.slow) func entriesThatReplaceLostOnesDoNotCountAsCommitted() throws {
+        var settings = cluster.settings
+        (settings.raft.maximumAppendBytes, settings.raft.maximumInflightAppends) = (1 << 10, 1)
+        let five = try SimulatedCluster(count: 5, seed: 1, settings: settings)
+        let writer = try Writer(five)
+        five.run(milliseconds: 100)
+        let first = try #require(five.leader)
+        let others = five.members.filter { $0 !== first }
+        let common = try #require(first.node?.replica.log.lastIndex)
+        for member in others { five.crash(member, losesPower: false) }
+        let copies = others.map { $0.disk.duplicate(seed: 1) }
+        try writer.produce(Array(repeating: String(repeating: "x", count: 2_000), count: 3))
+        five.crash(first, losesPower: false)
+
+        for member in others { try five.start(member) }
+        try #require(five.run(until: { five.leader != nil }))
+        try writer.produce(["a", "b", "c", "d"])
+        five.run(milliseconds: 100)
+        let (hurt, keeper, restored) = (others[0], others[1], others[2...])
+        let (path, place) = try hurt.place(of: common + 1)
+        for member in others { five.crash(member, losesPower: false) }
+        hurt.disk.damage(path) { $0.removeSubrange(Int(place.headerOffset)...) }
+        for (member, copy) in zip(restored, copies[2...]) { member.disk.restore(copy, asImage: false) }
+
+        func acceptLoss(at member: Machine) throws {
+            let witnesses = try #require(member.node?.replica.witnesses)
+            try #require(five.run(until: { witnesses.possibleLoss != nil }))
+            witnesses.acceptLoss()
+        }
+        func step(until condition: () -> Bool) throws {
+            for _ in 0..<100_000 where !condition() && !five.step() { five.tick() }
+            try #require(condition())
+        }
+        for member in [first] + restored { try five.start(member) }
+        try acceptLoss(at: first)
+        try step { first.node?.replica.consensus.isLeader == true }
+        for member in restored { five.crash(member, losesPower: false) }
+        try five.start(hurt)
+        try step { hurt.node?.replica.log.flushedIndex ?? 0 > common }
+        five.crash(first, losesPower: false)
+
+        try five.restart(hurt)
+        for member in [keeper] + restored { try five.start(member) }
+        try acceptLoss(at: keeper)
+        #expect(five.run(until: { hurt.node?.status.isRejoining != true }))
+        try #require(hurt.fault == nil)
+        #expect(try writer.readAll(at: hurt, five) == ["a", "b", "c", "d"])
+    }
+
     /// Rolls `restored` back to before two records that `third` lacks, too. Only the leader could recognise the image.
     private func rollBackUnnoticed() throws {
         let image = restored.disk.duplicate(seed: 1)
