@@ -40,12 +40,14 @@ extension Raft {
         if let term = log.term(at: index) { knownCommit = max(knownCommit, Position(index: index, term: term)) }
     }
 
-    /// Raises a leader's commit index to `knownCommit`, without waiting for a majority. After a restart, the commit
-    /// index is only that of the snapshot. Does nothing unless this log has the entry.
-    package mutating func commitKnownEntries() {
+    /// Raises a leader's commit index towards `committed`, an entry that is known to be committed, without waiting for
+    /// a majority. This log may lack that entry. Its earlier entries of the same term come from the same leader, so
+    /// they are committed, too (paper §5.3, Log Matching). An entry of another term proves nothing.
+    package mutating func commitKnownEntries(upTo committed: Position) {
         defer { finishInput() }
-        guard role == .leader, knownCommit.index <= intactIndex, !lacks(knownCommit) else { return }
-        commit(through: knownCommit.index)
+        let own = log.lastPosition(atOrBelow: min(committed.index, intactIndex), termAtMost: committed.term)
+        guard role == .leader, let own, own.term == committed.term else { return }
+        commit(through: own.index)
     }
 
     /// Last entry of the log before any damage, flushed or not.

@@ -70,9 +70,11 @@ import Testing
         #expect(third.node?.replica.log.firstIndex == 1)
     }
 
+    enum Stored: CaseIterable { case nothing, deletion, deletionAndCommit }
+
     /// The former leader returns from a copy that needs a snapshot. The awaited entry is lost in each case.
-    @Test(.slow, arguments: [false, true], [false, true])
-    func aLeaderAppliesItsLogBeforeItOffersASnapshot(hasDeletion: Bool, isThirdUp: Bool) throws {
+    @Test(.slow, arguments: Stored.allCases, [false, true])
+    func aLeaderAppliesItsLogBeforeItOffersASnapshot(stored: Stored, isThirdUp: Bool) throws {
         let scene = try Scene {
             ($0.minimumFreeBytes, $0.maximumHeldBytes) = (3 * Self.segmentBytes, 0)
             ($0.raft.maximumAppendBytes, $0.raft.maximumInflightAppends) = (16 << 10, 1)
@@ -98,7 +100,8 @@ import Testing
         try #require(cluster.run(until: { log.awaitedEntry != nil && full.node?.replica.storage.isIdle == true }))
         full.disk.reportedFreeBytes = nil
         // The next entries store the deletion's commit. A whole tick would also bring the awaited entry.
-        for _ in 0..<100_000 where hasDeletion && log.flushedIndex < deletion + 4 && !cluster.step() { cluster.tick() }
+        let last = stored == .nothing ? 0 : stored == .deletion ? deletion : deletion + 4
+        for _ in 0..<100_000 where log.flushedIndex < last && !cluster.step() { cluster.tick() }
         for member in cluster.members { cluster.crash(member, losesPower: false) }
         former.disk.restore(olderCopy, asImage: false)
         third.disk.restore(newerCopy, asImage: false)
@@ -109,8 +112,9 @@ import Testing
         }
         let replica = try #require(full.node?.replica)
         let lost = try #require(replica.snapshots.missingDeletion)
+        if !isThirdUp { try #require((replica.log.committed.index >= deletion) == (stored == .deletionAndCommit)) }
         try #require(cluster.run(until: { full.fault != nil || former.node?.replica.log.firstIndex ?? 0 > 1 }))
-        if hasDeletion { return #expect(cluster.run(until: { cluster.leader === full }) && full.fault == nil) }
+        if stored != .nothing { return #expect(cluster.run(until: { cluster.leader === full }) && full.fault == nil) }
         #expect(full.fault?.description.contains("deleted old records") == true)
         #expect(former.node?.replica.log.firstIndex == 1 && third.node?.replica.log.firstIndex ?? 1 == 1)
         // A later term on disk must not hide the loss from a damaged peer.

@@ -45,7 +45,7 @@ extension Stage {
         switch command {
         case "store-commit": member.disk.knownCommit = member.raft.knownCommit
         case "commit-known":
-            member.raft.commitKnownEntries()
+            member.raft.commitKnownEntries(upTo: member.raft.knownCommit)
             drain(member)
         case "peers": member.raft.possibleMembers = numbers
         case "accept-loss":

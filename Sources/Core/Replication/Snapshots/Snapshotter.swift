@@ -190,7 +190,7 @@ package final class Snapshotter {
     /// the deletion itself, so the leader applies what it can. Stops the node if that makes no progress.
     func onOfferWithheld(lacking entry: Position) {
         // The majority for a new commit may include the peer that needs the snapshot.
-        consensus.raft.commitKnownEntries()
+        for committed in [consensus.raft.knownCommit, entry] { consensus.raft.commitKnownEntries(upTo: committed) }
         let matched = consensus.raft.membership.voters.map { consensus.raft.progress(of: $0)?.matched ?? 0 }
         let progress = [consensus.raft.term, machine.appliedIndex] + matched
         if progress != withheldOffer.progress {
