@@ -26,8 +26,8 @@ from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.processes import lock, running_as, session
 
 # The longest chain of modules begins with Broker, but SwiftPM starts modules in reverse alphabetical order. A first
-# build is a fifth shorter if it begins with Broker and, on the other core, with the other modules here.
-FIRST_TARGETS = ("Broker", "Compaction", "LogStore", "Raft", "HoldfastClient")
+# build is shorter if it begins with Broker and, on the other core, with the other modules here.
+FIRST_TARGETS = ("Broker", "Compaction", "Replication", "RocketMQWire")
 # Functions on the path of a message, which the linker stores side by side. `cluster/bench --link-order` lists them.
 LINK_ORDER = REPOSITORY / "cluster" / "lib" / ".link-order"
 # Seconds between two lines of progress, if the output is not a terminal.
@@ -207,8 +207,15 @@ def passed_to(tool: str, *flags: str) -> tuple[str, ...]:
 # Debug information takes time; `swift build` makes programs that have it. lld needs its flag to keep Swift's metadata.
 _LEAN = ("-debug-info-format", "none", *passed_to("swiftc", "-use-ld=lld"), *passed_to("linker", "-znostart-stop-gc"))
 # A debug build is much faster if it compiles each module as a whole. SwiftPM needs an index only to discover tests.
+# A separate job for the module file would check all declarations twice, and SwiftPM waits for both jobs anyway.
 _WHOLE_MODULES = passed_to(
-    "swiftc", "-whole-module-optimization", "-num-threads", "2", "-disable-batch-mode", "-index-ignore-system-modules"
+    "swiftc",
+    "-whole-module-optimization",
+    "-no-emit-module-separately-wmo",
+    "-num-threads",
+    "2",
+    "-disable-batch-mode",
+    "-index-ignore-system-modules",
 )
 
 # The mostly unoptimised build that cluster/up, cluster/demo, cluster/faults and cluster/test share.

@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -43,7 +44,7 @@ struct TransactionEvictionTests {
         return replica.broker.allTransactions.map(\.name.description).sorted().joined()
     }
 
-    @Test func theOwnersLongestIdleIDsMakeRoom() throws {
+    @Test(.slow) func theOwnersLongestIdleIDsMakeRoom() throws {
         let (bytes, late) = (replica.ledger.usage(of: .transactions), try addition(to: "b"))
         // The leader confirms its clock after its first command, which gives the ids so far the same time.
         cluster.run(milliseconds: 1_500)
@@ -55,7 +56,7 @@ struct TransactionEvictionTests {
         #expect(!replica.ledger.isQuotaUsedUp(of: .transactions))
     }
 
-    @Test func openTransactionsStayEvenBeforeTheyAreApplied() throws {
+    @Test(.slow) func openTransactionsStayEvenBeforeTheyAreApplied() throws {
         for name in ["a", "b", "c", "d"] as [ByteString] { #expect(propose(try addition(to: name)) == nil) }
         let refusal = BrokerError.exhausted(.transactions, limit: 12_500, isQuota: true)
         for _ in 0..<2 { #expect(initialize("e") == refusal && remainingIDs() == "abcdo") }
@@ -63,7 +64,7 @@ struct TransactionEvictionTests {
         #expect(replica.ledger.isQuotaUsedUp(of: .transactions))
     }
 
-    @Test func idleIDsLeaveRoomForPartitionsThatJoinByABatch() {
+    @Test(.slow) func idleIDsLeaveRoomForPartitionsThatJoinByABatch() {
         for number in 0..<20 {
             #expect(initialize(ByteString("\(number)"), by: number == 5 ? "other" : "job") == nil)
             cluster.run(milliseconds: 10)
@@ -71,12 +72,12 @@ struct TransactionEvictionTests {
         #expect(replica.ledger.refusal(390, of: .transactions, for: .user("job")) == nil)
     }
 
-    @Test func anEvictedIDNeedsRoomToReturn() {
+    @Test(.slow) func anEvictedIDNeedsRoomToReturn() {
         #expect(initialize("e") == nil && initialize("a") == .concurrentTransactions && remainingIDs() == "bcdeo")
         #expect(initialize("a") == nil && remainingIDs() == "acdeo")
     }
 
-    @Test func aGrowingTransactionEvictsOtherIDs() throws {
+    @Test(.slow) func aGrowingTransactionEvictsOtherIDs() throws {
         let large = try addition(to: "a", group: ByteString(String(repeating: "g", count: 3_000)))
         #expect(propose(large) == nil && remainingIDs() == "ado")
     }

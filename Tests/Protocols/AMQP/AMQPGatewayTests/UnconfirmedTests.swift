@@ -11,6 +11,7 @@ import HoldfastQueueSessions
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 /// Publishes without confirms, and deliveries without acks.
@@ -125,7 +126,7 @@ struct UnconfirmedTests {
         #expect(try rig.heal().count + Int(rig.hub.metrics.discardedUnconfirmed) == 30)
     }
 
-    @Test func aFloodEndsAClosingConnection() throws {
+    @Test(.slow) func aFloodEndsAClosingConnection() throws {
         let rig = try Rig(memory: 100_000)
         let link = try #require(rig.client.socket.link)
         rig.cut()
