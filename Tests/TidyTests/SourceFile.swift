@@ -1,3 +1,5 @@
+import Glibc
+
 /// One file of the repository.
 struct SourceFile {
     /// Path relative to the repository, separated by `/`.
@@ -56,4 +58,9 @@ struct SourceFile {
         if lines.last?.isEmpty == true { lines.removeLast() }
         return lines
     }
+}
+
+extension String {
+    /// Like `contains(_:)`, but much faster, because it compares bytes. Neither string may have a zero byte.
+    func containsASCII(_ text: String) -> Bool { strstr(self, text) != nil }
 }

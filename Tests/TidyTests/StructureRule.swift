@@ -147,7 +147,7 @@ enum StructureRule {
                 || otherParsers.contains(where: file.path.contains)
         else { return [] }
         let found =
-            file.tokens.filter { $0.text.contains("UnsafeMutable") || uncheckedWrites.contains($0.text) }
+            file.tokens.filter { $0.text.containsASCII("UnsafeMutable") || uncheckedWrites.contains($0.text) }
             + members(in: file).filter { uncheckedWrites.contains($0.text) }
         return found.map { file.violation($0.line, "memory", "`\($0.text)` is unchecked: use `ByteWriter`") }
     }

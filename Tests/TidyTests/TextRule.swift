@@ -5,7 +5,9 @@ enum TextRule {
     private static let machinePaths = ["ho" + "me", "ro" + "ot", "Us" + "ers", "wo" + "rk"].map { "/" + $0 + "/" }
 
     static func check(_ file: SourceFile) -> [Violation] {
-        file.lines.enumerated().flatMap { index, line in
+        file.lines.enumerated().flatMap { index, line -> [Violation] in
+            guard markers.contains(where: line.containsASCII) || machinePaths.contains(where: line.containsASCII)
+            else { return [] }
             let words = line.split { !($0.isLetter || $0.isNumber || $0 == "_") }
             let marked = markers.filter { marker in words.contains { $0 == marker } }.map {
                 file.violation(index + 1, "unfinished", "\($0): finish it, or make it an issue")
@@ -19,7 +21,6 @@ enum TextRule {
 
     /// Whether `line` has an absolute path that begins with `path`. Relative paths may contain the same characters.
     private static func isAbsolute(_ path: String, in line: String) -> Bool {
-        guard line.utf8.contains(UInt8(ascii: "/")) else { return false }
         var rest = Substring(line)
         while let range = rest.firstRange(of: path) {
             let before = line[..<range.lowerBound].last

@@ -107,6 +107,7 @@ def test_a_stream_filter_selects_the_messages_of_both_protocols(amqp, cluster, n
         assert b"".join(bodies(consumer.wait(len(expected)))) == expected
 
 
+@pytest.mark.slow
 def test_arguments_that_would_not_select_or_protect_are_refused(amqp):
     stream = amqp.queue(queue_type="stream")
     for queue, name, value in (

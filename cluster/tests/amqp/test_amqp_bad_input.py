@@ -98,6 +98,7 @@ AFTER_LOGIN = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", AFTER_LOGIN)
 def test_bad_frames_get_their_code(raw, case):
     sent, *expected = AFTER_LOGIN[case]

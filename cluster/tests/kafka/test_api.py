@@ -273,6 +273,7 @@ def test_fetch_waits_for_its_minimum(leader):
     assert time.monotonic() - began >= 0.55
 
 
+@pytest.mark.slow
 def test_fetch_keeps_its_limits_but_for_the_first_batch(leader):
     """If the first batch were held back, too, the consumer could never read on."""
     name, connection = leader

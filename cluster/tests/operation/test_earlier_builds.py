@@ -66,6 +66,7 @@ def test_a_data_directory_is_refused(cluster, old, state):
     check_refusal(cluster, old, "spool", "--data", data, "--to", cluster.bootstrap)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("manifest", ["manifest", "manifest.unfinished"])
 def test_a_backup_is_refused(cluster, old, manifest):
     backup = old / "backup"
