@@ -177,6 +177,8 @@ final class RollbackDetector {
         if !witnesses.abandoned.isEmpty { term += Self.skippedTerms }
         consensus.raft.revertToFollower(term: term)
         consensus.drain()
+        // The accepted loss also covers the skipped terms, which only the absent nodes may have seen.
+        if !witnesses.abandoned.isEmpty { witnesses.raiseResumeTerm(to: term + 1) }
         announceBootEpochs(after: storage.log.endOldCopy())
         context.report(.termLearned(term))
     }

@@ -208,7 +208,7 @@ package final class WitnessMonitor {
     package func wasLossAccepted(since term: Term) -> Bool { term < storage.log.resumeTerm }
 
     /// Stores the term and tells all peers, so that a candidate knows it before it gets this node's vote.
-    private func raiseResumeTerm(to term: Term) {
+    func raiseResumeTerm(to term: Term) {
         guard term > storage.log.resumeTerm else { return }
         storage.submit(storage.log.saveResumeTerm(term))
         announce()
