@@ -228,7 +228,8 @@ package final class WitnessMonitor {
     func beforeAppend(of term: Term) {
         let known = consensus.raft.knownCommit
         guard wasLossAccepted(since: known.term), !wasLossAccepted(since: term) else { return }
-        if known > consensus.raft.lastIntactPosition { forgetLostCommit() }
+        // Intact entries after the damage may be the last copy, so they stay protected.
+        if known > consensus.raft.lastIntactPosition, !hasInnerDamage { forgetLostCommit() }
     }
 
     private func forgetLostCommit() {

@@ -212,8 +212,10 @@ import Testing
         try expectEverywhere(["a", "b"])
     }
 
-    @Test(.slow, arguments: [false, true]) func aNodeKeepsTheEntriesWhoseLossWasAccepted(isLate: Bool) throws {
+    @Test(.slow, arguments: [(false, false), (true, false), (false, true)])
+    func aNodeKeepsTheEntriesWhoseLossWasAccepted(isLate: Bool, hasRepairableDamage: Bool) throws {
         cluster.settings.maximumFollowerLagEntries = 1
+        let (path, common) = try leader.place(of: try #require(leader.node?.replica.log.lastIndex))
         let copy = restored.disk.duplicate(seed: 1)
         cluster.crash(third, losesPower: false)
         try writer.produce(["a", "b"])
@@ -226,8 +228,15 @@ import Testing
         witnesses.acceptLoss()
         #expect(cluster.run(until: { cluster.leader != nil }))
         if isLate { try deleteLog(of: cluster, at: try #require(cluster.leader), through: 100) }
+        if hasRepairableDamage { leader.disk.flip(path, byte: Int(common.payloadOffset), mask: 1) }
         try cluster.start(leader)
         let last = leader.node?.replica.log.last
+        if hasRepairableDamage, let replica = leader.node?.replica {
+            // The first append arrives after the report of the decision, but before the repair.
+            while replica.log.resumeTerm == 0, cluster.step() {}
+            try #require(replica.log.resumeTerm > 0 && !replica.log.damagedRanges.isEmpty)
+            replica.witnesses.beforeAppend(of: replica.log.resumeTerm)
+        }
         #expect(cluster.run(until: { leader.fault != nil }) && leader.node?.replica.log.last == last)
         cluster.crash(leader, losesPower: false)
         #expect(cluster.run(until: { cluster.leader != nil && restored.node?.status.isRejoining == false }))
