@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
+import HoldfastNode
 import HoldfastOperations
 
 extension KafkaSession {
@@ -41,6 +42,15 @@ extension KafkaSession {
         }
         gateway.hub.countLateRequest()
         call.refuse(.noLeader)
+    }
+
+    /// Called for a request that clients retry at the same node until their connection ends. A node that is cut off
+    /// refuses the first one, and closes the connection at the next. Returns whether it has closed the connection.
+    func closeIfStillCutOff() -> Bool {
+        let isCutOff = !link.isForwarded && replica.leaderID == nil && !gateway.hub.isElecting
+        guard exchange(&hasReportedNoCoordinator, with: isCutOff), isCutOff else { return false }
+        link.close(reason: "no coordinator known here; the other nodes may know one")
+        return true
     }
 
     /// Runs a read request on the leader, so that a client also sees changes that it has made through other nodes. If

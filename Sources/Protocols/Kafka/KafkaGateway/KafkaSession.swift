@@ -30,7 +30,7 @@ package final class KafkaSession: ClientSession {
     var redirects = RedirectHistory()
     /// Whether a Metadata response on this connection has reported that there is no leader.
     var hasReportedNoLeader = false
-    /// Whether a FindCoordinator response on this connection has reported that there is no coordinator.
+    /// Whether a response on this connection has reported that there is no coordinator.
     var hasReportedNoCoordinator = false
     /// Whether the next frame is a SASL message without a request header, as after version 0 of SaslHandshake.
     var expectsBareSasl = false

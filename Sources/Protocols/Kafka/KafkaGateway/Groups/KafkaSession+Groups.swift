@@ -23,12 +23,8 @@ extension KafkaSession {
     }
 
     /// FindCoordinator (key 10): names the leader, for groups and transactions. Without a leader, clients ask again.
-    /// Some try another node only when their connection ends, so a node that is cut off answers only once.
     func findCoordinator(_ header: KafkaRequestHeader, _ request: FindCoordinatorRequest) {
-        let isCutOff = replica.leaderID == nil && !gateway.hub.isElecting
-        if exchange(&hasReportedNoCoordinator, with: isCutOff), isCutOff {
-            return link.close(reason: "no coordinator known here; the other nodes may know one")
-        }
+        if closeIfStillCutOff() { return }
         let leader = gateway.brokers(by: link.client.listener).first { $0.id == gateway.controllerID }
         let keys = request.coordinatorKeys
         fill(reserve(holding: 0), header, from: keys) { [self] key -> FindCoordinatorResponse.Coordinator? in

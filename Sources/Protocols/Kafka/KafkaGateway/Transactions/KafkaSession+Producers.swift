@@ -25,6 +25,7 @@ extension KafkaSession {
         if !permissions.allowWritingSomewhere, let refusal = permissions.refusal(.idempotentWrite) {
             return respond(header, Self.failed(refusal))
         }
+        if closeIfStillCutOff() { return }
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [unowned self] call in
