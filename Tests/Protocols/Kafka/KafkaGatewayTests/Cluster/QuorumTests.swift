@@ -347,7 +347,8 @@ struct QuorumTests {
         expectRetriable(epochs.topics[0].partitions.map(\.errorCode), "offset for leader epoch")
         let coordinator: FindCoordinatorResponse = try alone.call(FindCoordinatorRequest(coordinatorKeys: ["g"]))
         expectRetriable(coordinator.coordinators.map(\.errorCode), "find coordinator")
-        try expectAdministrationRetriable(cluster, alone)
+        // After that refusal, InitProducerId would end the connection.
+        try expectAdministrationRetriable(cluster, try cluster.connect(to: survivor))
     }
 
     /// Sends requests that wait for a leader for up to one second.
