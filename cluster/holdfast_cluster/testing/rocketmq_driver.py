@@ -67,6 +67,15 @@ def start_producer(group, address, credentials, checks=None, **options):
 
     made = package.Producer(group, **options) if checks is None else package.TransactionMQProducer(group, on_check)
     _start(made, address, credentials)
+    _wait_first_heartbeats()
+
+
+def _wait_first_heartbeats():
+    """The library tries one heartbeat as it starts, and another 10 ms later in a second thread. If a send has fetched
+    a route by then, that thread connects to the broker, and the send fails instead of waiting for the connection.
+    Before the first send there is no route, so both heartbeats only log a warning."""
+    while _count_in_log(b"sendheartbeat brokeradd is empty") < 2:
+        time.sleep(0.005)
 
 
 def start_consumer(
@@ -124,8 +133,8 @@ def _message(topic, body, tags=None, keys=None, level=None, properties=None):
     return message
 
 
-def _lock_failures():
-    return sum(log.read_bytes().count(b"get timed_mutex timeout") for log in Path.home().glob("logs/*/*.log*"))
+def _count_in_log(text):
+    return sum(log.read_bytes().count(text) for log in Path.home().glob("logs/*/*.log*"))
 
 
 def _send_one(method, *arguments):
@@ -135,7 +144,7 @@ def _send_one(method, *arguments):
         try:
             return getattr(client, method)(*arguments)
         except RocketMQException as error:
-            before, failures = failures, _lock_failures()
+            before, failures = failures, _count_in_log(b"get timed_mutex timeout")
             if "No route info" not in str(error) or failures == before:
                 raise
 
