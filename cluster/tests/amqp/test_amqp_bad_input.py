@@ -121,6 +121,7 @@ WITHOUT_MODEL = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", WITHOUT_MODEL)
 def test_other_bad_frames_get_the_code_of_the_specification(raw, cluster, case):
     sent, *expected = WITHOUT_MODEL[case]

@@ -21,6 +21,7 @@ def wait_closed(client, error=ConnectionClosedByBroker):
     return caught.value
 
 
+@pytest.mark.slow
 def test_messages_larger_than_the_window_reach_the_leader(amqp):
     name = amqp.queue()
     sent = [bytes([number]) * (3 << 20) for number in range(3)]

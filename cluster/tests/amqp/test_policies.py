@@ -91,6 +91,7 @@ def test_the_command_says_what_a_policy_drops_before_it_does(cluster, tool, shop
     assert "no policy 'short'" in tool("policy", "delete", "short", "--vhost", "shop", code=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "kind, key, own, given, effective",
     [

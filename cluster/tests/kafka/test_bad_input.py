@@ -48,6 +48,7 @@ def test_wrong_frame_lengths_close_the_connection(cluster, topic, length):
         assert max(grown) < 64 * 1024, f"resident memory grew by {grown} KiB"
 
 
+@pytest.mark.slow
 def test_a_request_may_arrive_in_two_parts(cluster, topic):
     """Another connection gets an answer between the two parts, so they cannot arrive together."""
     name = topic()
@@ -125,6 +126,7 @@ BAD_BATCHES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", BAD_BATCHES)
 def test_damaged_batches_are_refused(cluster, topic, kind):
     # For an old or unknown format, a broker may use an error code made for that.

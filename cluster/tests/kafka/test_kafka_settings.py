@@ -45,6 +45,7 @@ def plain(text):
     return text.replace("`", "").rstrip(".").lower()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", TYPES)
 def test_each_setting_has_its_verdict(cluster, client, kind):
     resource = str(cluster.leader().number) if kind == "broker" else client.topic

@@ -31,6 +31,7 @@ def first_since(time):
     return next((offset for offset, other in enumerate(ALL) if other >= time), None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("codec", CODECS)
 def test_the_first_record_since_a_time_is_found(cluster, topic, codec):
     name = topic()

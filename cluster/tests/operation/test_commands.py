@@ -75,6 +75,7 @@ def test_no_user_can_give_a_cluster_the_name_of_a_test_cluster(cluster):
 DATA, NODE, PEERS = "--data nowhere", "--node-id 1", "--peers 1=127.0.0.1:7001"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "arguments, named",
     [
@@ -231,6 +232,7 @@ def test_commands_create_write_read_and_delete_a_topic(cluster):
     assert run("topic", "describe", *bootstrap, "--topic", "by-hand")[0] != 0
 
 
+@pytest.mark.slow
 def test_commands_take_names_without_a_flag(cluster):
     """Listings are also available as JSON."""
     boot = ["--bootstrap", cluster.bootstrap]
@@ -256,6 +258,7 @@ def test_commands_take_names_without_a_flag(cluster):
     assert run("topic", "delete", "subject", *boot)[0] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])
 def test_consume_prints_compressed_records(cluster, topic, codec):
     name = topic()

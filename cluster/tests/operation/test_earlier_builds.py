@@ -80,6 +80,7 @@ def test_a_backup_is_refused(cluster, old, manifest):
     check_refusal(cluster, old, "backup", "--to", backup, "--keep", 1, "--admin", cluster.admin)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [FIRST_BACKUP, "unfinished"])
 def test_an_incremental_backup_does_not_displace_the_old_ones(cluster, old, name):
     (old / "series").mkdir()

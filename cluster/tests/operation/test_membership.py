@@ -202,6 +202,7 @@ def test_leadership_goes_to_the_chosen_node(growing):
 ADDRESSES = ["--peer", "127.0.0.1:9"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words, named",
     [

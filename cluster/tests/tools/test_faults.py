@@ -110,6 +110,7 @@ def test_a_crash_passes_and_its_saved_history_is_checked_again(known):
     assert "FAILED. 1 of " in (text := read_report(folder)) and "Repeat it: cluster/faults --brief" in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("content, words", [(None, "not the folder of a run"), (b"x", "cannot be read")])
 def test_a_damaged_history_is_refused(content, words, scratch):
     if content:

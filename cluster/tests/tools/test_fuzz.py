@@ -62,6 +62,7 @@ def test_a_saved_input_that_breaks_a_promise_is_reported(scratch):
         assert (REPOSITORY / re.search(r"--replay (\S+)", report)[1]).read_bytes() == HARMFUL[target]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words", [("--target", "nosuch"), ("--target", "json", "--replay", "nosuch"), ("--saved", "nosuch")]
 )

@@ -1,8 +1,11 @@
 """The patches of cluster/dev/planted."""
 
+import pytest
+
 from holdfast_cluster.planted.main import bugs, planted_files
 
 
+@pytest.mark.slow
 def test_every_planted_defect_fits_the_sources():
     """If this fails, the code near a defect has changed: make its patch in planted/defects fit again."""
     text = "".join(planted_files().values())

@@ -83,6 +83,7 @@ def test_a_command_goes_on_to_its_build_if_nothing_is_missing(machine, line, bui
     assert f"would build {build} holdfast" in machine.error_of(f"cluster/{line}")
 
 
+@pytest.mark.slow
 def test_one_message_names_all_missing_packages(machine):
     machine.stub("gcc", "! grep -qE 'zstd|snappy'")
     (line,) = machine.error_of("cluster/up").splitlines()
@@ -91,6 +92,7 @@ def test_one_message_names_all_missing_packages(machine):
     assert "missing: nftables iproute2 strace e2fsprogs libzstd-dev libsnappy-dev (" in line
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["up", "demo", "faults"])
 def test_nothing_is_installed_for_an_old_toolchain(machine, command):
     for name, script in {"swift": "echo Swift version 5.10", "apt-get": "", "dpkg-query": "false"}.items():
@@ -117,6 +119,7 @@ def test_the_annotations_of_ports_are_not_evaluated():
     assert Ports.__annotations__["amqp"] == "int | None"
 
 
+@pytest.mark.slow
 def test_python_3_10_gets_pinned_clients_and_any_matplotlib(machine):
     machine.stub("id", "echo 1000")
     machine.python("3.10.12", pip='grep confluent-kafka== "$7" && ! grep matplotlib "$7"')

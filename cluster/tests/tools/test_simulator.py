@@ -12,7 +12,7 @@ from holdfast_cluster.planted.main import DEFECTS
 
 # Last seeds of the fast and the release tier. The rarest planted defect without a stored plan first shows in seed 229,
 # which --all runs.
-FAST_SEEDS, SEEDS = 4, 20
+FAST_SEEDS, SEEDS = 2, 20
 PLANS = REPOSITORY / "Tests/Simulation/SimulatorTests" / "Plans"
 # Stored plans that must provoke a rare event, each with the event's name.
 PROVOKED = {"repairs-that-await-a-deletion.plan": "repair-awaits-deletion"}
