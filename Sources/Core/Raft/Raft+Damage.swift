@@ -1,6 +1,8 @@
 // Damaged entries: once durable, now unreadable (Alagappan et al., Protocol-Aware Recovery, FAST 2018).
 
 extension Raft {
+    var damagedFrom: LogIndex? { damagedRanges.first?.lowerBound }
+
     /// Highest index up to which all entries are on disk and readable.
     package var intactIndex: LogIndex { readable(log.flushed) }
 
@@ -8,11 +10,11 @@ extension Raft {
     func readable(_ index: LogIndex) -> LogIndex { min(index, damagedFrom.map { $0 - 1 } ?? .max) }
 
     func mayReplace(from index: LogIndex) -> Bool {
-        guard let damagedFrom, index <= log.last, index >= damagedFrom else { return true }
-        return isDamageReplaceable
+        guard let damagedFrom, index <= log.last else { return true }
+        return index > protectedIndex && (index < damagedFrom || isDamageReplaceable)
     }
 
-    /// Reports that the entry at `index`, and perhaps later ones, cannot be read; nil if all are readable again.
+    /// Reports the entries that cannot be read, ascending. `ranges` is empty if all are readable again.
     ///
     /// A member with damage:
     ///
@@ -26,19 +28,19 @@ extension Raft {
     /// `guessed` has the indexes whose terms were lost on disk, so that this member has guessed them. After a wrong
     /// guess, the leader seems to have another entry there. Truncating the log at that index could drop intact,
     /// acknowledged entries. So the log is truncated only if the leader is known to lack the damaged entries
-    /// (`isReplaceable`).
+    /// (`isReplaceable`), and no intact entry after them is known to be committed.
     package mutating func onDamage(
-        from index: LogIndex?, isReplaceable: Bool = false, guessed: ClosedRange<LogIndex>? = nil
+        in ranges: [ClosedRange<LogIndex>], isReplaceable: Bool = false, guessed: [ClosedRange<LogIndex>] = []
     ) {
         defer { finishInput() }
+        let (index, former, before) = (ranges.first?.lowerBound, damagedFrom, intactIndex)
+        damagedRanges = ranges
         isDamageReplaceable = index != nil && isReplaceable
-        guessedTerms = index == nil ? nil : guessed
-        guard index != damagedFrom else { return }
+        guessedTerms = index == nil ? [] : guessed
+        guard index != former else { return }
         guard index.map({ $0 > 0 && $0 <= log.last }) ?? true else {
             fatalError("damage at \(index ?? 0): \(description)")
         }
-        let before = intactIndex
-        damagedFrom = index
         switch role {
         case .preCandidate, .candidate: if index != nil { becomeFollower(term: term, leader: nil) }
         case .leader: advanceCommit()
@@ -48,17 +50,24 @@ extension Raft {
         finishRejoining()
     }
 
-    func isGuess(_ index: LogIndex) -> Bool { guessedTerms?.contains(index) ?? false }
+    func isGuess(_ index: LogIndex) -> Bool { guessedTerms.contains { $0.contains(index) } }
+
+    /// Last index up to `index` whose term is not a guess.
+    func lastCertainIndex(atOrBelow index: LogIndex) -> LogIndex { guessedTerms.lastExcluded(atOrBelow: index) }
 
     /// First index from `start` on at which the entries of `request` differ from this log; nil if none. An entry whose
     /// term this log only guesses counts as different, unless a later entry proves that the logs are equal.
     func firstPossibleDifference(from start: LogIndex, _ request: AppendRequest) -> LogIndex? {
         let difference = log.firstDifference(from: start, through: request.last, request.runs)
-        guard let guessedTerms, start <= guessedTerms.upperBound, request.last >= guessedTerms.lowerBound else {
-            return difference
-        }
         let firstUnequal = difference ?? request.last + 1
-        if firstUnequal > guessedTerms.upperBound + 1 { return difference }
-        return min(firstUnequal, max(start, guessedTerms.lowerBound))
+        let firstUnproven = max(start, lastCertainIndex(atOrBelow: firstUnequal - 1) + 1)
+        return firstUnproven < firstUnequal ? firstUnproven : difference
+    }
+}
+
+extension [ClosedRange<LogIndex>] {
+    /// Highest index up to `index` that is in none of these ranges, which must be ascending.
+    func lastExcluded(atOrBelow index: LogIndex) -> LogIndex {
+        reversed().reduce(index) { $1.contains($0) ? $1.lowerBound - 1 : $0 }
     }
 }

@@ -4,9 +4,8 @@ extension Raft {
     mutating func stepAppend(_ request: AppendRequest, from sender: MemberID) {
         // The snapshot being fetched will replace the log. Entries accepted now would be lost.
         guard receiving == nil else { return }
-        if let theirs = request.lastPosition(atOrBelow: protectedIndex), reportsConflict(with: theirs, of: sender) {
-            return
-        }
+        let compared = lastCertainIndex(atOrBelow: min(protectedIndex, request.last))
+        if let theirs = request.lastPosition(atOrBelow: compared), reportsConflict(with: theirs, of: sender) { return }
         let committed = machine.committed
         let isPreviousKnown = log.contains(request.previous) && !isGuess(request.previous.index)
         // Both logs are equal up to the commit index, even if the terms seem to differ: if the disk has lost an entry's
@@ -46,17 +45,24 @@ extension Raft {
     /// copy of acknowledged records, so it must not change.
     mutating func reportsConflict(with theirs: Position, of leader: MemberID) -> Bool {
         guard theirs.index <= protectedIndex else { return false }
-        // A deleted entry cannot have had a higher term than the later ones.
-        let differs = log.term(at: theirs.index).map { $0 != theirs.term }
+        // An entry whose term is unknown here cannot have had a higher term than the later ones.
+        let differs = isGuess(theirs.index) ? nil : log.term(at: theirs.index).map { $0 != theirs.term }
         guard differs ?? (theirs.index <= knownCommit.index && theirs.term > knownCommit.term) else { return false }
         outbox.put(.conflict(index: theirs.index, leader: leader))
         return true
     }
 
-    /// Index of the last intact entry that is known to be committed.
-    private var protectedIndex: LogIndex {
+    /// The last intact entry that is known to be committed, even if damaged entries precede it.
+    package var protectedPosition: Position {
+        log.lastPosition(atOrBelow: protectedIndex, termAtMost: .max) ?? .zero
+    }
+
+    /// Whether the appends of the present leader have shown that it has the entry at `protectedPosition`.
+    package var isProtectedEntryVerified: Bool { verified >= protectedIndex }
+
+    var protectedIndex: LogIndex {
         let known = log.lastPosition(atOrBelow: knownCommit.index, termAtMost: knownCommit.term)?.index ?? 0
-        return readable(max(machine.committed, known))
+        return damagedRanges.lastExcluded(atOrBelow: max(machine.committed, known))
     }
 
     private mutating func accept(_ request: AppendRequest, from first: LogIndex) {
@@ -76,8 +82,8 @@ extension Raft {
 
     private func hint(for previous: Position) -> Position {
         let hint = log.lastPosition(atOrBelow: previous.index, termAtMost: previous.term) ?? .zero
-        guard isDamageReplaceable, isGuess(hint.index), let first = guessedTerms?.lowerBound else { return hint }
-        return log.lastPosition(atOrBelow: first - 1, termAtMost: previous.term) ?? .zero
+        guard isDamageReplaceable, isGuess(hint.index) else { return hint }
+        return log.lastPosition(atOrBelow: lastCertainIndex(atOrBelow: hint.index), termAtMost: previous.term) ?? .zero
     }
 
     mutating func reject(_ request: AppendRequest, hint: Position, to sender: MemberID) {

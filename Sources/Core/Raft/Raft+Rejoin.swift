@@ -40,16 +40,6 @@ extension Raft {
         if let term = log.term(at: index) { knownCommit = max(knownCommit, Position(index: index, term: term)) }
     }
 
-    /// Raises a leader's commit index towards `committed`, an entry that is known to be committed, without waiting for
-    /// a majority. This log may lack that entry. Its earlier entries of the same term come from the same leader, so
-    /// they are committed, too (paper §5.3, Log Matching). An entry of another term proves nothing.
-    package mutating func commitKnownEntries(upTo committed: Position) {
-        defer { finishInput() }
-        let own = log.lastPosition(atOrBelow: min(committed.index, intactIndex), termAtMost: committed.term)
-        guard role == .leader, let own, own.term == committed.term else { return }
-        commit(through: own.index)
-    }
-
     /// Last entry of the log before any damage, flushed or not.
     package var lastIntactPosition: Position {
         log.lastPosition(atOrBelow: readable(log.last), termAtMost: .max) ?? log.base

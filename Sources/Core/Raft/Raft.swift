@@ -36,13 +36,13 @@ package struct Raft: ~Copyable, Sendable {
     /// Set when a voter turns out to have an older log. Cleared when a leader is known. See `isPromotable`.
     package var mayCampaignAsLearner = false
 
-    /// Index of the first log entry that cannot be read from disk; nil if all are readable. See `Raft+Damage.swift`.
-    var damagedFrom: LogIndex?
+    /// Log entries that cannot be read from disk, ascending. See `Raft+Damage.swift`.
+    var damagedRanges: [ClosedRange<LogIndex>] = []
     /// True if the leader's log is known to lack the entries that are damaged here. The leader's entries may then
     /// overwrite them.
     var isDamageReplaceable = false
-    /// Range of the entries whose terms the disk has lost, so that `log` only has guesses; nil if there are none.
-    var guessedTerms: ClosedRange<LogIndex>?
+    /// Entries whose terms the disk has lost, so that `log` only has guesses; ascending.
+    var guessedTerms: [ClosedRange<LogIndex>] = []
 
     /// True if this member has no state machine, because its only snapshot was damaged. It still votes and acknowledges
     /// entries. It does not campaign, because it could not serve clients.

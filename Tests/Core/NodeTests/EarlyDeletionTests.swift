@@ -63,18 +63,18 @@ import Testing
         for member in cluster.members { cluster.crash(member, losesPower: false) }
         third.disk.restore(time == .afterDeletion ? third.disk.duplicate(seed: 2) : copy, asImage: false)
         full.disk.reportedFreeBytes = nil
-        try scene.acceptLoss(at: third, starting: others)
+        try cluster.acceptLoss(at: third, starting: others)
         #expect(cluster.run(until: { full.fault != nil || full.node?.replica.log.awaitedEntry == nil }))
         guard time != .afterDeletion else { return #expect(full.fault == nil) }
         #expect(full.fault?.description.contains("deleted old records") == true)
         #expect(third.node?.replica.log.firstIndex == 1)
     }
 
-    enum Stored: CaseIterable { case nothing, deletion, deletionAndCommit }
+    enum Stored: CaseIterable { case nothing, deletion, deletionAndCommit, deletionOfEarlierTerm }
 
     /// The former leader returns from a copy that needs a snapshot. The awaited entry is lost in each case.
     @Test(.slow, arguments: Stored.allCases, [false, true])
-    func aLeaderAppliesItsLogBeforeItOffersASnapshot(stored: Stored, isThirdUp: Bool) throws {
+    func aLeaderOffersASnapshotOnlyIfItsLogHasTheDeletion(stored: Stored, isThirdUp: Bool) throws {
         let scene = try Scene {
             ($0.minimumFreeBytes, $0.maximumHeldBytes) = (3 * Self.segmentBytes, 0)
             ($0.raft.maximumAppendBytes, $0.raft.maximumInflightAppends) = (16 << 10, 1)
@@ -92,26 +92,33 @@ import Testing
         full.disk.reportedFreeBytes = 0
         cluster.run(milliseconds: 2_000)
         try scene.kept.produce(scene.values(segments: 2))
-        cluster.network.setLink(full.id, former.id, up: false)
+        for peer in [former, third] { cluster.network.setLink(full.id, peer.id, up: false) }
         try scene.passing.recreateTopic()
         let deletion = try scene.leader.log.lastIndex
+        if stored == .deletionOfEarlierTerm {
+            try scene.kept.produce(scene.values(segments: 1))
+            try cluster.restart(former)
+            try #require(cluster.run(until: { cluster.leader != nil }))
+            try scene.leader.snapshots.take()
+        }
         try scene.kept.produce(scene.values(segments: 8))
-        cluster.network.setLink(full.id, former.id, up: true)
+        for peer in [former, third] { cluster.network.setLink(full.id, peer.id, up: true) }
         try #require(cluster.run(until: { log.awaitedEntry != nil && full.node?.replica.storage.isIdle == true }))
         full.disk.reportedFreeBytes = nil
         // The next entries store the deletion's commit. A whole tick would also bring the awaited entry.
-        let last = stored == .nothing ? 0 : stored == .deletion ? deletion : deletion + 4
-        for _ in 0..<100_000 where log.flushedIndex < last && !cluster.step() { cluster.tick() }
+        let last = stored == .nothing ? 0 : stored == .deletionAndCommit ? deletion + 4 : deletion
+        try cluster.step(until: { log.flushedIndex >= last })
         for member in cluster.members { cluster.crash(member, losesPower: false) }
         former.disk.restore(olderCopy, asImage: false)
         third.disk.restore(newerCopy, asImage: false)
         if isThirdUp {
             for member in cluster.members { try cluster.start(member) }
         } else {
-            try scene.acceptLoss(at: former, starting: [former, full])
+            try cluster.acceptLoss(at: former, starting: [former, full])
         }
         let replica = try #require(full.node?.replica)
         let lost = try #require(replica.snapshots.missingDeletion)
+        if stored == .deletionOfEarlierTerm { try #require(replica.log.term(at: deletion) ?? .max < lost.term) }
         if !isThirdUp { try #require((replica.log.committed.index >= deletion) == (stored == .deletionAndCommit)) }
         try #require(cluster.run(until: { full.fault != nil || former.node?.replica.log.firstIndex ?? 0 > 1 }))
         if stored != .nothing { return #expect(cluster.run(until: { cluster.leader === full }) && full.fault == nil) }
@@ -148,7 +155,7 @@ import Testing
         try #require(log.lastIndex <= lastCopied)
         behind.disk.reportedFreeBytes = nil
         third.disk.restore(copy, asImage: false)
-        try scene.acceptLoss(at: third, starting: [third])
+        try cluster.acceptLoss(at: third, starting: [third])
         #expect(cluster.run(until: { behind.fault?.description.contains("deleted old records") == true }))
     }
 
@@ -173,7 +180,7 @@ import Testing
         try #require(cluster.run(until: { damaged.fault != nil }))
         for member in cluster.members { cluster.crash(member, losesPower: true) }
         third.disk.restore(copy, asImage: false)
-        try scene.acceptLoss(at: third, starting: others)
+        try cluster.acceptLoss(at: third, starting: others)
         let log = try #require(damaged.node?.replica.log)
         try #require(log.firstIndex > 1 && log.awaitedEntry != nil)
         #expect(cluster.run(until: { damaged.fault != nil || log.awaitedEntry == nil }))
@@ -257,13 +264,5 @@ extension FreeingSpaceTests.Scene {
         let (path, location) = try member.place(of: index)
         member.disk.flip(path, byte: Int(location.headerOffset) + 150, mask: 4)
         replica.replication.repair.suspect(index)
-    }
-
-    fileprivate func acceptLoss(at member: SimulatedCluster.Member, starting stopped: [SimulatedCluster.Member]) throws
-    {
-        for member in stopped { try cluster.start(member) }
-        let witnesses = try #require(member.node?.replica.witnesses)
-        try #require(cluster.run(until: { witnesses.possibleLoss != nil }))
-        witnesses.acceptLoss()
     }
 }

@@ -11,7 +11,7 @@ extension Stage {
         case "deliver", "drop", "repeat", "reverse", "cut", "heal", "isolate", "disconnect", "connect", "inject":
             executeNetwork(words[0], rest)
         case "disk", "flush", "loads", "load": executeShell(words[0], rest)
-        case "lose", "roll-back", "store-commit", "commit-known", "peers", "accept-loss": executeLoss(words[0], rest)
+        case "lose", "roll-back", "store-commit", "peers", "accept-loss": executeLoss(words[0], rest)
         case "state": for member in rest.isEmpty ? members : rest.map(member) { say(Describe.state(member)) }
         case "progress": for line in Describe.progress(member(rest[0])) { say(line) }
         case "count": say("\(network.count) messages under way")
@@ -44,9 +44,6 @@ extension Stage {
         let numbers = words.dropFirst().compactMap { MemberID($0) }
         switch command {
         case "store-commit": member.disk.knownCommit = member.raft.knownCommit
-        case "commit-known":
-            member.raft.commitKnownEntries(upTo: member.raft.knownCommit)
-            drain(member)
         case "peers": member.raft.possibleMembers = numbers
         case "accept-loss":
             member.raft.waivedWitnesses = numbers
@@ -77,9 +74,10 @@ extension Stage {
         case "change": change(member, words)
         case "damage":
             let guessed = words.dropFirst(2).compactMap { LogIndex($0) }
+            let ranges = LogIndex(words[1]).map { [$0...(words.contains("only") ? $0 : .max)] } ?? []
             member.raft.onDamage(
-                from: LogIndex(words[1]), isReplaceable: words.last == "replaceable",
-                guessed: guessed.count == 2 ? guessed[0]...guessed[1] : nil)
+                in: ranges, isReplaceable: words.last == "replaceable",
+                guessed: guessed.count == 2 ? [guessed[0]...guessed[1]] : [])
         case "read":
             for word in words.dropFirst() { say("\(member.id): \(member.raft.requestRead(id: UInt64(word) ?? 0))") }
         default:

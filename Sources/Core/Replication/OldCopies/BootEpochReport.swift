@@ -33,16 +33,18 @@ struct BootEpochReport: Equatable, Sendable {
     var committed = LogPoint.zero
     /// Log index of the configuration that is in force at `committed`.
     var committedConfiguration: UInt64 = 0
-    /// The sender's committed entry at the index of the receiver's `protected` entry. Only a report that precedes a
-    /// snapshot offer has it.
+    /// The leader's entry at the index of the receiver's `protected` entry, with term 0 if the leader no longer knows
+    /// it. Zero in the reports of other nodes.
     var counterpart = Position.zero
     /// True if the sender has damage that is not just a tail: intact entries follow it, or a snapshot covers it.
     var hasInnerDamage = false
     /// See `LogStore.resumeTerm`.
     var resumeTerm: Term = 0
+    /// See `Raft.protectedPosition`.
+    var protected = Position.zero
 
-    /// The sender's last intact entry that it knows to be committed.
-    var protected: Position { min(committed.position, lastIntact) }
+    /// The last committed entry up to which the sender could supply its whole log.
+    var lastIntactCommit: Position { min(committed.position, lastIntact) }
 }
 
 /// Byte layout: the fields in declaration order.
@@ -58,7 +60,7 @@ extension BootEpochReport {
             isRejoining: try reader.flag(), lastIntact: try PeerFrame.position(&reader),
             committed: try reader.logPoint(), committedConfiguration: try reader.uint64(),
             counterpart: try PeerFrame.position(&reader), hasInnerDamage: try reader.flag(),
-            resumeTerm: try reader.uint64())
+            resumeTerm: try reader.uint64(), protected: try PeerFrame.position(&reader))
         guard acknowledged.lossCount < RaftMessage.limit else {
             throw .badValue("number of losses", Int64(truncatingIfNeeded: acknowledged.lossCount))
         }
@@ -81,6 +83,7 @@ extension BootEpochReport {
         writer.position(counterpart)
         writer.bytes.uint8(hasInnerDamage ? 1 : 0)
         writer.bytes.uint64(resumeTerm)
+        writer.position(protected)
     }
 }
 

@@ -62,9 +62,9 @@ final class RollbackDetector {
         return own == point.chain ? nil : point.index
     }
 
-    func report(to peer: NodeID, counterpart: Position = .zero) {
+    func report(to peer: NodeID) {
         var report = witnesses.ownReport
-        report.counterpart = counterpart
+        report.counterpart = witnesses.counterpart(for: peer)
         report.bootEpochs = savedBootEpochs
         if let progress = consensus.raft.progress(of: peer.rawValue), let lossCount = progress.lossCount {
             report.acknowledged = .init(

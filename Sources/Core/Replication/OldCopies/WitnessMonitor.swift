@@ -27,12 +27,17 @@ package final class WitnessMonitor {
     private let storage: Storage
     private let consensus: Consensus
     private let appender: LogAppender
+    private let machine: any StateMachine
 
-    init(_ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ appender: LogAppender) {
+    init(
+        _ context: ReplicaContext, _ storage: Storage, _ consensus: Consensus, _ appender: LogAppender,
+        _ machine: any StateMachine
+    ) {
         self.context = context
         self.storage = storage
         self.consensus = consensus
         self.appender = appender
+        self.machine = machine
         updateRaft()
     }
 
@@ -45,7 +50,8 @@ package final class WitnessMonitor {
             membership: consensus.raft.membership, isRejoining: consensus.raft.isRejoining,
             lastIntact: consensus.raft.lastIntactPosition, committed: storage.log.committed,
             committedConfiguration: consensus.members.configurations.entry(at: storage.log.committed.index).index,
-            hasInnerDamage: hasInnerDamage, resumeTerm: storage.log.resumeTerm)
+            hasInnerDamage: hasInnerDamage, resumeTerm: storage.log.resumeTerm,
+            protected: consensus.raft.protectedPosition)
     }
 
     private var hasInnerDamage: Bool {
@@ -61,12 +67,35 @@ package final class WitnessMonitor {
     func report(of peer: NodeID) -> BootEpochReport? { received[peer.rawValue]?.report }
     func hasReport(of peer: NodeID) -> Bool { received[peer.rawValue] != nil }
 
-    /// Index of an entry that is committed and intact here, and that `leader` has replaced; nil if none is known. Raft
-    /// cannot see that once the leader has deleted this part of its log.
-    func replacedIndex(by leader: NodeID) -> UInt64? {
-        guard let theirs = report(of: leader)?.counterpart else { return nil }
-        let own = ownReport.protected
-        return own.index == theirs.index && own.index > 0 && own.term != theirs.term ? own.index : nil
+    /// Value of `BootEpochReport.counterpart` in a report to `peer`.
+    func counterpart(for peer: NodeID) -> Position {
+        guard consensus.raft.role == .leader, let index = report(of: peer)?.protected.index else { return .zero }
+        // This leader's next entries will have its own term.
+        if index > storage.log.lastIndex { return Position(index: index, term: consensus.raft.term) }
+        let applied = index <= machine.appliedIndex ? machine.term(at: index) : nil
+        return Position(index: index, term: applied ?? storage.log.knownTerm(at: index) ?? 0)
+    }
+
+    /// Stops this node and returns false if `peer` leads, and has replaced an entry that is committed and intact here.
+    /// Raft cannot see that once the leader has deleted this part of its log.
+    func checkProtectedEntry(against peer: NodeID) -> Bool {
+        let own = consensus.raft.protectedPosition
+        guard let theirs = reportedCounterpart(of: peer), theirs.term != 0, theirs != own else { return true }
+        context.stop(.committedConflict(index: own.index, peer: peer))
+        return false
+    }
+
+    /// Whether a conflict with the log of `leader` would have been found by now.
+    func hasComparedLog(with leader: NodeID) -> Bool {
+        consensus.raft.isProtectedEntryVerified || reportedCounterpart(of: leader) != nil
+    }
+
+    /// Nil if the report is about another entry, or comes from a deposed leader, which may lack committed entries.
+    private func reportedCounterpart(of peer: NodeID) -> Position? {
+        guard let report = report(of: peer), report.term >= consensus.raft.term,
+            report.counterpart.index == consensus.raft.protectedPosition.index
+        else { return nil }
+        return report.counterpart
     }
 
     /// Whether this node has just started, and a voter has neither reported nor turned out to be down. That voter may
@@ -191,7 +220,7 @@ package final class WitnessMonitor {
         consensus.raft.possibleMembers = context.settings.peers + storage.log.laterMembers
         consensus.raft.waivedWitnesses = waived(in: consensus.raft.membership)
         let current = received.values.filter { context.ticks < $0.expiry && !$0.report.isOldCopy }
-        consensus.raft.reportedCommit = current.map(\.report.protected).max() ?? .zero
+        consensus.raft.reportedCommit = current.map(\.report.lastIntactCommit).max() ?? .zero
     }
 
     // MARK: The operator's decision

@@ -42,7 +42,8 @@ final class LogRepair {
 
     /// Called with a peer's snapshot that `recovery` has asked for.
     func onSnapshotFetched(_ fetched: FetchedSnapshot) {
-        recovery.onFetched(fetched, isRepairWriting: repair.isWriting)
+        guard witnesses.checkProtectedEntry(against: fetched.peer) else { return }
+        recovery.onFetched(fetched, mayReplaceLog: !repair.isWriting && witnesses.hasComparedLog(with: fetched.peer))
     }
 
     /// Continues a replacement of the log that waits for pending writes. Called after each write to the disk.
@@ -95,12 +96,9 @@ final class LogRepair {
         if consensus.raft.isReceivingSnapshot, storage.log.damagedRanges.isEmpty { return }
         repair.follow(storage.log)
         let reply = consensus.leaderID.flatMap { repair.reply(of: $0) }
-        let indexesWithoutTerm = storage.log.damagedRanges.compactMap(\.indexesWithoutTerm)
         consensus.raft.onDamage(
-            from: storage.log.damagedRanges.first?.first, isReplaceable: reply?.lacksEntries ?? false,
-            guessed: indexesWithoutTerm.first.map {
-                $0.lowerBound...indexesWithoutTerm[indexesWithoutTerm.count - 1].upperBound
-            })
+            in: storage.log.damagedRanges.map { $0.first...$0.last }, isReplaceable: reply?.lacksEntries ?? false,
+            guessed: storage.log.damagedRanges.compactMap(\.indexesWithoutTerm))
     }
 
     // MARK: Requesting copies

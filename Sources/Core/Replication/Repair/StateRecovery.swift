@@ -169,11 +169,11 @@ final class StateRecovery {
 
     // MARK: With the state of a peer
 
-    func onFetched(_ fetched: FetchedSnapshot, isRepairWriting: Bool) {
+    func onFetched(_ fetched: FetchedSnapshot, mayReplaceLog: Bool) {
         guard case .skipDamage(let end, let base) = fetched.purpose else {
             return replaceState(with: fetched.metadata, from: fetched.peer)
         }
-        use(fetched, through: end, base: base, mayReplaceLog: !isRepairWriting)
+        use(fetched, through: end, base: base, mayReplaceLog: mayReplaceLog)
     }
 
     /// Decides what to do with a peer's snapshot, which was fetched to drop the damaged entries through `end`. The

@@ -22,9 +22,7 @@ extension RaftReplica {
         case .raft(.append, let entries) where !diskSpace.hasSpace(for: entries, after: appender): return
         case .raft(let message, let entries): step(message, entries, from: peer)
         case .snapshotOffer(let offer, let chain):
-            if let index = witnesses.replacedIndex(by: peer) {
-                return context.stop(.committedConflict(index: index, peer: peer))
-            }
+            guard witnesses.checkProtectedEntry(against: peer) else { return }
             snapshotTransfers.onOffer(offer, chain: chain, from: peer)
         case .snapshotRead(let snapshot, let offset, let length):
             snapshotTransfers.serve(snapshot, offset: offset, length: length, to: peer)
@@ -100,11 +98,10 @@ extension RaftReplica {
             consensus.send(.raft(message, entries: entries), to: NodeID(peer))
         case .snapshot(let offer):
             // The peer may have the only copy of the records that this node has deleted.
-            if let entry = snapshots.missingDeletion { return snapshots.onOfferWithheld(lacking: entry) }
+            if let entry = snapshots.missingDeletion, !deletionCheck.hasDeletion(before: entry) { return }
             // The snapshot erases the peer's log, so the peer first learns whether that has other committed entries.
-            guard let index = witnesses.report(of: NodeID(peer))?.protected.index else { return }
-            let term = index <= machine.appliedIndex ? machine.term(at: index) : nil
-            rollback.report(to: NodeID(peer), counterpart: term.map { Position(index: index, term: $0) } ?? .zero)
+            guard witnesses.hasReport(of: NodeID(peer)) else { return }
+            rollback.report(to: NodeID(peer))
             // The report names the entry on which the offered start of the log relies.
             diskSpace.report(to: [NodeID(peer)])
             consensus.send(.snapshotOffer(offer, chain: storage.log.base.chain), to: NodeID(peer))

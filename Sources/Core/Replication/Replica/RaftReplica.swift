@@ -29,6 +29,7 @@ package final class RaftReplica {
     let followers: FollowerEntryLoader
     package let snapshots: Snapshotter
     let snapshotTransfers: SnapshotTransfers
+    let deletionCheck: DeletionCheck
     let repair: LogRepair
     let scrubber: Scrubber
     let rollback: RollbackDetector
@@ -73,7 +74,7 @@ package final class RaftReplica {
         followers = FollowerEntryLoader(context: context, storage: storage, consensus: consensus, locator: locator)
         transfer = LeadershipTransfer(context, consensus)
         membership = MembershipManager(context: context, consensus: consensus, machine: machine)
-        witnesses = WitnessMonitor(context, storage, consensus, appender)
+        witnesses = WitnessMonitor(context, storage, consensus, appender, machine)
         rollback = RollbackDetector(context, storage, consensus, appender, witnesses)
         diskSpace = DiskSpaceMonitor(context: context, storage: storage, consensus: consensus, transfer: transfer)
         snapshots = Snapshotter(
@@ -86,6 +87,8 @@ package final class RaftReplica {
         snapshotTransfers = SnapshotTransfers(
             context: context, storage: storage, consensus: consensus, machine: machine, appender: appender,
             snapshots: snapshots, scrubber: scrubber)
+        deletionCheck = DeletionCheck(
+            context: context, storage: storage, consensus: consensus, machine: machine, locator: locator)
         let recovery = StateRecovery(
             context: context, storage: storage, consensus: consensus, machine: machine, transfer: transfer,
             snapshots: snapshots, transfers: snapshotTransfers)

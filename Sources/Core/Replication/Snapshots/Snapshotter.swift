@@ -7,7 +7,6 @@ import HoldfastRaft
 package final class Snapshotter {
     private static let renewalInterval = Duration.minutes(1)
     private static let lowSpaceInterval = Duration.seconds(5)
-    private static let withheldOfferTimeout = Duration.seconds(10)
 
     var schedule: SnapshotSchedule
     package let holds: LogHolds
@@ -15,8 +14,6 @@ package final class Snapshotter {
     private var nextLowSpaceTick = 0
     /// Whether the last snapshot has failed because the disk is full.
     private var isOutOfSpace = false
-    /// The leader's progress when it last withheld an offer, and the tick at which it stops without further progress.
-    private var withheldOffer: (progress: [UInt64], deadline: Int) = ([], 0)
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -184,20 +181,6 @@ package final class Snapshotter {
     /// committed entries (Raft paper, §5.4.1), so there this shows that the cluster has lost the entry.
     var missingDeletion: Position? {
         storage.log.awaitedEntry.flatMap { storage.log.lacks($0.position) && lacksLiveEntries ? $0.position : nil }
-    }
-
-    /// Called at each heartbeat at which a leader withholds its snapshot because of `missingDeletion`. The log may have
-    /// the deletion itself, so the leader applies what it can. Stops the node if that makes no progress.
-    func onOfferWithheld(lacking entry: Position) {
-        // The majority for a new commit may include the peer that needs the snapshot.
-        for committed in [consensus.raft.knownCommit, entry] { consensus.raft.commitKnownEntries(upTo: committed) }
-        let matched = consensus.raft.membership.voters.map { consensus.raft.progress(of: $0)?.matched ?? 0 }
-        let progress = [consensus.raft.term, machine.appliedIndex] + matched
-        if progress != withheldOffer.progress {
-            withheldOffer = (progress, context.tick(in: Self.withheldOfferTimeout))
-        } else if context.ticks >= withheldOffer.deadline {
-            context.stop(.deletionLost(index: entry.index))
-        }
     }
 
     /// Deletes the oldest segments because the disk is low. If the newest snapshot does not cover the first segment

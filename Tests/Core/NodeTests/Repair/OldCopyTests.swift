@@ -242,6 +242,29 @@ import Testing
         #expect(cluster.run(until: { cluster.leader != nil && restored.node?.status.isRejoining == false }))
     }
 
+    /// No peer can repair the first of the lost entries. The intact ones after it are the last copy.
+    @Test(.slow, arguments: [false, true], [false, true])
+    func aNodeKeepsTheLastCopyBehindDamage(isLate: Bool, isHeaderDamaged: Bool) throws {
+        cluster.settings.maximumFollowerLagEntries = 1
+        let copy = restored.disk.duplicate(seed: 1)
+        cluster.crash(third, losesPower: false)
+        try writer.produce(["a"])
+        let (path, place) = try leader.place(of: try #require(leader.node?.replica.log.lastIndex))
+        try writer.produce(["b", "c"])
+        cluster.run(milliseconds: 20)
+        cluster.crash(leader, losesPower: false)
+        try restore(restored, copy, asImage: false)
+        try cluster.acceptLoss(at: third, starting: [third])
+        try #require(cluster.run(until: { cluster.leader != nil }))
+        if isLate { try deleteLog(of: cluster, at: try #require(cluster.leader), through: 100) }
+        leader.disk.flip(path, byte: Int(isHeaderDamaged ? place.headerOffset + 12 : place.payloadOffset), mask: 1)
+        try cluster.start(leader)
+        let log = try #require(leader.node?.replica.log)
+        let last = log.last
+        #expect(cluster.run(until: { leader.fault != nil }) && log.last == last)
+        #expect(leader.fault?.description.contains("is committed here") == true)
+    }
+
     /// The first leader's last entries were never committed. It leads again after an accepted loss, and sends them to
     /// a node that has lost committed entries of a later term. That node must not take them for the lost ones.
     @Test(.slow) func entriesThatReplaceLostOnesDoNotCountAsCommitted() throws {
@@ -268,26 +291,15 @@ import Testing
         hurt.disk.damage(path) { $0.removeSubrange(Int(place.headerOffset)...) }
         for (member, copy) in zip(restored, copies[2...]) { member.disk.restore(copy, asImage: false) }
 
-        func acceptLoss(at member: Machine) throws {
-            let witnesses = try #require(member.node?.replica.witnesses)
-            try #require(five.run(until: { witnesses.possibleLoss != nil }))
-            witnesses.acceptLoss()
-        }
-        func step(until condition: () -> Bool) throws {
-            for _ in 0..<100_000 where !condition() && !five.step() { five.tick() }
-            try #require(condition())
-        }
-        for member in [first] + restored { try five.start(member) }
-        try acceptLoss(at: first)
-        try step { first.node?.replica.consensus.isLeader == true }
+        try five.acceptLoss(at: first, starting: [first] + restored)
+        try five.step(until: { first.node?.replica.consensus.isLeader == true })
         for member in restored { five.crash(member, losesPower: false) }
         try five.start(hurt)
-        try step { hurt.node?.replica.log.flushedIndex ?? 0 > common }
+        try five.step(until: { hurt.node?.replica.log.flushedIndex ?? 0 > common })
         five.crash(first, losesPower: false)
 
         try five.restart(hurt)
-        for member in [keeper] + restored { try five.start(member) }
-        try acceptLoss(at: keeper)
+        try five.acceptLoss(at: keeper, starting: [keeper] + restored)
         #expect(five.run(until: { hurt.node?.status.isRejoining != true }))
         try #require(hurt.fault == nil)
         #expect(try writer.readAll(at: hurt, five) == ["a", "b", "c", "d"])

@@ -1,5 +1,6 @@
 import HoldfastLogStore
 import HoldfastPorts
+import HoldfastReplication
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import Testing
@@ -22,5 +23,19 @@ extension SimulatedCluster {
     func restart(_ member: Member, losesPower: Bool = true) throws {
         crash(member, losesPower: losesPower)
         try start(member)
+    }
+
+    /// Starts the `stopped` nodes, waits until `member` reports a possible loss, and accepts it there.
+    func acceptLoss(at member: Member, starting stopped: [Member]) throws {
+        for member in stopped { try start(member) }
+        let witnesses = try #require(member.node?.replica.witnesses)
+        try #require(run(until: { witnesses.possibleLoss != nil }))
+        witnesses.acceptLoss()
+    }
+
+    /// Like `run(until:)`, but checks `condition` after each step, so that it can stop in the middle of a tick.
+    func step(until condition: () -> Bool) throws {
+        for _ in 0..<100_000 where !condition() && !step() { tick() }
+        try #require(condition())
     }
 }
