@@ -33,8 +33,10 @@ extension Raft {
         in ranges: [ClosedRange<LogIndex>], isReplaceable: Bool = false, guessed: [ClosedRange<LogIndex>] = []
     ) {
         defer { finishInput() }
-        let (index, former, before) = (ranges.first?.lowerBound, damagedFrom, intactIndex)
+        let former = damagedFrom
+        let before = intactIndex
         damagedRanges = ranges
+        let index = damagedFrom
         isDamageReplaceable = index != nil && isReplaceable
         guessedTerms = index == nil ? [] : guessed
         guard index != former else { return }

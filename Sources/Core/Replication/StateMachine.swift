@@ -59,7 +59,9 @@ extension StateMachine {
     /// Returns a machine with the same state, on which entries can be tried without an effect on this one.
     func makeCopy() -> any StateMachine {
         let copy = Self()
-        (copy.state, copy.appliedIndex, copy.level) = (state, appliedIndex, level)
+        copy.state = state
+        copy.appliedIndex = appliedIndex
+        copy.level = level
         return copy
     }
 }

@@ -33,8 +33,8 @@ struct BootEpochReport: Equatable, Sendable {
     var committed = LogPoint.zero
     /// Log index of the configuration that is in force at `committed`.
     var committedConfiguration: UInt64 = 0
-    /// The leader's entry at the index of the receiver's `protected` entry, with term 0 if the leader no longer knows
-    /// it. Zero in the reports of other nodes.
+    /// The sender's entry at the index of the receiver's `protected` entry, with term 0 if it no longer knows the term.
+    /// Zero unless the sender leads, or knows a later committed entry.
     var counterpart = Position.zero
     /// True if the sender has damage that is not just a tail: intact entries follow it, or a snapshot covers it.
     var hasInnerDamage = false

@@ -8,6 +8,9 @@ import HoldfastRaft
 package final class WitnessMonitor {
     /// Time without a report after which a peer counts as absent. A wait is reported only after this time, too.
     private static let silenceLimit = Duration.seconds(3)
+    /// Time for which a node whose entries were replaced waits for a leader before it stops. The others may need its
+    /// vote first.
+    private static let electionWait = Duration.seconds(10)
 
     /// Risk because of which this node waits; nil if it does not wait, or has only just begun to.
     package private(set) var possibleLoss: PossibleLoss?
@@ -69,16 +72,21 @@ package final class WitnessMonitor {
 
     /// Value of `BootEpochReport.counterpart` in a report to `peer`.
     func counterpart(for peer: NodeID) -> Position {
-        guard consensus.raft.role == .leader, let index = report(of: peer)?.protected.index else { return .zero }
-        // This leader's next entries will have its own term.
-        if index > storage.log.lastIndex { return Position(index: index, term: consensus.raft.term) }
+        guard let theirs = report(of: peer)?.protected else { return .zero }
+        // A leader has all committed entries. Another node can speak only for those up to its own last one.
+        let isLeader = consensus.raft.role == .leader
+        let end = isLeader ? consensus.raft.lastPosition : consensus.raft.protectedPosition
+        guard isLeader || end > theirs else { return .zero }
+        let index = theirs.index
+        // Later entries have at least the term of the last one.
+        if index > end.index { return Position(index: index, term: end.term) }
         let applied = index <= machine.appliedIndex ? machine.term(at: index) : nil
         return Position(index: index, term: applied ?? storage.log.knownTerm(at: index) ?? 0)
     }
 
-    /// Stops this node and returns false if `peer` leads, and has replaced an entry that is committed and intact here.
-    /// Raft cannot see that once the leader has deleted this part of its log.
-    func checkProtectedEntry(against peer: NodeID) -> Bool {
+    /// Stops this node and returns false if `peer` has replaced an entry that is committed and intact here. Raft cannot
+    /// see that without a leader, or once the leader has deleted this part of its log.
+    @discardableResult func checkProtectedEntry(against peer: NodeID) -> Bool {
         let own = consensus.raft.protectedPosition
         guard let theirs = reportedCounterpart(of: peer), theirs.term != 0, theirs != own else { return true }
         context.stop(.committedConflict(index: own.index, peer: peer))
@@ -87,7 +95,8 @@ package final class WitnessMonitor {
 
     /// Whether a conflict with the log of `leader` would have been found by now.
     func hasComparedLog(with leader: NodeID) -> Bool {
-        consensus.raft.isProtectedEntryVerified || reportedCounterpart(of: leader) != nil
+        leader == consensus.leaderID && consensus.raft.isProtectedEntryVerified
+            || reportedCounterpart(of: leader) != nil
     }
 
     /// Nil if the report is about another entry, or comes from a deposed leader, which may lack committed entries.
@@ -118,6 +127,9 @@ package final class WitnessMonitor {
         if report.last == .zero, consensus.members.isUnknownPeer(peer) { return onEmptyPeer(peer) }
         emptyPeers[peer.rawValue] = nil
         raiseResumeTerm(to: report.resumeTerm)
+        if isLeaderless(for: Self.electionWait), wasLossAccepted(since: consensus.raft.protectedPosition.term) {
+            checkProtectedEntry(against: peer)
+        }
         abandoned.removeAll { $0 == peer.rawValue }
         // A voter that knows of committed entries which it has lost asks nobody for votes.
         if report.isRejoining, report.last < consensus.raft.lastPosition { consensus.raft.mayCampaignAsLearner = true }
@@ -185,8 +197,10 @@ package final class WitnessMonitor {
     /// Whether a majority of the voters answers. Without one, accepting a loss does not help.
     package var hasMajority: Bool { survey.hasMajority() }
 
-    private var isLongWithoutLeader: Bool {
-        context.ticks - lastLedTick >= context.settings.ticks(in: Self.silenceLimit)
+    private var isLongWithoutLeader: Bool { isLeaderless(for: Self.silenceLimit) }
+
+    private func isLeaderless(for time: Duration) -> Bool {
+        context.ticks - lastLedTick >= context.settings.ticks(in: time)
     }
 
     /// Whether no node leads although all witnesses answer, and one of them has all that is known to be committed.

@@ -141,7 +141,7 @@ final class LogRepair {
 
     /// Cuts damaged entries that keep the cluster without a leader: this node can neither campaign nor vote for a
     /// shorter log. A witness must have all that is known to be committed. Intact entries after the damaged `range` are
-    /// cut only if no witness can repair it.
+    /// cut only if no witness can repair it, and none of them is known to be committed.
     private func cutUnrepairableTail(from range: DamagedRange) -> Bool {
         let asked = consensus.otherMembers.filter { consensus.raft.witnesses.contains($0.rawValue) }
         let isLost = asked.allSatisfy { repair.reply(of: $0)?.neverSupplies(range.first) == true }
@@ -163,6 +163,7 @@ final class LogRepair {
         let isAlone = consensus.otherMembers.isEmpty && context.settings.peers.count <= 1
         return consensus.leaderID == nil && !isAlone && !consensus.raft.lacksState
             && !consensus.raft.isReceivingSnapshot && range.last > consensus.raft.commitIndex
+            && range.first > consensus.raft.protectedPosition.index
     }
 
     /// Stops the node if the damaged entries may be committed and no member can have a copy. If the voters are not

@@ -22,7 +22,7 @@ extension RaftReplica {
         case .raft(.append, let entries) where !diskSpace.hasSpace(for: entries, after: appender): return
         case .raft(let message, let entries): step(message, entries, from: peer)
         case .snapshotOffer(let offer, let chain):
-            guard witnesses.checkProtectedEntry(against: peer) else { return }
+            guard witnesses.checkProtectedEntry(against: peer), witnesses.hasComparedLog(with: peer) else { return }
             snapshotTransfers.onOffer(offer, chain: chain, from: peer)
         case .snapshotRead(let snapshot, let offset, let length):
             snapshotTransfers.serve(snapshot, offset: offset, length: length, to: peer)

@@ -242,9 +242,11 @@ import Testing
         #expect(cluster.run(until: { cluster.leader != nil && restored.node?.status.isRejoining == false }))
     }
 
+    enum ReturnTime: CaseIterable { case atOnce, afterDeletion, withoutLeader }
+
     /// No peer can repair the first of the lost entries. The intact ones after it are the last copy.
-    @Test(.slow, arguments: [false, true], [false, true])
-    func aNodeKeepsTheLastCopyBehindDamage(isLate: Bool, isHeaderDamaged: Bool) throws {
+    @Test(.slow, arguments: ReturnTime.allCases, [false, true])
+    func aNodeKeepsTheLastCopyBehindDamage(time: ReturnTime, isHeaderDamaged: Bool) throws {
         cluster.settings.maximumFollowerLagEntries = 1
         let copy = restored.disk.duplicate(seed: 1)
         cluster.crash(third, losesPower: false)
@@ -256,7 +258,12 @@ import Testing
         try restore(restored, copy, asImage: false)
         try cluster.acceptLoss(at: third, starting: [third])
         try #require(cluster.run(until: { cluster.leader != nil }))
-        if isLate { try deleteLog(of: cluster, at: try #require(cluster.leader), through: 100) }
+        if time == .afterDeletion { try deleteLog(of: cluster, at: try #require(cluster.leader), through: 100) }
+        if time == .withoutLeader {
+            try writer.produce(["d", "e", "f", "g"])
+            cluster.network.setLink(restored.id, third.id, up: false)
+            for member in [restored, third] { try restore(member, member.disk.duplicate(seed: 2), asImage: false) }
+        }
         leader.disk.flip(path, byte: Int(isHeaderDamaged ? place.headerOffset + 12 : place.payloadOffset), mask: 1)
         try cluster.start(leader)
         let log = try #require(leader.node?.replica.log)
