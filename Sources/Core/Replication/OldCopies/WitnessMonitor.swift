@@ -271,11 +271,12 @@ package final class WitnessMonitor {
     func beforeAppend(of term: Term) {
         let known = consensus.raft.knownCommit
         guard wasLossAccepted(since: known.term), !wasLossAccepted(since: term) else { return }
-        // Intact entries after the damage may be the last copy, so they stay protected.
-        if known > consensus.raft.lastIntactPosition, !hasInnerDamage { forgetLostCommit() }
+        if known > consensus.raft.lastIntactPosition { forgetLostCommit() }
     }
 
     private func forgetLostCommit() {
+        // Intact entries after the damage may be the last copy, so they stay protected.
+        guard !hasInnerDamage else { return }
         consensus.raft.acceptLossOfCommittedEntries()
         appender.recordCommit()
         storage.submit(storage.log.rewriteState())

@@ -242,7 +242,7 @@ import Testing
         #expect(cluster.run(until: { cluster.leader != nil && restored.node?.status.isRejoining == false }))
     }
 
-    enum ReturnTime: CaseIterable { case atOnce, afterDeletion, withoutLeader }
+    enum ReturnTime: CaseIterable { case atOnce, afterDeletion, withoutLeader, afterHang }
 
     /// No peer can repair the first of the lost entries. The intact ones after it are the last copy.
     @Test(.slow, arguments: ReturnTime.allCases, [false, true])
@@ -268,6 +268,11 @@ import Testing
         try cluster.start(leader)
         let log = try #require(leader.node?.replica.log)
         let last = log.last
+        if time == .afterHang {
+            // A node that hung with its connections open reads the decision when it resumes.
+            let loss = PossibleLoss(absent: [leader.id], entries: last.index - 2...last.index)
+            leader.node?.replica.witnesses.onAccepted(loss)
+        }
         #expect(cluster.run(until: { leader.fault != nil }) && log.last == last)
         #expect(leader.fault?.description.contains("is committed here") == true)
     }
