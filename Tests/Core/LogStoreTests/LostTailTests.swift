@@ -85,6 +85,34 @@ import Testing
         for _ in 0..<2 { #expect(try reopen().committed == store.last) }
     }
 
+    /// Entries 5 to 7 are written together, so only the commit tells damage to entry 5 from an interrupted write.
+    @Test(arguments: [4, 5, 7] as [UInt64], [0, EntryHeader.size])
+    func entriesAfterADamagedCommittedEntryAreKept(committed: UInt64, damagedByte: Int) throws {
+        fixture.complete(store.append(entries(after: store.last, terms: [1, 1, 1], size: 100)), of: store)
+        store.recordCommit(index: committed, term: 1)
+        fixture.complete(store.saveCommit(), of: store)
+        let start = Int(try #require(store.location(of: 5)).headerOffset)
+        fixture.disk.flip(path, byte: start + damagedByte, mask: 1)
+        for _ in 0..<2 {
+            let opened = try reopen()
+            #expect(opened.lastIndex == (committed < 5 ? 4 : 7))
+            #expect(opened.damagedRanges.map { $0.first...$0.last } == (committed < 5 ? [] : [5...5]))
+        }
+    }
+
+    /// The block may become readable again, and hold the only copy.
+    @Test func anUnreadableBlockOfACommittedEntryIsNotOverwritten() throws {
+        let large = Fixture(segmentBytes: 1 << 20)
+        let store = try large.created()
+        large.complete(store.append(entries(after: store.last, terms: [1, 1], size: 9000)), of: store)
+        store.recordCommit(index: 2, term: 1)
+        large.complete(store.saveCommit(), of: store)
+        large.disk.killProcess()
+        let block = Int(try #require(store.location(of: 1)).headerOffset) / 4096 + 1
+        large.disk.loseBlock(block, of: large.path(FileNames.segment(1)))
+        #expect(try large.open().store.lastIndex == 2 && large.disk.hasUnreadable)
+    }
+
     @Test func aMissingTailCanBeRepairedAfterASecondStart() throws {
         let copy = try #require(try fixture.open().recovered.contents().last).entry
         fixture.disk.damage(path) { $0.removeSubrange(offset...) }

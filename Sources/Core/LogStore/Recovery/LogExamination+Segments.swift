@@ -195,6 +195,7 @@ extension LogExamination {
         let path = path(FileNames.segment(segment.header.first))
         let disk = disk
         let state = state
+        let committed = committed.index
         let flushedMark = max(state.flushed.index, newestOwnSnapshot?.index ?? 0)
         try requireCapacity(for: limit ?? flushedMark, in: segment, path)
         var chainBefore: UInt64? = segment.header.previousChainChecksum
@@ -206,7 +207,7 @@ extension LogExamination {
             defer { disk.close(file) }
             var scanner = try SegmentScanner(
                 disk, file, header: segment.header, chainBefore: chainBefore, state: state, limit: limit,
-                flushedMark: flushedMark)
+                flushedMark: flushedMark, committed: committed)
             return try scanner.run()
         }
     }

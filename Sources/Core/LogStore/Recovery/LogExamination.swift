@@ -46,6 +46,8 @@ struct LogExamination {
 
     /// Damaged ranges, without those that end at or before entry `state.begin`: the log begins after that entry.
     var damage: [DamagedRange] { segments.flatMap { $0.scan.damage }.filter { $0.last > state.begin.index } }
+    /// Last entry that is known to be committed: from the hint, unless the state was saved later.
+    var committed: LogPoint { hint.flatMap { $0.sequence == state.sequence ? $0.committed : nil } ?? state.committed }
     func path(_ name: String) -> String { directory + "/" + name }
 
     mutating func report(_ file: String, _ what: String) {

@@ -29,7 +29,7 @@ struct LogRecovery {
         store.flushedIndex = store.last.index
         let recovered = try recoveredLog()
         if let failure = examination.tailReadFailure, !mayLoseEnd(recovered) { throw .disk(failure) }
-        if let hint = examination.hint, hint.sequence == state.sequence { store.state.committed = hint.committed }
+        store.state.committed = examination.committed
         if examination.mayHaveLostTail {
             store.state.recordLoss()
             store.state.sequence += 1

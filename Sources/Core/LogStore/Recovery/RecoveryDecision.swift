@@ -23,7 +23,7 @@ enum SuccessorEvidence: CaseIterable {
     case found
 }
 
-/// Whether a later header, the next segment, the state file or a snapshot proves that the entry was durable.
+/// Whether a later header, the next segment, the state file, a commit or a snapshot proves that the entry was durable.
 enum MarkEvidence: CaseIterable {
     case none
     case flushed

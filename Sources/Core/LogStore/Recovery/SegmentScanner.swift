@@ -34,6 +34,8 @@ struct SegmentScanner {
     private let state: LogState
     /// Index of this segment's last entry, known from the next segment's start; nil for the last segment.
     private let limit: UInt64?
+    /// Index of the last entry that was committed while it was durable here. The log may have lost it since.
+    private let committed: UInt64
     private let verifiesPayloads: Bool
     private var window: FileWindow
     private var scan = SegmentScan()
@@ -49,12 +51,13 @@ struct SegmentScanner {
 
     init(
         _ disk: any Disk, _ file: DiskFile, header: SegmentHeader, chainBefore: UInt64?, state: LogState,
-        limit: UInt64?, flushedMark: UInt64, verifiesPayloads: Bool = true
+        limit: UInt64?, flushedMark: UInt64, committed: UInt64 = 0, verifiesPayloads: Bool = true
     ) throws(DiskError) {
         self.verifiesPayloads = verifiesPayloads
         self.header = header
         self.state = state
         self.limit = limit
+        self.committed = committed
         name = FileNames.segment(header.first)
         window = try FileWindow(disk, file, windowSize: verifiesPayloads ? 1 << 20 : 1 << 16)
         expected = header.first
@@ -205,6 +208,8 @@ struct SegmentScanner {
         guard let candidates else { return nil }
         for candidate in candidates.all where isAhead(candidate) {
             scan.flushedMark = max(scan.flushedMark, min(candidate.flushedMark, candidate.index - 1))
+            // Entries of one write have the same mark. Only the commit proves that they were durable.
+            scan.flushedMark = max(scan.flushedMark, min(committed, candidate.index))
         }
         for candidate in candidates.all where candidate.offset < offset && candidate.epoch >= epoch {
             highestSkippedIndex = max(highestSkippedIndex, candidate.index)
