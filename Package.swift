@@ -160,8 +160,9 @@ for (folder, targets) in modules {
 // MARK: Settings
 
 let traitOfLibrary = ["COpenSSL": "TLS", "CZlib": "Gzip", "CLz4": "LZ4", "CSnappy": "Snappy", "CZstd": "Zstandard"]
-// These small modules work byte by byte. Without optimisation, the tests would take three times as long.
-let alwaysOptimised = ["Bytes", "Records", "SimulatedIO", "TidyTests"]
+// These small modules work byte by byte. Without optimisation, the tests would take three times as long, and a costly
+// pattern could stall a leader until it is replaced.
+let alwaysOptimised = ["Bytes", "NamePatterns", "Records", "SimulatedIO", "TidyTests"]
 // These modules are not on the path of a message.
 let optimisedForSize = [
     "AdminCore", "Configuration", "Listeners", "Monitoring", "Definitions", "AdminAPI", "ManagementAPI", "Server",
