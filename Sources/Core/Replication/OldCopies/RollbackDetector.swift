@@ -48,7 +48,16 @@ final class RollbackDetector {
 
     /// Whether this node was rolled back, and a peer knows committed entries that it lacks. If it has led alone since,
     /// its log may look newer all the same.
-    var lacksCommittedEntries: Bool { isRolledBack && witnesses.reports.contains { missingIndex(of: $0) != nil } }
+    var lacksCommittedEntries: Bool {
+        isRolledBack && witnesses.reports.contains { missingIndex(of: $0) != nil && !predatesAcceptedLoss($0) }
+    }
+
+    /// Whether an operator accepted a loss after the commit in `report`, and this log was continued after that. What it
+    /// lacks was then given up. A sole voter cannot tell, because it may have reached its term alone.
+    private func predatesAcceptedLoss(_ report: BootEpochReport) -> Bool {
+        witnesses.wasLossAccepted(since: report.committed.term)
+            && !witnesses.wasLossAccepted(since: storage.log.last.term) && !isSoleVoter
+    }
 
     /// Index of an entry that the sender of `report` has committed, and that this log lacks; nil if none is known. A
     /// missing configuration shows even if this log has deleted its own entry at that index.

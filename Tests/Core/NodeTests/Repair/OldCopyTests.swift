@@ -242,7 +242,7 @@ import Testing
         #expect(cluster.run(until: { cluster.leader != nil && restored.node?.status.isRejoining == false }))
     }
 
-    enum ReturnTime: CaseIterable { case atOnce, afterDeletion, withoutLeader, afterHang }
+    enum ReturnTime: CaseIterable { case atOnce, afterDeletion, withoutLeader, beforeElection, afterHang }
 
     /// No peer can repair the first of the lost entries. The intact ones after it are the last copy.
     @Test(.slow, arguments: ReturnTime.allCases, [false, true])
@@ -259,9 +259,9 @@ import Testing
         try cluster.acceptLoss(at: third, starting: [third])
         try #require(cluster.run(until: { cluster.leader != nil }))
         if time == .afterDeletion { try deleteLog(of: cluster, at: try #require(cluster.leader), through: 100) }
-        if time == .withoutLeader {
+        if time == .withoutLeader || time == .beforeElection {
             try writer.produce(["d", "e", "f", "g"])
-            cluster.network.setLink(restored.id, third.id, up: false)
+            cluster.network.setLink(restored.id, third.id, up: time == .beforeElection)
             for member in [restored, third] { try restore(member, member.disk.duplicate(seed: 2), asImage: false) }
         }
         leader.disk.flip(path, byte: Int(isHeaderDamaged ? place.headerOffset + 12 : place.payloadOffset), mask: 1)
@@ -275,6 +275,11 @@ import Testing
         }
         #expect(cluster.run(until: { leader.fault != nil }) && log.last == last)
         #expect(leader.fault?.description.contains("is committed here") == true)
+        guard time == .beforeElection else { return }
+        // The two old copies needed that node's vote, and go on without it.
+        cluster.crash(leader, losesPower: false)
+        try #require(cluster.run(until: { [restored, third].allSatisfy { $0.node?.status.isRejoining == false } }))
+        #expect(try writer.readAll(at: third, cluster) == ["d", "e", "f", "g"])
     }
 
     /// The first leader's last entries were never committed. It leads again after an accepted loss, and sends them to
