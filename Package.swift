@@ -161,7 +161,7 @@ for (folder, targets) in modules {
 
 let traitOfLibrary = ["COpenSSL": "TLS", "CZlib": "Gzip", "CLz4": "LZ4", "CSnappy": "Snappy", "CZstd": "Zstandard"]
 // These small modules work byte by byte. Without optimisation, the tests would take three times as long, and a costly
-// pattern could stall a leader until it is replaced.
+// pattern could stall a leader until it is replaced. -Osize compiles faster than -O.
 let alwaysOptimised = ["Bytes", "NamePatterns", "Records", "SimulatedIO", "TidyTests"]
 // These modules are not on the path of a message.
 let optimisedForSize = [
@@ -177,7 +177,7 @@ for target in package.targets where target.type != .system {
     let noVerification = ["-Xfrontend", "-sil-verify-none", "-Xfrontend", "-disable-llvm-verify"]
     settings.append(.unsafeFlags(noVerification, .when(platforms: [.linux])))
     if alwaysOptimised.contains(target.name) {
-        settings.append(.unsafeFlags(["-O"], .when(platforms: [.linux])))
+        settings.append(.unsafeFlags(["-Osize"], .when(platforms: [.linux], configuration: .debug)))
     } else if optimisedForSize.contains(target.name) {
         settings.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
     } else if target.isTest {
