@@ -122,7 +122,7 @@ import Testing
         await read(harness, from: .offset(4), gives: 4..<20)
     }
 
-    @Test func aBatchThatIsTooLargeAfterDecompressionIsRefused() async throws {
+    @Test(.slow) func aBatchThatIsTooLargeAfterDecompressionIsRefused() async throws {
         await read(
             try .init(3, codec: .zstd, padding: 1_000_000), gives: [], error: "t-0 decompresses to more than 900000",
             settings: { $0.maximumBatchBytes = 900_000 })

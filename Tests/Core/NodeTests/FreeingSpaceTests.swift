@@ -232,7 +232,7 @@ import Testing
         #expect(isIntact)
     }
 
-    @Test(arguments: [3, 10]) func aFollowerHoldsLimitedBytes(segments: Int) throws {
+    @Test(.slow, arguments: [3, 10]) func aFollowerHoldsLimitedBytes(segments: Int) throws {
         let scene = try Scene { $0.maximumHeldBytes = 4 * Self.segmentBytes }
         _ = try scene.stopFollower()
         try scene.passing.produce(scene.values(segments: segments))
@@ -243,7 +243,7 @@ import Testing
     }
 
     /// Case 221. The records that stay are larger than the reserve.
-    @Test func aSlowFollowerWhoseHoldEndsGetsTheCurrentState() throws {
+    @Test(.slow) func aSlowFollowerWhoseHoldEndsGetsTheCurrentState() throws {
         let scene = try Scene {
             $0.maximumHeldBytes = 4 * Self.segmentBytes
             $0.snapshotIntervalEntries = 25

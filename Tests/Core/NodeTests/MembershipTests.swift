@@ -42,7 +42,7 @@ import Testing
         #expect(cluster.member(1).node?.replica.membership.copiesBeyondMajority(minimum) == counted)
     }
 
-    @Test func aClusterGrowsAndThenLivesWithoutTwo() throws {
+    @Test(.slow) func aClusterGrowsAndThenLivesWithoutTwo() throws {
         let story = try Story(seed: 2)
         let cluster = story.cluster
         try story.produce(30)

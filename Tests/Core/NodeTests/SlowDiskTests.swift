@@ -54,7 +54,7 @@ import Testing
         #expect(leader.node?.replica.unflushedBytes == 0)
     }
 
-    @Test func aFollowerWithAStalledDiskGetsNoMoreEntries() throws {
+    @Test(.slow) func aFollowerWithAStalledDiskGetsNoMoreEntries() throws {
         #expect(try load(ticks: 100, stalled: follower) < Self.limit)
         #expect(cluster.leader === leader && writer.acknowledged == 100)
     }

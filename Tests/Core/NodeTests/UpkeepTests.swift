@@ -2,6 +2,7 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastSimulatedIO
 import HoldfastSimulator
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -32,7 +33,7 @@ import Testing
     }
 
     /// A full disk has no room for a spare segment. It is prepared ten seconds later, when there is room.
-    @Test func preparingASegmentIsTriedAgain() throws {
+    @Test(.slow) func preparingASegmentIsTriedAgain() throws {
         let cluster = try SimulatedCluster(count: 1, seed: 2, settings: settings())
         let member = cluster.member(1)
         member.disk.capacity = 26 * 1024

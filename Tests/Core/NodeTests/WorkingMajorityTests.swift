@@ -172,7 +172,7 @@ import Testing
     }
 
     /// The target hangs before the transfer begins, or when TimeoutNow is already on its way.
-    @Test(arguments: [true, false]) func aFailedTransferDoesNotHappenLater(hangsAtOnce: Bool) throws {
+    @Test(.slow, arguments: [true, false]) func aFailedTransferDoesNotHappenLater(hangsAtOnce: Bool) throws {
         let nodes = try AilingCluster(count: 3)
         let (replica, target) = (try #require(nodes.leader.node?.replica), nodes.followers[0])
         nodes.isProducing = false

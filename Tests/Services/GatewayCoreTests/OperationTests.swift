@@ -109,7 +109,7 @@ struct OperationTests {
         #expect(nodes.ask("commit missing readers 7", leader) == "\(OperationError.refused(.unknownPartition))")
     }
 
-    @Test(arguments: [("", CommittedOffset.permanentMetadata.description), ("own", "own")])
+    @Test(.slow, arguments: [("", CommittedOffset.permanentMetadata.description), ("own", "own")])
     func aPermanentOffsetStaysSoUnlessACommitHasMetadata(given: String, stored: String) throws {
         let hub = nodes.hubs[leader]
         let key = PartitionKey(topic: try #require(hub.broker.topicNumber(named: "memo")), partition: 0)

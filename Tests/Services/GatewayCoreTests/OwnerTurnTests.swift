@@ -126,7 +126,7 @@ struct OwnerTurnTests {
         #expect(released(eve) == 2_000 && hub.pendingCounts.delayed == 0)
     }
 
-    @Test func aBurstOfChecksMakesNoOtherSenderLate() throws {
+    @Test(.slow) func aBurstOfChecksMakesNoOtherSenderLate() throws {
         hub.halfMessages.settings.firstCheck = .seconds(1)
         var checked: [ByteString] = []
         hub.halfMessages.observeChecks { checked.append($0.transactionID) }
@@ -138,7 +138,7 @@ struct OwnerTurnTests {
         #expect(checked.prefix(50).contains("ann"))
     }
 
-    @Test func theLeaderRemovesTheOffsetsOfADeletedTopicLater() throws {
+    @Test(.slow) func theLeaderRemovesTheOffsetsOfADeletedTopicLater() throws {
         let permissions = hub.authorizer.nodePermissions
         hub.topics.create("wide", partitions: 1_000, for: permissions) { _ in }
         nodes.cluster.settle()

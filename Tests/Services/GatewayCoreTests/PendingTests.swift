@@ -226,7 +226,7 @@ struct PendingTests {
     }
 
     /// A move needs only a majority, even if its target wants all nodes.
-    @Test func aNodeThatMissesAMoveKeepsTheOriginal() throws {
+    @Test(.slow) func aNodeThatMissesAMoveKeepsTheOriginal() throws {
         let nodes = try ProxyCluster()
         try nodes.configure("min.insync.replicas", "3")
         let (leader, follower) = (try nodes.leader(), try nodes.follower())

@@ -50,7 +50,8 @@ struct ProxyTests {
     }
 
     /// Schedules 2 and 4: the batch is lost on its way, or is stored and its outcome is lost.
-    @Test(arguments: [false, true]) func anExpiredAppendIsNotRetriedAndSparesItsNeighbours(isStored: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func anExpiredAppendIsNotRetriedAndSparesItsNeighbours(isStored: Bool) throws
+    {
         let nodes = try ProxyCluster()
         let (leader, follower) = (try nodes.leader(), try nodes.follower())
         nodes.append("a", at: follower)

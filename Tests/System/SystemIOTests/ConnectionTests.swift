@@ -251,7 +251,9 @@ import Testing
         #expect(server.recorders[0].connection?.queuedBytes == 0)
     }
 
-    @Test(arguments: [false, true]) func closeAfterFlushDeliversTheLastBytesDespiteUnreadInput(isWanted: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func closeAfterFlushDeliversTheLastBytesDespiteUnreadInput(isWanted: Bool)
+        throws
+    {
         let loop = try EventLoop()
         let last = randomBytes(3 << 20, seed: 3)
         let server = try TestServer(loop: loop, frames(64)) { connection, _ in

@@ -351,7 +351,7 @@ import Testing
         _ = client
     }
 
-    @Test func aClientThatDoesNotReadKeepsNoFileOpen() throws {
+    @Test(.slow) func aClientThatDoesNotReadKeepsNoFileOpen() throws {
         let bench = try Bench(directory.path + "/d")
         let file = try bench.disk.open("segment", .createNew)
         try bench.disk.preallocate(file, size: 1 << 20)

@@ -281,7 +281,7 @@ import Testing
         #expect(rig.bucket.names.filter { $0.hasPrefix(id.prefix) } == before)
     }
 
-    @Test func aLateCloneLeavesTheTimelineAlone() throws {
+    @Test(.slow) func aLateCloneLeavesTheTimelineAlone() throws {
         let rig = try BucketRig()
         let id = try rig.timeline().id
         let clone = SimulatedCluster(copying: rig.cluster, seed: 9)

@@ -5,12 +5,13 @@ import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSimulator
 
 @Suite struct RecoveredBucketTests {
-    @Test func aRecoveredClusterBeginsItsOwnTimelineAndLeavesTheOldOneAlone() throws {
+    @Test(.slow) func aRecoveredClusterBeginsItsOwnTimelineAndLeavesTheOldOneAlone() throws {
         let rig = try BucketRig()
         try rig.produce(3)
         rig.cluster.run(milliseconds: 500)

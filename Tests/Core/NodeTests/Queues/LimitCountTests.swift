@@ -113,7 +113,7 @@ final class LimitCountTests: CommitWaiter {
         #expect(try (taker?.bodies ?? []) + rig.drain("q") == (hasConsumer ? orders : Array(orders[..<2])))
     }
 
-    @Test(arguments: [false, true]) func aNewLeaderDropsOnlyForNewMessages(hasPolicy: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aNewLeaderDropsOnlyForNewMessages(hasPolicy: Bool) throws {
         func setLimit(_ length: Int32) throws {
             let definition: FieldTable = ["max-length": .int32(length)]
             let policy = Policy(name: "p", pattern: "", priority: 0, target: .queues, definition: definition)

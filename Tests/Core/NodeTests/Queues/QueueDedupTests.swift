@@ -69,7 +69,7 @@ final class QueueDedupTests: CommitWaiter {
         return if case .appended = try leader.endTransaction(end, waiter: self, ticket: 0) { true } else { false }
     }
 
-    @Test func aWindowOutlivesTheLeaderAndThenEnds() throws {
+    @Test(.slow) func aWindowOutlivesTheLeaderAndThenEnds() throws {
         try declare()
         try rig.declare("plain")
         for queue in ["q", "plain"] as [ByteString] { try rig.bind(queue, to: "amq.fanout") }

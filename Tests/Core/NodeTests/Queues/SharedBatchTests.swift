@@ -130,7 +130,7 @@ struct SharedBatchTests {
         for name in names { #expect(try rig.drain(name) == expected[name]) }
     }
 
-    @Test func aDamagedBatchIsRepairedForAllItsQueues() throws {
+    @Test(.slow) func aDamagedBatchIsRepairedForAllItsQueues() throws {
         let rig = try fanOut(nodes: 3) { $0.rewriteLivePercent = 0 }
         try publish([body(0)], rig)
         let (leader, index) = (try #require(rig.cluster.leader), try #require(try rig.replica.broker.lowestLiveIndex))

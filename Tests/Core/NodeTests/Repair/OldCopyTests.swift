@@ -397,7 +397,7 @@ import Testing
         try expectEverywhere(["a"])
     }
 
-    @Test func manyStartsThatAPeerHasMissedAreNoEvidence() throws {
+    @Test(.slow) func manyStartsThatAPeerHasMissedAreNoEvidence() throws {
         cluster.crash(third, losesPower: true)
         for _ in 0..<40 {
             try cluster.restart(restored)

@@ -144,7 +144,7 @@ import Testing
         #expect(end == 1)
     }
 
-    @Test func laterAcksSettleTheirOwnMessagesAndALostAckDeliversAgain() throws {
+    @Test(.slow) func laterAcksSettleTheirOwnMessagesAndALostAckDeliversAgain() throws {
         try rig.declare("jobs")
         try rig.publish(["ack is lost"], to: "jobs")
         let publish = try entry { try rig.publish(["lost"], to: "jobs") }
@@ -157,7 +157,7 @@ import Testing
         #expect(try rig.drain("jobs") == ["ack is lost", "ready"])
     }
 
-    @Test func aPlaceholderKeepsTheNumbersOfLaterTopics() throws {
+    @Test(.slow) func aPlaceholderKeepsTheNumbersOfLaterTopics() throws {
         var writers: [Writer] = []
         let creation = try entry { writers.append(try Writer(cluster, topic: "bad")) }
         writers.append(try Writer(cluster, topic: "later"))
@@ -169,7 +169,7 @@ import Testing
         #expect(try writers.map { try read($0) } == [["of bad"], ["of later"]])
     }
 
-    @Test func lostMessagesDoNotCountForALengthLimit() throws {
+    @Test(.slow) func lostMessagesDoNotCountForALengthLimit() throws {
         try rig.declare("jobs", ["x-max-length": .int32(4)])
         try rig.publish(["a", "b"], to: "jobs")
         let publish = try entry { try rig.publish(["lost", "lost, too"], to: "jobs") }
@@ -205,7 +205,7 @@ import Testing
         #expect(number == 1)
     }
 
-    @Test func aRunningImportDoesNotRepeatItsSkippedStep() throws {
+    @Test(.slow) func aRunningImportDoesNotRepeatItsSkippedStep() throws {
         // The disk of a node at the moment at which that node would crash.
         var crash: (entry: Position, disk: SimulatedDisk)?
         for member in cluster.members {
@@ -227,7 +227,7 @@ import Testing
         #expect(failure == "entry \(step.index) was left out")
     }
 
-    @Test func aTopicThatIsCreatedAgainDependsOnItsDeletion() throws {
+    @Test(.slow) func aTopicThatIsCreatedAgainDependsOnItsDeletion() throws {
         let deletion = try entry { try propose(.topics(.delete(0))) }
         let creation = try entry { try writer.createTopic() }
         try writer.produce(["of the new t"])
@@ -254,7 +254,7 @@ import Testing
         #expect(try image(without: [series]).state.transaction(named: "payer")?.producer == producer)
     }
 
-    @Test func recordsThatWouldBeRefusedAreDependents() throws {
+    @Test(.slow) func recordsThatWouldBeRefusedAreDependents() throws {
         try propose(.producers(.allocate(bumping: nil)))  // The term's first id takes two entries.
         var producers: [ProducerIdentity] = []
         let start = try entry { producers.append(try transactionalProducer()) }

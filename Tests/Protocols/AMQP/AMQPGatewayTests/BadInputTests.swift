@@ -84,7 +84,7 @@ struct BadInputTests {
     }
 
     /// Each kind of frame in each state of a channel. "-" means that nothing is answered.
-    @Test func everyStateOfAChannelHasAnAnswerToEveryFrame() throws {
+    @Test(.slow) func everyStateOfAChannelHasAnAnswerToEveryFrame() throws {
         let close = ByteSlice.methods(.channelClose(CloseReply()))
         let inputs: [ByteSlice] = [
             .methods(.channelOpen), close, .methods(.channelCloseOk), Self.qos,

@@ -131,7 +131,7 @@ struct DeclarationTests {
         #expect(try client.ending(after: .publish("c", by: "missing")) == "channel 404")
     }
 
-    @Test func aQueueTakesOverOnlyAnAutomaticTopicWithoutRecords() throws {
+    @Test(.slow) func aQueueTakesOverOnlyAnAutomaticTopicWithoutRecords() throws {
         let cluster = try AMQPCluster(count: 3)
         let names = ["empty", "own", "dlq.source", "written", "wanted"]
         for (number, name) in names.enumerated() {

@@ -105,7 +105,7 @@ struct DelayedExchangeTests {
         #expect(try cluster.connect().ending(after: Self.declare(type: "x-delayed-message")) == "channel 406")
     }
 
-    @Test func aFullQueueGetsItsCopyLaterAndDropsAreCounted() throws {
+    @Test(.slow) func aFullQueueGetsItsCopyLaterAndDropsAreCounted() throws {
         let cluster = try AMQPCluster()
         let (client, replica) = (try cluster.connect(declaring: "q"), cluster.gateway.hub.replica)
         try client.declare("one", [], ["x-max-length": .int8(1), "x-overflow": .text("reject-publish")])
@@ -146,7 +146,7 @@ struct DelayedExchangeTests {
         #expect(try client.drain() == ["waits"] && cluster.nodes.leader?.gateways?.pendingCounts.delayed == 0)
     }
 
-    @Test func lowDisksWithoutReserveKeepMessagesUntilTheirExchangeIsDeleted() throws {
+    @Test(.slow) func lowDisksWithoutReserveKeepMessagesUntilTheirExchangeIsDeleted() throws {
         let cluster = try AMQPCluster(node: { $0.minimumFreeBytes = 64 << 10 })
         let (client, hub) = (try cluster.connect(declaring: "q"), cluster.gateway.hub)
         try client.call(Self.declare("q"), Self.publish("a", after: .int32(2000)))

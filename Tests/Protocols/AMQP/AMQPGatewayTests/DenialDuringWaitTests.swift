@@ -168,7 +168,7 @@ struct DenialDuringWaitTests {
         #expect(trail.events == [request == .purge ? "purge queue" : "delete queue"])
     }
 
-    @Test func eachAllowedChangeIsLoggedOnce() throws {
+    @Test(.slow) func eachAllowedChangeIsLoggedOnce() throws {
         let requests: [Request] = [
             .declareQueue, .declareQueue, .declareExchange, .declareExchange, .bind, .unbind, .copy, .get, .purge,
             .delete, .deleteExchange,

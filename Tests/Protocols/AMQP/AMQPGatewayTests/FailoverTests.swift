@@ -190,7 +190,7 @@ struct FailoverTests {
     }
 
     /// Schedule 14.
-    @Test(arguments: [false, true]) func aRemovalIsNotRetried(isPurge: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aRemovalIsNotRetried(isPurge: Bool) throws {
         let rig = try Rig()
         try rig.client.call(.publish("old"))
         let delete = AMQPMethod.queueDelete(name: "q", ifUnused: false, ifEmpty: false, noWait: false)
@@ -207,7 +207,7 @@ struct FailoverTests {
         #expect(try rig.other.drain() == ["new"])
     }
 
-    @Test func pendingMessagesAreBounded() throws {
+    @Test(.slow) func pendingMessagesAreBounded() throws {
         let rig = try Rig()
         rig.cluster.setLinks(of: rig.node, up: false)
         let message = ByteSlice.publish(String(repeating: "x", count: 1 << 20))

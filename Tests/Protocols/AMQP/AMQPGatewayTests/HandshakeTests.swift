@@ -10,6 +10,7 @@ import HoldfastOperations
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 struct HandshakeTests {
@@ -136,7 +137,7 @@ struct HandshakeTests {
         }
     }
 
-    @Test func twoMissedHeartbeatsEndAConnectionAndReturnItsMessages() throws {
+    @Test(.slow) func twoMissedHeartbeatsEndAConnectionAndReturnItsMessages() throws {
         let cluster = try AMQPCluster(clients: { $0.idleMilliseconds = 1500 })
         let (without, client) = (try cluster.connect(declaring: "q"), try cluster.connect(heartbeat: 1))
         try client.call(.publish("a"), .get)
@@ -151,7 +152,7 @@ struct HandshakeTests {
     }
 
     /// A stranger tries ever new names from another host, or one name from the user's own host.
-    @Test(arguments: ["10.0.0.9", "10.0.0.1"]) func waitingGuessesDoNotDelayAUser(strangersHost: String) throws {
+    @Test(.slow, arguments: ["10.0.0.9", "10.0.0.1"]) func waitingGuessesDoNotDelayAUser(strangersHost: String) throws {
         let cluster = try clusterWithUser()
         var refusedBefore: UInt64?
         for number in 0..<30 {

@@ -54,7 +54,7 @@ struct UnconfirmedTests {
     }
 
     /// With `isStored`, the leader commits the first message, but the client's node does not learn that.
-    @Test(arguments: [(false, true), (true, false), (true, true)])
+    @Test(.slow, arguments: [(false, true), (true, false), (true, true)])
     func aCutOffNodeStoresEachMessageOnce(isStored: Bool, expires: Bool) throws {
         let rig = try Rig(expires: expires)
         rig.client.send(.publish("sent"))
@@ -72,7 +72,7 @@ struct UnconfirmedTests {
         #expect(try rig.heal() == ["sent", "blocked", "crossing"] && rig.hub.metrics.discardedUnconfirmed == 0)
     }
 
-    @Test func aLostSessionDropsWhatItsClientRetries() throws {
+    @Test(.slow) func aLostSessionDropsWhatItsClientRetries() throws {
         let rig = try Rig()
         try rig.client.call(.methods(.channelOpen, .txSelect, on: 2))
         rig.cluster.setLinks(of: rig.node, up: false)
@@ -116,7 +116,7 @@ struct UnconfirmedTests {
         #expect(try cluster.connect().drain().isEmpty && link.hub.metrics.discardedUnconfirmed == 3)
     }
 
-    @Test func aClosingConnectionReadsWhatWaitsInItsSocket() throws {
+    @Test(.slow) func aClosingConnectionReadsWhatWaitsInItsSocket() throws {
         let rig = try Rig(memory: 100_000)
         rig.cut()
         for _ in 0..<30 { rig.client.send(.publish(String(repeating: "x", count: 70_000))) }

@@ -9,7 +9,7 @@ import Testing
 struct WaitingConsumerTests {
     private static let count = ByteSlice.methods(.queueDeclare(name: "q", options: .passive))
 
-    @Test(arguments: [1, 3]) func noRequestOvertakesAWaitingConsumer(nodes: Int) throws {
+    @Test(.slow, arguments: [1, 3]) func noRequestOvertakesAWaitingConsumer(nodes: Int) throws {
         let cluster = try AMQPCluster(count: nodes)
         let (publisher, consumer) = (try cluster.connect(declaring: "q"), try cluster.connect())
         try consumer.call(.consume("q", .noAck))

@@ -51,7 +51,7 @@ struct AdminTests {
         if pulls { try client.call(RemotingCommand(.pullMessage, fields: pull.fields)) }
     }
 
-    @Test func topicsAreCreatedGrownAndDeletedWithANodeDown() throws {
+    @Test(.slow) func topicsAreCreatedGrownAndDeletedWithANodeDown() throws {
         let cluster = try RocketMQCluster()
         cluster.nodes.crash(cluster.followers[1], losesPower: false)
         let client = try cluster.connect()

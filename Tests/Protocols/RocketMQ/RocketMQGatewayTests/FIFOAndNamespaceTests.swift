@@ -85,7 +85,7 @@ struct FIFOAndNamespaceTests {
         #expect(try (0..<2).map { _ in try receive(from: "orders")?.bytes(4).text } == ["created", nil])
     }
 
-    @Test func anOrderlyGroupKeepsTheOrderOfAnyTopic() throws {
+    @Test(.slow) func anOrderlyGroupKeepsTheOrderOfAnyTopic() throws {
         #expect(try updateGroup(isOrdered: true) == true)
         for step in ["created", "paid", "shipped"] { try admin.call(.send(step)) }
         #expect(try (0..<2).map { _ in try receive()?.bytes(4).text } == ["created", nil])
@@ -103,7 +103,7 @@ struct FIFOAndNamespaceTests {
         #expect(try (0..<4).flatMap { try cluster.bodies("t", $0) } == ["taken"])
     }
 
-    @Test(arguments: [false, true]) func aFIFOTopicGetsNoMorePartitions(isEmpty: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aFIFOTopicGetsNoMorePartitions(isEmpty: Bool) throws {
         #expect(try update("t", "+message.type=FIFO") == "FIFO")
         if !isEmpty { #expect(try send("created", key: "7") == .ok) }
         let growth: HeaderFields = ["topic": "t", "readQueueNums": 3, "writeQueueNums": 3]

@@ -64,10 +64,12 @@ import Testing
         #expect(codes == [.unauthorized, .ok])
     }
 
-    @Test(arguments: [
-        ("20231115T121320Z", true), ("20231114T101320Z", true), ("20231115T131320Z", false),
-        ("20231113T221320Z", false), ("99991231T235959Z", false), ("20231114T221320", false),
-    ])
+    @Test(
+        .slow,
+        arguments: [
+            ("20231115T121320Z", true), ("20231114T101320Z", true), ("20231115T131320Z", false),
+            ("20231113T221320Z", false), ("99991231T235959Z", false), ("20231114T221320", false),
+        ])
     func aSignatureCountsOnlyNearTheClockOfSomeTimeZone(date: String, isAccepted: Bool) throws {
         let cluster = try RocketMQCluster(count: 1)
         let headers = try signedHeaders(cluster, date: date)

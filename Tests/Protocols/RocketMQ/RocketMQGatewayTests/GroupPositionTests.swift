@@ -132,7 +132,7 @@ struct GroupPositionTests {
 
     // MARK: Changes of kind
 
-    @Test func eachChangeKeepsThePosition() throws {
+    @Test(.slow) func eachChangeKeepsThePosition() throws {
         try commit(1)
         #expect(try kind == .pull && work(2) == "bc" && kind == .pop)
         #expect(try client.offset(.queryOffset()) == 3)
@@ -145,7 +145,7 @@ struct GroupPositionTests {
         #expect(stored.map(\.offset) == [5, 0] && restored == stored)
     }
 
-    @Test func aPullBeginsAtTheOldestUnacknowledgedMessageAndItsCommitSettlesThat() throws {
+    @Test(.slow) func aPullBeginsAtTheOldestUnacknowledgedMessageAndItsCommitSettlesThat() throws {
         let messages = try pop(4)
         try #require(messages.count == 4)
         for index in [0, 2, 3] { try settle(messages[index]) }
@@ -155,14 +155,14 @@ struct GroupPositionTests {
         #expect(try work() == "e")
     }
 
-    @Test func aConsumerThatSeeksBackTakesTheGroupAlong() throws {
+    @Test(.slow) func aConsumerThatSeeksBackTakesTheGroupAlong() throws {
         try commit(3)
         #expect(try work() == "de")
         try commit(1)
         #expect(try client.offset(.queryOffset()) == 1 && work() == "bcde")
     }
 
-    @Test func deletedOffsetsLeaveNoOlderPosition() throws {
+    @Test(.slow) func deletedOffsetsLeaveNoOlderPosition() throws {
         try commit(1)
         try work(2)
         try cluster.apply(.subscriptions(.delete(group: "g", topics: [try cluster.key().topic])))
@@ -192,7 +192,7 @@ struct GroupPositionTests {
         #expect(try client.offset(RemotingCommand(.queryConsumerOffset, fields: query.fields)) == 2)
     }
 
-    @Test func notificationsAndBatchAcknowledgementsCoverRetries() throws {
+    @Test(.slow) func notificationsAndBatchAcknowledgementsCoverRetries() throws {
         var header = NotificationRequest()
         (header.group, header.topic, header.waitMilliseconds) = ("g", "t", 0)
         func hasMessages() throws -> Bool {
@@ -245,7 +245,7 @@ struct GroupPositionTests {
         #expect(try redrive() == 0 && cluster.bodies(".RETRY.g") == ["a"])
     }
 
-    @Test func kafkasConsumersCannotJoinWhileCopiesAreUncommitted() throws {
+    @Test(.slow) func kafkasConsumersCannotJoinWhileCopiesAreUncommitted() throws {
         let consumer = try KafkaGroupClient(cluster)
         try beginRedrive()
         #expect(throws: TestError.self) { try consumer.joinShareGroup() }
@@ -439,7 +439,7 @@ struct GroupPositionTests {
         #expect(try pop(of: "%DLQ%h").map(\.body.text) == ["a"])
     }
 
-    @Test func aRetryIsAcknowledgedAlthoughItsTopicHasFewerPartitions() throws {
+    @Test(.slow) func aRetryIsAcknowledgedAlthoughItsTopicHasFewerPartitions() throws {
         try commit(5)
         try cluster.createTopic(".RETRY.g", partitions: 3)
         try cluster.append(kafka: .batch(["retry"]), to: ".RETRY.g", 2)
@@ -500,7 +500,7 @@ struct GroupPositionTests {
         #expect(try cluster.hub.broker.position(ofGroup: "g", in: try cluster.key())?.offset == 3)
     }
 
-    @Test func runningPopConsumersFollowAResetAndToolsShowTheirProgress() throws {
+    @Test(.slow) func runningPopConsumersFollowAResetAndToolsShowTheirProgress() throws {
         try client.call(.join("grpc") { $0.kind = .pop })
         try work()
         try reset(to: 1, with: .mqadmin)

@@ -137,7 +137,7 @@ struct GroupTests {
         #expect(try cluster.committedOffset == 2 && client.take(where: \.isResponse).isEmpty)
     }
 
-    @Test func schedule4ANodeThatReturnsHasDroppedItsOldOffset() throws {
+    @Test(.slow) func schedule4ANodeThatReturnsHasDroppedItsOldOffset() throws {
         let cluster = try RocketMQCluster(rocketMQ: { $0.consumers.offsetLifetime = .seconds(1) })
         let client = try cluster.connect()
         cluster.isolate(cluster.followers[0])

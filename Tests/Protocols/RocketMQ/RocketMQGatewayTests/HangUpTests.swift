@@ -52,7 +52,7 @@ struct HangUpTests {
         #expect(try client.response(to: 0).responseCode == (hangsUp ? .serviceNotAvailable : .success))
     }
 
-    @Test func aFIFOTopicTakesNoOldOnewaySend() throws {
+    @Test(.slow) func aFIFOTopicTakesNoOldOnewaySend() throws {
         try cluster.createTopic("f", [SubscriptionSettings.messageTypeName: "fifo"])
         cluster.nodes.clock.advance(milliseconds: 3_000)
         client.post(.send("old", to: "f", isOneway: true))
@@ -63,7 +63,8 @@ struct HangUpTests {
         #expect(cluster.nodes.members.compactMap { $0.gateways?.metrics.discardedOneway }.reduce(0, +) == 1)
     }
 
-    @Test(arguments: [false, true]) func deduplicationDropsAFirstCopyThatComesAfterLaterSends(isOn: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func deduplicationDropsAFirstCopyThatComesAfterLaterSends(isOn: Bool) throws
+    {
         try cluster.createTopic("d", ["holdfast.dedup.window.ms": isOn ? "60000" : "0"])
         let other = try cluster.connect(to: cluster.followers[1])
         for step in ["created", "paid"] { try other.call(.send(step, to: "d", ["UNIQ_KEY": step])) }

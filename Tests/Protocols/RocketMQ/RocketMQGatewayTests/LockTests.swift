@@ -41,7 +41,7 @@ struct LockTests {
         #expect(try cluster.hub.broker.lockCount == 0 && b.lock("b") == [0])
     }
 
-    @Test func schedule12ADeposedLeaderRenewsNoLock() throws {
+    @Test(.slow) func schedule12ADeposedLeaderRenewsNoLock() throws {
         let cluster = try RocketMQCluster()
         let client = try cluster.connect(to: cluster.leader)
         #expect(try client.lock("a") == [0])

@@ -69,7 +69,7 @@ struct MemoryQuotaTests {
         #expect(Resource.allCases.filter(ledger.isQuotaUsedUp) == [.topics])
     }
 
-    @Test func queuesAndTopicsShareTheRoomInMetadata() throws {
+    @Test(.slow) func queuesAndTopicsShareTheRoomInMetadata() throws {
         let (setup, _, piece) = try setUp(.metadata)
         let tenant = Tenant("eve", in: setup.cluster)
         for _ in 0..<5 { try tenant.take(.topics, locator: setup.locator) }

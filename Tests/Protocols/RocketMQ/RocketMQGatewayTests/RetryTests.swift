@@ -107,7 +107,7 @@ struct RetryTests {
         #expect(client.gateway.consumers.sendBacks.count == 100 && client.gateway.hub.proxy.pendingBytes < 50 << 20)
     }
 
-    @Test func aConsumersOwnCopyIsADeadLetterAfterItsLastRetryOrWithLocks() throws {
+    @Test(.slow) func aConsumersOwnCopyIsADeadLetterAfterItsLastRetryOrWithLocks() throws {
         let copy = { (body: String, count: Int32) in
             RemotingCommand.send(body, to: "%RETRY%g", ["DELAY": "1"]) {
                 ($0.reconsumeTimes, $0.maxReconsumeTimes) = (count, 2)
@@ -120,7 +120,7 @@ struct RetryTests {
         #expect(try client.message(at: 0, of: "%RETRY%g").reconsumeTimes == 2)
     }
 
-    @Test func copiesNeedThePermissionOnTheirSource() throws {
+    @Test(.slow) func copiesNeedThePermissionOnTheirSource() throws {
         let cluster = try RocketMQCluster(clients: { $0.access.isEnforced = true })
         try cluster.createTopic("own")
         try cluster.allow("eve", .all, .topic, "own")

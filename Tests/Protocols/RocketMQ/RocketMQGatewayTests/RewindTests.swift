@@ -174,7 +174,7 @@ struct RewindTests {
         #expect(try client.code(.commit(3).speaking(.cpp)) == .serviceNotAvailable)
     }
 
-    @Test(arguments: [false, true]) func aConsumerThatGoesOnAtANewConnectionMayBeInAReplay(isNew: Bool) throws {
+    @Test(.slow, arguments: [false, true]) func aConsumerThatGoesOnAtANewConnectionMayBeInAReplay(isNew: Bool) throws {
         let client = try connect()
         try client.call(.commit(1))
         if isNew { try client.call(.queryOffset().speaking(.cpp)) }

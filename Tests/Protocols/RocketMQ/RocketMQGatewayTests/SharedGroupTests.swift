@@ -139,7 +139,7 @@ struct SharedGroupTests {
         #expect(try counts.moved == 1 && cluster.hub.broker.sources(ofTopic: ".RETRY.g") == ["t"])
     }
 
-    @Test func aRedriveNeedsAUserWhoMayReadItsCopies() throws {
+    @Test(.slow) func aRedriveNeedsAUserWhoMayReadItsCopies() throws {
         // Without a position in "t", the group would count as a share group, which gets no copies.
         try ann.call(.commit(1))
         try ann.call(try sendBack("t"))

@@ -23,7 +23,7 @@ struct StallTests {
     /// Lets time pass in which no node runs.
     private func stall(milliseconds: UInt64) { cluster.nodes.clock.advance(milliseconds: milliseconds) }
 
-    @Test(arguments: [1_000, 2_000, 3_000, 60_000] as [UInt64])
+    @Test(.slow, arguments: [1_000, 2_000, 3_000, 60_000] as [UInt64])
     func onlyALongStallRefusesASend(milliseconds: UInt64) throws {
         stall(milliseconds: milliseconds)
         let isLate = milliseconds >= 3_000

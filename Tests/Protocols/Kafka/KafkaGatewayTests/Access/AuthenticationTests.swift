@@ -98,7 +98,7 @@ struct AuthenticationTests {
         return answer.errorCode
     }
 
-    @Test func aLoginNeedsTheRightNameAndPassword() throws {
+    @Test(.slow) func aLoginNeedsTheRightNameAndPassword() throws {
         let cluster = try TestCluster.ready(nodes: 3)
         let leader = try cluster.elect()
         #expect(try setPassword(try cluster.connect(), "alice", "secret") == .none)

@@ -5,6 +5,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastRaft
 import HoldfastTestSupport
+import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastAccess
@@ -186,7 +187,7 @@ struct RateQuotaTests {
         #expect(free.throttleTimeMs == 0 && client.connection.isReading)
     }
 
-    @Test func consumersAreSlowedDown() throws {
+    @Test(.slow) func consumersAreSlowedDown() throws {
         let cluster = try TestCluster.ready()
         let client = try cluster.connect()
         try client.create("t")

@@ -117,7 +117,7 @@ struct ElectLeadersTests {
     }
 
     /// The preferred leader is cut off during the transfer, so the old leader continues to lead.
-    @Test func aFailedTransferIsReported() throws {
+    @Test(.slow) func aFailedTransferIsReported() throws {
         let (cluster, _, _) = try begin()
         try move(cluster, to: 2)
         let client = try cluster.connect(to: 2)

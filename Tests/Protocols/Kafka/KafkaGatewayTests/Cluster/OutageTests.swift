@@ -30,7 +30,7 @@ struct OutageTests {
     }
 
     /// librdkafka waits for ever for a group coordinator that leaves the metadata right after a failover.
-    @Test func aDeadNodeIsOutOfSyncAtOnceButStaysInTheMetadataForSomeSeconds() throws {
+    @Test(.slow) func aDeadNodeIsOutOfSyncAtOnceButStaysInTheMetadataForSomeSeconds() throws {
         for position in [leader, follower] {
             let answer = try metadata(at: position)
             #expect(answer.brokers.count == 3 && answer.topics[0].partitions[0].isrNodes == alive)
@@ -78,7 +78,7 @@ struct OutageTests {
         #expect(answers[0] == answers[1] && isGood(answers[1]), "\(request)")
     }
 
-    @Test func aFollowerAnswersAsTheLeaderDoes() throws {
+    @Test(.slow) func aFollowerAnswersAsTheLeaderDoes() throws {
         try expectSame(DescribeProducersRequest.with { $0.topics = [.init(name: "t", partitions: [0])] }) {
             (answer: DescribeProducersResponse) in answer.topics[0].partitions[0].activeProducers.count == 1
         }

@@ -166,7 +166,7 @@ struct QuorumTests {
         for position in [0, 1, 2] where position != leaving { #expect(try brokers(position) == left) }
     }
 
-    @Test func acknowledgedRecordsSurviveAFailover() throws {
+    @Test(.slow) func acknowledgedRecordsSurviveAFailover() throws {
         let (cluster, leader, client) = try begin()
         _ = try client.produce(.batch(["a"]), to: "t")
         let before = cluster.gateways[leader].node.replica.term
@@ -199,7 +199,7 @@ struct QuorumTests {
     /// Found by the simulator:
     /// 1. Node 1 leads and is stopped (SIGSTOP). Node 2 takes over, and a consumer reads new records there.
     /// 2. Node 1 continues, and wrongly reports the consumer's offset as out of range.
-    @Test func aDeposedLeaderDoesNotReportOffsetsAsOutOfRange() throws {
+    @Test(.slow) func aDeposedLeaderDoesNotReportOffsetsAsOutOfRange() throws {
         let (cluster, leader, client) = try begin()
         _ = try client.produce(.batch(["a"]), to: "t")
         cluster.isolate(leader)
@@ -260,7 +260,7 @@ struct QuorumTests {
     }
 
     /// Found by the fault suite: librdkafka took a partition without a leader for a missing one, for a whole minute.
-    @Test func metadataWaitsForTheEndOfAnElection() throws {
+    @Test(.slow) func metadataWaitsForTheEndOfAnElection() throws {
         let (cluster, leader, _) = try begin()
         let late = followers(of: leader)[0]
         let client = try cluster.connect(to: late)
@@ -395,7 +395,7 @@ struct QuorumTests {
     }
 
     /// A candidate may lose to a leader with a lower term, which clients would then ignore.
-    @Test func theTermOfACandidateIsNoLeaderEpoch() throws {
+    @Test(.slow) func theTermOfACandidateIsNoLeaderEpoch() throws {
         let (cluster, leader, _) = try begin()
         cluster.run(milliseconds: 200)
         let candidate = followers(of: leader)[0]

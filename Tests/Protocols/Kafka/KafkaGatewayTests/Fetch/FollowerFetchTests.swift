@@ -97,13 +97,13 @@ struct FollowerFetchTests {
         #expect(try fetchOld(from: 0).values() == ["a"])
     }
 
-    @Test func onlyTheLeaderReportsErrors() throws {
+    @Test(.slow) func onlyTheLeaderReportsErrors() throws {
         #expect(redirects(try fetch(at: follower, from: 5), to: leader))
         #expect(redirects(try fetch(at: follower, "missing"), to: leader))
         #expect(try fetch(at: leader, from: 5).errorCode == .offsetOutOfRange)
     }
 
-    @Test func aWaitingConsumerLearnsOfATransactionsEndWithoutAHeartbeat() throws {
+    @Test(.slow) func aWaitingConsumerLearnsOfATransactionsEndWithoutAHeartbeat() throws {
         let writer = try TransactionClient(cluster)
         try writer.initialize()
         _ = try (writer.add("t", [0]), writer.produce(["b"], to: "t"))

@@ -196,7 +196,7 @@ struct OffsetTests {
     }
 
     /// Nested calls for so many partitions would overflow the stack.
-    @Test func aRequestCanHaveManyPartitions() throws {
+    @Test(.slow) func aRequestCanHaveManyPartitions() throws {
         let cluster = try TestCluster.ready()
         let client = try cluster.connect()
         try client.create("t", partitions: 3000)

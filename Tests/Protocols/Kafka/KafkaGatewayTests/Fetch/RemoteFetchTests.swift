@@ -89,7 +89,7 @@ struct RemoteFetchTests {
         try client.offset(of: time, in: "t", version: version).offset
     }
 
-    @Test(arguments: [Int32(1), 1 << 20])
+    @Test(.slow, arguments: [Int32(1), 1 << 20])
     func aConsumerGetsEachRecordOnceAndEachByteIsDownloadedOnce(maximumBytes: Int32) throws {
         try fill(30)
         let start = cluster.cluster.clock.now
@@ -167,7 +167,7 @@ struct RemoteFetchTests {
         #expect(try fetch(from: 6).values().first == value(6))
     }
 
-    @Test func searchesInManyPartitionsOverlapAndDownloadOneRowEach() throws {
+    @Test(.slow) func searchesInManyPartitionsOverlapAndDownloadOneRowEach() throws {
         for partition in Int32(0)..<8 { try fill(8, partition: partition) }
         bucket.faults.latency = 100...100
         let request = ListOffsetsRequest.with {
@@ -214,7 +214,7 @@ struct RemoteFetchTests {
     }
 
     /// Schedule 18.
-    @Test func aSlowDownloadHoldsUpNoOtherPartitionAndOutlivesItsFetch() throws {
+    @Test(.slow) func aSlowDownloadHoldsUpNoOtherPartitionAndOutlivesItsFetch() throws {
         try fill()
         _ = try client.produce(.batch(["local"]), to: "t", partition: 1)
         bucket.faults.latency = 700...700
@@ -245,7 +245,7 @@ struct RemoteFetchTests {
         #expect(try fetch(from: 0).values().first == value(0))
     }
 
-    @Test func aDamagedRowIsNotSentAndHidesNoOther() throws {
+    @Test(.slow) func aDamagedRowIsNotSentAndHidesNoOther() throws {
         try fill()
         let name = try state().remoteSegments[0].id.name
         let bytes = try #require(bucket.contents(name))

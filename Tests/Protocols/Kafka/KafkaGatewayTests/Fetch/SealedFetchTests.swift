@@ -61,7 +61,7 @@ struct SealedFetchTests {
     }
 
     /// `minBytes` is more than the topic has. A fetch that must read an index is answered without a wait for more.
-    @Test func aFetchOfOldRecordsDoesNotWait() throws {
+    @Test(.slow) func aFetchOfOldRecordsDoesNotWait() throws {
         let (cluster, client) = try begin()
         try fill(cluster, client)
         var request = FetchRequest(maxWaitMs: 60_000, minBytes: 1 << 20, maxBytes: 4 << 20)

@@ -60,7 +60,7 @@ struct GroupMembershipTests {
     }
 
     /// Otherwise each of the first members would cause a rebalance (KIP-134).
-    @Test func theFirstMembersWaitForMore() throws {
+    @Test(.slow) func theFirstMembersWaitForMore() throws {
         let cluster = try cluster(delay: 3_000)
         let members = try (0..<3).map { _ in try GroupClient(cluster) }
         for member in members {
@@ -271,7 +271,7 @@ struct GroupMembershipTests {
         #expect(try next.join().members.map(\.memberId) == [next.id], "the other member has left")
     }
 
-    @Test func aCutOffNodeSendsGroupClientsAway() throws {
+    @Test(.slow) func aCutOffNodeSendsGroupClientsAway() throws {
         let cluster = try cluster(nodes: 3)
         let client = try cluster.connect()
         cluster.isolate(try cluster.elect())

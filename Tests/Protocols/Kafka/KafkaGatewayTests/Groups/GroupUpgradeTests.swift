@@ -132,7 +132,7 @@ struct GroupUpgradeTests {
         try settle([old[0]], [new])
     }
 
-    @Test func classicMembersKeepTheirSessionTimeout() throws {
+    @Test(.slow) func classicMembersKeepTheirSessionTimeout() throws {
         let cluster = try cluster()
         let old = try pair(cluster, isCooperative: false)
         let new = try ConsumerClient(cluster, "a")

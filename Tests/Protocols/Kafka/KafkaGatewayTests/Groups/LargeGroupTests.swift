@@ -41,7 +41,7 @@ struct LargeGroupTests {
             gateway.hub.broker.storedGroups.map(\.memberCount) == Array(repeating: 0, count: 10), "all sessions end")
     }
 
-    @Test func manyMembersLeaveInSeveralTurns() throws {
+    @Test(.slow) func manyMembersLeaveInSeveralTurns() throws {
         let cluster = try TestCluster.ready(node: { $0.log.segmentBytes = 4 << 20 })
         try store("g", members: 1_000, in: cluster)
         let before = cluster.gateways[0].hub.scans.exhaustedTurns

@@ -77,7 +77,7 @@ struct MinimumReplicasTests {
         #expect(try client.receive(ProduceResponse.self).partitions[0].baseOffset == 0)
     }
 
-    @Test func recordsAreRefusedWhileANodeIsCutOff() throws {
+    @Test(.slow) func recordsAreRefusedWhileANodeIsCutOff() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate((leader + 1) % 3)
         #expect(try client.produce(batch(0), to: "t").errorCode == .notEnoughReplicas)
@@ -101,7 +101,7 @@ struct MinimumReplicasTests {
         #expect(try client.produce(batch(0), to: "t").errorCode == .notEnoughReplicas)
     }
 
-    @Test func aCrashedNodeDoesNotCount() throws {
+    @Test(.slow) func aCrashedNodeDoesNotCount() throws {
         let (cluster, leader, client) = try begin()
         let silent = (leader + 1) % 3
         let replica = cluster.gateways[leader].node.replica
@@ -180,7 +180,7 @@ struct MinimumReplicasTests {
     }
 
     /// Only a leader knows which nodes have the record.
-    @Test func aDeposedLeaderSendsTheProducerToItsSuccessor() throws {
+    @Test(.slow) func aDeposedLeaderSendsTheProducerToItsSuccessor() throws {
         let (cluster, leader, client) = try begin()
         try client.send(.one(batch(0), to: "t"))
         settle(cluster, withoutDiskOf: (leader + 1) % 3)

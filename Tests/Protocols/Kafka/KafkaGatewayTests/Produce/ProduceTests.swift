@@ -350,7 +350,7 @@ struct ProduceTests {
         #expect(cluster.gateways[0].hub.metrics.discardedAcksZero == 2)
     }
 
-    @Test func withoutAcksRecordsThatAFailoverRemovesAreCounted() throws {
+    @Test(.slow) func withoutAcksRecordsThatAFailoverRemovesAreCounted() throws {
         let cluster = try TestCluster.ready(nodes: 3)
         let (leader, client) = (try cluster.elect(), try cluster.connect())
         try client.create("t")
