@@ -123,6 +123,7 @@ def test_arguments_that_would_not_select_or_protect_are_refused(amqp):
             amqp.queue(**{name: value})
 
 
+@pytest.mark.slow
 def test_a_share_consumer_learns_that_it_cannot_read_a_queue(cluster, new_queue):
     queue = new_queue()
     with ShareMember(cluster.leader().kafka_port, queue, queue) as member:
@@ -264,6 +265,7 @@ def test_both_protocols_read_a_stream_by_the_same_offsets(amqp, cluster, new_que
     assert [(record.offset(), record.value()) for record in read_first(cluster, stream, 2)] == list(enumerate(values))
 
 
+@pytest.mark.slow
 def test_the_last_message_of_a_stream_may_lie_before_markers_and_aborted_records(amqp, cluster, new_queue):
     stream = new_queue(queue_type="stream")
     writer, consumers = producer(cluster, **{"transactional.id": stream}), []

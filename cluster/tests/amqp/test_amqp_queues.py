@@ -85,6 +85,7 @@ def test_a_second_declaration_must_be_equivalent(amqp):
     assert amqp.channel.queue_declare(queue, **same).method.message_count == 1
 
 
+@pytest.mark.slow
 def test_wrong_declarations_are_refused(amqp):
     for arguments in (
         {"message_ttl": -1},
@@ -297,6 +298,7 @@ def test_a_rejected_message_is_a_dead_letter_with_its_history(amqp, exclusive):
     assert amqp.ready(queue) == 0
 
 
+@pytest.mark.slow
 def test_a_forged_history_does_no_harm(amqp, cluster):
     queue, dead = amqp.queue_with_dead_letters()
     known = {"queue": queue, "reason": "rejected"}
@@ -306,6 +308,7 @@ def test_a_forged_history_does_no_harm(amqp, cluster):
         assert amqp.take(dead).headers["x-death"][0]["queue"] == queue
 
 
+@pytest.mark.slow
 @both_kinds
 def test_messages_expire_without_a_consumer(amqp, exclusive):
     """The shorter of the queue's and the message's time counts."""

@@ -51,6 +51,7 @@ def test_a_pattern_with_many_wildcards_does_not_stall_the_leader(amqp, cluster):
     assert not amqp.is_routed("a." * 120 + "c", exchange)
 
 
+@pytest.mark.slow
 def test_a_headers_exchange_matches_all_or_any(amqp):
     exchange = amqp.exchange("headers")
     sent = {b"both": {"a": 1, "b": "x"}, b"one": {"a": 1, "b": "y"}, b"none": None, b"x": {"x-c": 2}}

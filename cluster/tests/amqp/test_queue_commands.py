@@ -146,6 +146,7 @@ def test_a_message_that_keeps_failing_raises_an_alarm(amqp, cluster, tool):
     wait_until(lambda: not alarms(), SECONDS, "the end of the alarm")
 
 
+@pytest.mark.slow
 def test_odd_names_are_listed_in_pages(amqp_port, cluster, tool):
     names = ["a b&c=d", 'quote"\\', "é/%41", "escape\x1b[2J"]
     node = follower(cluster)

@@ -75,6 +75,7 @@ def single(scratch):
     return Single(scratch / "data")
 
 
+@pytest.mark.slow
 def test_format_refuses_a_formatted_folder(single):
     assert single.format()[0] == 0
     before = {path: path.read_bytes() for path in single.data.rglob("*") if path.is_file()}
@@ -133,6 +134,7 @@ def test_a_port_in_use_is_named(single, kind):
     assert code != 0 and str(single.ports.of(kind, 1)) in words, words
 
 
+@pytest.mark.slow
 def test_a_read_only_disk_is_refused(small_disk, single):
     disk = small_disk(600)
     single.data = disk / "data"

@@ -174,6 +174,7 @@ def test_acknowledged_is_readable_at_once_and_survives(cluster, topic, acks):
         assert connection.list_offset(name, 0, -1) == (NO_ERROR, -1, 20)
 
 
+@pytest.mark.slow
 def test_acks_0_gets_no_answer_and_is_stored(cluster, topic):
     name = topic()
     with Connection(leader_port(kafka_ports(cluster), name)) as connection:

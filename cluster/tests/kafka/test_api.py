@@ -284,6 +284,7 @@ def test_fetch_keeps_its_limits_but_for_the_first_batch(leader):
     assert [base for base, _, _ in batches(connection.fetch(name, 0, 0)[2])] == list(range(10))
 
 
+@pytest.mark.slow
 def test_fetch_out_of_range_fails_at_once(leader):
     name, connection = leader
     connection.produce(name, 0, batch([b"only"]))

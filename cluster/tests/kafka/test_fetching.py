@@ -18,6 +18,7 @@ def pass_record(cluster, name, partition, poll):
     assert wait_until(poll, 60, "the record") == [(partition, offset)]
 
 
+@pytest.mark.slow
 def test_a_session_follows_the_assignment(cluster, topic):
     name = topic(20)
     parts = [kafka.TopicPartition(name, number) for number in range(20)]

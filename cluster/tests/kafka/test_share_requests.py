@@ -135,6 +135,7 @@ def test_wrong_requests_change_nothing(member):
     assert a.offsets()[0] == (0, 10)
 
 
+@pytest.mark.slow
 def test_a_burst_of_costly_acknowledgements_is_answered_in_order(member):
     a = member()
     a.produce(a.topic, 0, batch([b""] * 7990))

@@ -199,6 +199,7 @@ def test_the_overview_shows_all_nodes_and_counts_traffic(api, cluster, topic, to
         assert added == {"voter", "peer", "admin", "adminTLS", "lag", "lagMilliseconds", "inSync", "copy"}
 
 
+@pytest.mark.slow
 def test_topics_are_created_listed_changed_and_deleted(api, tool):
     prefix = f"Api-{uuid.uuid4().hex[:8]}"
     a, b, c = (f"{prefix}-{letter}" for letter in "abc")

@@ -273,6 +273,7 @@ def test_consume_prints_compressed_records(cluster, topic, codec):
     assert code == 0 and out.splitlines() == sent, err
 
 
+@pytest.mark.slow
 def test_topic_configure_changes_settings(cluster):
     bootstrap = ["--bootstrap", cluster.bootstrap]
     assert run("topic", "create", *bootstrap, "--topic", "tuned", "--config", "segment.ms=5")[0] == 0

@@ -94,6 +94,7 @@ def test_addresses_of_other_services_are_reported(cluster):
         assert code == 1 and f"{address} did not respond" in err, err
 
 
+@pytest.mark.slow
 def test_commands_use_a_named_context(cluster, scratch):
     home = {"XDG_CONFIG_HOME": str(scratch)}
     code, _, err = run("context", "add", "mine", "--bootstrap", cluster.bootstrap, "--admin", cluster.admin, **home)

@@ -53,6 +53,7 @@ def test_typing_errors_get_a_proposal(cli, amqp):
     assert "spelers" not in cli("group", "list")
 
 
+@pytest.mark.slow
 def test_topics_grow_and_take_units(cli, topic):
     name = topic()
     cli("topic", "configure", name, "retention.ms=7d", "retention.bytes=1GiB")
@@ -64,6 +65,7 @@ def test_topics_grow_and_take_units(cli, topic):
     assert "only be added" in cli("topic", "add-partitions", name, "--total", 2, code=1)
 
 
+@pytest.mark.slow
 def test_offsets_are_reset_to_a_time_after_a_preview(cli, topic):
     name = topic()
     for age in ("3h", "1h"):

@@ -66,6 +66,7 @@ def test_a_malformed_frame_closes_its_connection(cluster, topic):
                     pytest.fail(f"{what}: {raw.receive()}")
 
 
+@pytest.mark.slow
 def test_a_wrong_request_gets_its_code_and_the_connection_stays(cluster, topic):
     name = topic()
     half = {"producerGroup": "g", "tranStateTableOffset": 2**63 - 1, "commitLogOffset": -1, "commitOrRollback": 8}

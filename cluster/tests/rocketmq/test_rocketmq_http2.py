@@ -77,6 +77,7 @@ def undisturbed(cluster, name):
         assert other.result(stream) == (OK, "") and name.encode() in other.data[stream]
 
 
+@pytest.mark.slow
 def test_a_flood_or_a_wrong_frame_ends_its_connection(cluster, topic):
     streams, many = range(1, 5000, 2), 40_000
     cases = {
@@ -135,6 +136,7 @@ def test_a_wrong_call_gets_its_status_and_the_connection_stays(cluster, topic):
         assert works(client)
 
 
+@pytest.mark.slow
 def test_large_requests_take_turns_and_responses_wait_for_a_window(cluster, topic):
     name = topic()
     with undisturbed(cluster, name) as node, Client(node.rocketmq_port, tls(), window=0) as client:

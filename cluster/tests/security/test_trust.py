@@ -121,6 +121,7 @@ def test_commands_find_their_token_and_reads_can_be_closed(new_cluster, scratch)
     assert request(node, "GET", "/health/live", Host="one.example") == 200
 
 
+@pytest.mark.slow
 def test_format_creates_copies_or_shares_the_key(scratch):
     def format_(name, *flags, cluster=1):
         return run(

@@ -551,6 +551,7 @@ def test_the_spool_logs_in_with_tls_and_needs_permissions(new_cluster, spool, sc
     assert values(cluster, "allowed-queue") == [b"message"]
 
 
+@pytest.mark.slow
 def test_wrong_arguments_get_a_clear_answer(cluster, scratch):
     data = ("--data", str(scratch / "spool"))
     assert (

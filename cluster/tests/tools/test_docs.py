@@ -23,6 +23,7 @@ def test_the_reference_of_metrics_is_up_to_date(new_shards):
     assert metrics.page(shards[0]) == reference.committed()["Metrics.md"], STALE
 
 
+@pytest.mark.slow
 def test_a_metric_that_no_node_has_reported_is_noticed():
     missing = metrics.missing(metrics.declared(), ["holdfast_term", "holdfast_kafka_connections"])
     assert {"holdfast_shard_up", "holdfast_amqp_.+"} <= set(missing)

@@ -101,11 +101,13 @@ def test_nothing_is_installed_for_an_old_toolchain(machine, command):
     assert "Swift 6.2 or later" in line
 
 
+@pytest.mark.slow
 def test_another_system_is_told_what_to_do_instead(machine):
     machine.stub("uname", "echo Darwin")
     assert "docker compose up" in machine.error_of("cluster/up")
 
 
+@pytest.mark.slow
 def test_each_command_demands_only_the_python_that_it_needs(machine):
     machine.python("3.8.10")
     assert "Python 3.9 or later is needed, but python3 is Python 3.8.10" in machine.error_of("cluster/up")

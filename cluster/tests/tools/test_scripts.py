@@ -68,6 +68,7 @@ def test_cluster_test_refuses_what_it_cannot_do(words):
     assert done.returncode == 2 and words.split()[0] in done.stderr.splitlines()[-1]
 
 
+@pytest.mark.slow
 def test_a_wrong_size_is_refused_before_anything_is_built():
     done = subprocess.run([REPOSITORY / "cluster" / "up", "--nodes", "12"], capture_output=True, text=True, timeout=60)
     assert done.returncode == 2 and "--nodes" in done.stderr and "building" not in done.stderr

@@ -74,6 +74,7 @@ def test_quick_chooses_a_module_whose_sources_or_tests_have_changed():
     assert modules_of(paths) == ["CLICore", "Raft"]
 
 
+@pytest.mark.slow
 def test_a_skip_is_expected_only_on_a_machine_that_has_its_reason():
     skipped = ["a: that takes root", "b: no wheel", "c: zsh is not installed"]
     assert unexpected(skipped, {"takes root": True, "no wheel": False}) == skipped[1:]
@@ -128,6 +129,7 @@ def test_each_client_test_runs_or_is_left_to_a_slower_tier(tmp_path, monkeypatch
     assert run.progress() == f"{passed} of {passed}"
 
 
+@pytest.mark.slow
 def test_a_pass_of_the_release_tier_counts_once_and_only_for_its_commit(tmp_path, monkeypatch):
     monkeypatch.setenv("CLUSTER_ROOT", str(tmp_path))
     for commit, has_passed in (("abc", True), ("other", False), (None, False)):
