@@ -152,13 +152,21 @@ class KafkaPython(Confluent):
 
 
 class Worker(threading.Thread):
-    """Thread with one producer and one consumer of a `KafkaPython`. It ends at their first error."""
+    """Thread with one producer and one consumer of a `KafkaPython`. It ends at their first error.
+
+    It works around two faults of kafka-python 3.0.12. Each duplicates records through requests that are valid:
+
+    - If a poll times out during a rebalance, the consumer can miss a generation. It keeps its positions, although
+      another member may have copied from its partitions meanwhile.
+    - A consumer that was removed from its group has no generation, so its offsets cannot be fenced (KIP-447).
+    """
 
     def __init__(self, copy, producer, consumer):
         super().__init__(daemon=True)
         self.copy, self.producer, self.consumer = copy, producer, consumer
         self.moved = time.monotonic()
         self.failed = self.is_left = False
+        self.generation = None
 
     def run(self):
         try:
@@ -166,22 +174,36 @@ class Worker(threading.Thread):
             while not self.copy.ending.is_set():
                 self.moved = time.monotonic()
                 read = self.consumer.poll(timeout_ms=200, max_records=20)
-                if read:
-                    self.copy_records(read)
+                if not read:
+                    continue
+                member = self.consumer.group_metadata()
+                if member.generation_id < 0:
+                    raise kafka_errors.CommitFailedError("the consumer was removed from its group")
+                if member.generation_id == self.generation:
+                    self.copy_records(read, member)
+                else:
+                    self.seek_to_committed()
+                    self.generation = member.generation_id
         except kafka_errors.KafkaError:
             self.failed = True
         except Exception as error:
             if not self.is_left:
                 self.copy.failure = error
 
-    def copy_records(self, read):
+    def seek_to_committed(self):
+        for part in self.consumer.assignment():
+            # The first call can return the response to an earlier request, for which a poll did not wait.
+            self.consumer.committed(part)
+            self.consumer.seek(part, self.consumer.committed(part) or 0)
+
+    def copy_records(self, read, member):
         self.producer.begin_transaction()
         for messages in read.values():
             for message in messages:
                 self.producer.send(self.copy.target, message.value, partition=message.partition)
         self.producer.send_offsets_to_transaction(
             {part: kafka.structs.OffsetAndMetadata(messages[-1].offset + 1, "", -1) for part, messages in read.items()},
-            self.consumer.group_metadata(),
+            member,
         )
         self.producer.commit_transaction()
         self.copy.commits += 1
