@@ -19,6 +19,8 @@ from holdfast_cluster.waiting import wait_until
 PROGRAM = REPOSITORY / "cluster" / "holdfast_cluster" / "faults" / "main.py"
 # The classes are divided among so many runs, so that each stays within the time limit of a test.
 PARTS = 5
+# Each outage lasts a minute, and checking its history can take as long. So they have runs of their own.
+OUTAGE_PARTS = 2
 
 
 def command(*arguments):
@@ -64,6 +66,10 @@ def play(known, names):
     assert sorted(set(played)) == sorted(names)
     assert [line for line in done.stdout.splitlines() if len(line) > 100 and "/fault-runs/" not in line] == []
     return done.stdout
+
+
+def divide(names, parts):
+    return [names[part * len(names) // parts : (part + 1) * len(names) // parts] for part in range(parts)]
 
 
 def check_again(folder):
@@ -125,13 +131,14 @@ def test_a_damaged_history_is_refused(content, words, scratch):
 @pytest.mark.timeout(900)
 # One run keeps a core busy, so one worker plays all parts.
 @pytest.mark.xdist_group("faults")
-@pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.parametrize("part", range(PARTS + OUTAGE_PARTS))
 def test_every_class_passes(known, part):
     """The order of the list keeps classes together that share a cluster."""
     # test_getting_started.py plays the partition family at full length, with README's command.
     partitions = classes("--only", "partition")
-    names = [name for name in known if name not in partitions]
-    play(known, names[part * len(names) // PARTS : (part + 1) * len(names) // PARTS])
+    outages = list(classes("--only", "outage"))
+    others = [name for name in known if name not in partitions and name not in outages]
+    play(known, [*divide(others, PARTS), *divide(outages, OUTAGE_PARTS)][part])
 
 
 @pytest.mark.slow
