@@ -80,7 +80,7 @@ package enum KafkaErrorCheck {
         .addPartitionsToTxn: (ofTransactions.union([.topicAuthorizationFailed, .operationNotAttempted]), true),
         .addOffsetsToTxn: (ofTransactions.union([.groupAuthorizationFailed]), true),
         .endTxn: (ofTransactions, true),
-        .txnOffsetCommit: (ofTransactions.union(ofMembers).union(ofCommits), true),
+        .txnOffsetCommit: (ofTransactions.union(ofMembers).union(ofCommits).subtracting([.rebalanceInProgress]), true),
     ]
 
     /// The first error code in `response` that its request must not return; nil if there is none.

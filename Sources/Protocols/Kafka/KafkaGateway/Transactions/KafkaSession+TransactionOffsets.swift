@@ -62,8 +62,8 @@ extension KafkaSession {
             groupInstanceId: request.groupInstanceId, topics: [])
         let newest = SupportedApis[.offsetCommit].maximum
         let code = group.checkCommit(commit, of: keys, version: newest, now: gateway.hub.now)
-        // Clients do not expect STALE_MEMBER_EPOCH in this response.
-        if code == .staleMemberEpoch { return .illegalGeneration }
+        // These two codes would be fatal to the producer. After ILLEGAL_GENERATION, it can abort and continue.
+        if code == .staleMemberEpoch || code == .rebalanceInProgress { return .illegalGeneration }
         return code.isError ? code : nil
     }
 }

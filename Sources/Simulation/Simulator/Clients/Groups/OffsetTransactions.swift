@@ -90,7 +90,7 @@ final class OffsetTransactions: KafkaClient {
         }
         sendRequest(request, code: code) { [unowned self] _, code in
             switch code {
-            case .illegalGeneration, .unknownMemberId, .fencedInstanceId, .rebalanceInProgress:
+            case .illegalGeneration, .unknownMemberId, .fencedInstanceId:
                 if attempts.contains(where: { $0.fencingReason != nil }) {
                     self.simulation.coverage[.staleCommitRefused] += 1
                 }

@@ -72,6 +72,22 @@ struct GroupOffsetTests {
         #expect(try member.commit([0: 1]) == [.none])
     }
 
+    /// Producers treat REBALANCE_IN_PROGRESS as fatal.
+    @Test func transactionalCommitsAreRefusedWithAnAbortableError() throws {
+        let member = try member()
+        let producer = try TransactionClient(member.cluster)
+        try producer.initialize()
+        #expect(try producer.add(group: "g") == .none)
+        _ = try member.join()
+        func commit(generation: Int32) throws -> KafkaErrorCode {
+            try producer.commit("g", "t", 1, generation: generation, member: member.id)
+        }
+        #expect(try commit(generation: member.generation) == .illegalGeneration, "no partitions are assigned yet")
+        _ = try member.sync([member.id: "all"])
+        #expect(try commit(generation: -1) == .illegalGeneration)
+        #expect(try commit(generation: member.generation) == .none)
+    }
+
     @Test func eachPartitionHasItsOwnErrorCode() throws {
         let member = try member()
         #expect(try member.commit([0: 1, 3: 1]) == [.none, .unknownTopicOrPartition])
