@@ -24,7 +24,8 @@ extension ClassicGroup {
         if request.memberId.isEmpty {
             return joinAsNewMember(request, version: version, client: client, now: now, reply: reply)
         }
-        if let position = pending.firstIndex(where: { $0.id == request.memberId }) {
+        // Static members are never pending. Adding one here could give two members the same instance id.
+        if request.groupInstanceId == nil, let position = pending.firstIndex(where: { $0.id == request.memberId }) {
             pending.remove(at: position)
             return add(request, id: request.memberId, client: client, now: now, reply: reply)
         }

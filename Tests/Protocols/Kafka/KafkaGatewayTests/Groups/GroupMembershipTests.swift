@@ -156,6 +156,19 @@ struct GroupMembershipTests {
         #expect(try third.sync([:]).assignment == ByteSlice(utf8: "mine"))
     }
 
+    @Test func aPendingMemberCannotClaimAnInstanceID() throws {
+        let owner = try GroupClient(try cluster(), instance: "i")
+        try owner.send()
+        owner.take(try owner.client.receive())
+        _ = try owner.sync([owner.id: "mine"])
+        let other = try GroupClient(owner.cluster)
+        try other.takeID()
+        var request = other.request
+        request.groupInstanceId = "i"
+        #expect(try other.client.call(request, as: JoinGroupResponse.self).errorCode == .fencedInstanceId)
+        #expect(try owner.heartbeat() == .none)
+    }
+
     @Test func unknownMembersAndOldGenerationsAreRefused() throws {
         let cluster = try cluster()
         let member = try GroupClient(cluster)
