@@ -45,10 +45,11 @@ extension KafkaSession {
         view.topicNumber(named: name) == nil && TopicName.invalidReason(of: name) == nil
     }
 
-    /// Whether a Metadata request waits until the current election ends. If a response names no leader, librdkafka may
-    /// treat partitions as missing for minutes.
+    /// Whether a request for the leader's address waits until the current election ends. If Metadata names no leader,
+    /// librdkafka may treat partitions as missing for minutes. If FindCoordinator fails three times on one connection,
+    /// its transactional producer stops asking and hangs.
     func mustWaitForElection(_ header: KafkaRequestHeader) -> Bool {
-        header.apiKey == .metadata && !link.isForwarded && gateway.hub.isElecting
+        (header.apiKey == .metadata || header.apiKey == .findCoordinator) && !link.isForwarded && gateway.hub.isElecting
     }
 
     /// Whether to close the connection, so that the client tries another node, because this node may be cut off from

@@ -279,6 +279,25 @@ struct QuorumTests {
         #expect(client.connection.isReading)
     }
 
+    /// librdkafka uses up its retries within 0.3 s, and `send_offsets_to_transaction` then hangs.
+    @Test(.slow, arguments: [true, false]) func findCoordinatorWaitsForTheEndOfAnElection(heals: Bool) throws {
+        let (cluster, leader, _) = try begin()
+        let late = followers(of: leader)[0]
+        let client = try cluster.connect(to: late)
+        cluster.isolate(late)
+        cluster.run(milliseconds: 700)
+        let request = FindCoordinatorRequest(coordinatorKeys: ["g"])
+        try client.send(request)
+        cluster.settle()
+        #expect(client.connection.frameCount == 0)
+        cluster.isolate(late, !heals)
+        cluster.run(milliseconds: 1_000)
+        let found = try client.receive(FindCoordinatorResponse.self).coordinators[0]
+        #expect(heals ? found.nodeId == Int32(leader) + 1 : found.errorCode == .coordinatorNotAvailable)
+        try client.send(request, isAnswered: heals)
+        #expect((client.connection.closeReason == nil) == heals)
+    }
+
     /// Otherwise a client that is connected to a node without a leader would never find the new leader.
     @Test(.slow) func aNodeThatIsCutOffSendsItsClientsToOtherNodes() throws {
         let (cluster, leader, client) = try begin()
