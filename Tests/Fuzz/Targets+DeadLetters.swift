@@ -10,7 +10,7 @@ extension FuzzTarget {
         "dead-letters", "a stored batch that a share consumer rejects, so that the leader reads and copies its records",
         budget: .decompression,
         seeds: {
-            // Case 200: the leader compared the name of this header with those that it adds.
+            // The leader compares the name of this header with those that it adds, which is slow with `String`.
             let header = RecordHeader(name: ByteString(LongField.accents(100_000)), value: nil)
             let batch = sampleBatch(count: 4)
             return [batch, try batch.compressed(.lz4), .batch(keyed: [("k", "v")], headers: [header])]

@@ -15,7 +15,7 @@ extension FuzzTarget {
             [
                 ("n,,n=user,r=abc", "c=biws,r=abcxyz,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="),
                 ("y,a=a=2Cb,n=a=2Cb,r=1,t=1", "c=,r=,p="), ("\0user\0password", ""),
-                // Case 201: the node looked up a name of any length as a `String`.
+                // Looking up this name as a `String` would stall the node.
                 ("\0\(LongField.accents(200_000))\0password", ""),
             ].map { .joined([ByteSlice(utf8: $0).counted, ByteSlice(utf8: $1).counted]) }
         },

@@ -37,7 +37,7 @@ struct MessageFilterTests {
         #expect(passes == [true, false, false])
     }
 
-    /// Case 200: the leader compared the name of a stored header as a `String`, which took minutes.
+    /// Comparing a long header name as a `String` could stall the leader for minutes.
     @Test func namesOfStoredHeadersAreComparedByBytes() throws {
         // The Kelvin sign is a "K" in Unicode's normal form.
         let header = RecordHeader(name: "\u{212a}", value: ByteSlice(utf8: "a"))

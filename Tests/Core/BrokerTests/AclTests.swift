@@ -62,7 +62,7 @@ struct AclTests {
         #expect(verdict(table, .read, "e\u{301}x", by: "a") == .withoutACL)
     }
 
-    /// Case 202: the colon and a joiner after it are one visible letter, and both were cut off.
+    /// A colon and a joiner after it are one `Character`. Removing the prefix "User:" must not remove the joiner.
     @Test func aPrincipalKeepsEveryByteOfItsName() {
         let twin = Principal.user("\u{200d}admin")
         #expect(Principal(parsing: twin.text) == twin && twin != .user("admin"))

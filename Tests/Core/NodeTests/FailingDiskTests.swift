@@ -64,7 +64,7 @@ import Testing
 
     // MARK: Stalls
 
-    /// Case 407, and the same with an idle log.
+    /// The two healthy nodes take over, whichever disk thread hangs, even if the log is idle.
     @Test(.slow, arguments: [[0], [1], [0, 1, 2]], [false, true])
     func aLeaderWhoseDiskHangsIsReplaced(threads: [Int], isFollowerBehind: Bool) throws {
         let rig = try Rig()
@@ -94,7 +94,7 @@ import Testing
         #expect(try rig.cluster.leader === rig.followers[1] && rig.acknowledges())
     }
 
-    /// Case 408.
+    /// The disks of a majority hang. An election would not help, so the leader reports how long its commit has waited.
     @Test(.slow, arguments: [(1, 0), (3, 1), (3, 2)])
     func aLeaderThatNobodyCanReplaceStaysAndReportsTheWait(count: Int, hungFollowers: Int) throws {
         let rig = try Rig(count: count)
@@ -110,7 +110,7 @@ import Testing
 
     // MARK: Deleted files
 
-    /// Case 406.
+    /// Another program deletes open files. All acknowledged records must survive the next power failure.
     @Test(.slow, arguments: ["01.log", ".log", ".spare", ".snapshot", "term-and-vote", "identity", ""], [false, true])
     func filesThatAreDeletedOnAllNodesAreRewritten(suffix: String, isBusy: Bool) throws {
         let rig = try Rig()
@@ -146,7 +146,7 @@ import Testing
 
     // MARK: Background jobs
 
-    /// Case 409.
+    /// The disk has free space but no inodes, so the node cannot create log files.
     @Test(.slow) func aJobThatKeepsFailingIsAProblemUntilItSucceeds() throws {
         let rig = try Rig(count: 1)
         rig.leader.disk.faults = Array(repeating: .init(operation: "create", errno: 28), count: 1_000)

@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    /// Case 425. The periodic scans never come. The records that stay take 60 % of the space above the watermark.
+    /// The periodic scans never run. The records that stay take 60 % of the space above the watermark.
     @Test(.slow) func deadBytesDoNotBlockWrites() throws {
         let scene = try Scene(nodes: 1) {
             ($0.minimumFreeBytes, $0.rewriteStepBytes) = (3 * Self.segmentBytes, 8 << 10)
@@ -214,7 +214,7 @@ import Testing
         #expect(follower.fault == nil && member.disk.noSpaceErrorCount == 0)
     }
 
-    /// Case 220. With 100 %, every segment looks worth a move.
+    /// The leader's log must stop growing when clients are idle. With 100 %, every segment looks worth a move.
     @Test(.slow, arguments: [25, 100]) func movesEndWhileAFollowerIsDown(livePercent: Int) throws {
         let scene = try Scene { $0.rewriteLivePercent = livePercent }
         let follower = try scene.stopFollower()
@@ -242,7 +242,6 @@ import Testing
         #expect(try (scene.leader.metrics.heldBytes > 0) == (segments == 3))
     }
 
-    /// Case 221. The records that stay are larger than the reserve.
     @Test(.slow) func aSlowFollowerWhoseHoldEndsGetsTheCurrentState() throws {
         let scene = try Scene {
             $0.maximumHeldBytes = 4 * Self.segmentBytes
@@ -371,7 +370,7 @@ import Testing
         #expect(isHeld == (segments == 3))
     }
 
-    /// Case 426. The base rate alone would need a minute for this move.
+    /// Rewrites must keep up with producers. The base rate alone would need a minute for this move.
     @Test func writesOfClientsRaiseTheRateOfRewrites() throws {
         let scene = try Scene(nodes: 1) { ($0.rewriteBytesPerSecond, $0.rewriteStepBytes) = (1_000, 8 << 10) }
         try scene.kept.produce(scene.values(segments: 1))
@@ -383,7 +382,7 @@ import Testing
         #expect(try scene.leader.brokerMetrics.rewrittenBytes > 56_000)
     }
 
-    /// Case 424. No move comes. The owner has six times the free space at first, and then 24 times.
+    /// No move runs. The owner's records take six times the free space at first, and then 24 times.
     @Test func deadBytesCountAsFreeForAQuotaUntilTheDiskIsNearlyLow() throws {
         let scene = try Scene(nodes: 1) {
             ($0.minimumFreeBytes, $0.rewriteCheckInterval) = (Self.segmentBytes, .hours(1))
@@ -399,7 +398,7 @@ import Testing
         }
     }
 
-    /// Case 427. With `isMixed`, each segment also has a record that stays.
+    /// With `isMixed`, each segment also has a record that stays.
     @Test(.slow, arguments: [false, true]) func aDeletionFreesADiskThatAnotherProgramHasFilled(isMixed: Bool) throws {
         let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
         let (cluster, values) = (scene.cluster, scene.values(segments: 1))
@@ -433,7 +432,7 @@ import Testing
         return planner.planMove(log)
     }
 
-    /// Case 239: a slow follower holds the segments of a deleted topic.
+    /// Segments without live bytes remain, for example, while a slow follower holds those of a deleted topic.
     @Test func segmentsThatNeedNoMoveDoNotPayForOne() {
         #expect(move([0, 0, 0, 0, 0, 0, 0, 60, 100]) == nil)
         #expect(move([60, 0, 0, 0, 0, 0, 0, 100]) == 70)

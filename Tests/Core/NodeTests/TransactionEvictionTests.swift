@@ -6,7 +6,9 @@ import Testing
 
 @testable import HoldfastNode
 
-/// Case 428. The user "other" has the oldest id. The user "job" has the ids "a" to "d", and no room for a fifth.
+/// Idle transactional ids make room for new ones.
+///
+/// The user "other" has the oldest id. The user "job" has the ids "a" to "d", and no room for a fifth.
 struct TransactionEvictionTests {
     private let cluster: SimulatedCluster
     private let replica: Replica

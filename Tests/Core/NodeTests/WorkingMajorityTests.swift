@@ -65,7 +65,7 @@ import Testing
         }
     }
 
-    /// Case 282.
+    /// A rolling restart waits for readiness before it stops the next node.
     @Test(.slow) func aFollowerIsReadyOnlyWhenItHasCaughtUp() throws {
         let nodes = try AilingCluster(count: 3)
         let late = try #require(nodes.followers[0].node)
@@ -79,7 +79,8 @@ import Testing
         #expect(isReady && applied >= goal)
     }
 
-    /// Case 283. The log is idle, so only the missing replies show the fault.
+    /// The leader and the hung node would be the only voters.
+    /// The log is idle, so only the missing replies show the fault.
     @Test func aRemovalBesideAHungNodeIsRefused() throws {
         let nodes = try AilingCluster(count: 3)
         nodes.isProducing = false
@@ -140,7 +141,7 @@ import Testing
         #expect(outcome == .refused(.notLeader(leader: nil)) && voters == [1, 2, 3])
     }
 
-    /// Case 286.
+    /// The new node becomes a voter only after it has copied the log, so commits never wait for it.
     @Test(.slow) func aDeadNodeIsReplacedWithoutAPause() throws {
         let nodes = try AilingCluster(count: 3)
         try nodes.writeBacklog()
@@ -158,7 +159,7 @@ import Testing
         #expect(isPromoted && pause < 1_000)
     }
 
-    /// Case 288, also with a node that hangs only when the leader stops.
+    /// The leader must choose a healthy successor, even if the other node hangs only when the leader stops.
     @Test(arguments: [0, 1_000]) func aStoppingLeaderHandsOverDespiteAHungNode(hungFor milliseconds: Int) throws {
         let nodes = try AilingCluster(count: 5)
         nodes.isProducing = false

@@ -8,7 +8,7 @@ struct HTTP2ResetTests {
         [0, 0, UInt8(payload.count), type, flags, 0, 0, 0, stream] + payload
     }
 
-    /// Case 254. The error code 8 is CANCEL, and 0 is NO_ERROR.
+    /// A client that cancels a call has not seen its messages. The error code 8 is CANCEL, and 0 is NO_ERROR.
     @Test(arguments: [(true, UInt8(8), true), (true, 0, false), (false, 8, true), (false, 0, true)])
     func aResetAfterTheResponseCancelsTheCall(isSent: Bool, code: UInt8, isCancelled: Bool) throws {
         let session = HTTP2Session()

@@ -52,7 +52,7 @@ def connect(node, user="root"):
 
 
 def test_a_missing_feature_reads_as_empty_and_refuses_writes(api):
-    """Case 266."""
+    """Terraform's provider takes a 404 for a deleted virtual host, and Ansible's user module crashes on it."""
     api("PUT vhosts/v", {}, 201)
     source = (REPOSITORY / "Sources/Programs/ManagementAPI/ManagementRoute.swift").read_text()
     statuses = {"listNothing": 200, "findNothing": 404, "changeNothing": 204, "refuse": 400}
@@ -73,7 +73,7 @@ def test_a_missing_feature_reads_as_empty_and_refuses_writes(api):
 
 
 def test_fields_that_monitors_read(api, node):
-    """Case 267."""
+    """An exporter shows a missing counter as 0, and a typed client refuses a list in which a field is missing."""
     with connect(node) as client:
         client.channel.basic_qos(prefetch_count=2)
         for kind, arguments in (("quorum", {"x-priority": 3}), ("stream", {"x-stream-offset": "first"})):
@@ -103,7 +103,7 @@ def test_fields_that_monitors_read(api, node):
 
 
 def test_a_backslash_is_an_ordinary_character(api, node):
-    """Case 268."""
+    """A Windows path passes unchanged from HTTP to AMQP, and back."""
     api("PUT queues/%2F/builds", {"durable": True})
     api("POST bindings/%2F/e/amq.direct/q/builds", {"routing_key": PATH})
     assert PATH in [one["routing_key"] for one in api("GET definitions")["bindings"]]
@@ -142,7 +142,7 @@ def test_an_export_and_an_import_keep_each_name(api, name):
 
 
 def test_definitions_are_judged_by_their_effect(api):
-    """Case 269."""
+    """An unsupported entry is accepted if it changes nothing, and refused otherwise."""
     topic = {"user": "root", "vhost": "/", "exchange": "amq.topic", "write": ".*", "read": ".*"}
     limits = {"component": "vhost-limits", "vhost": "/", "name": "limits"}
     for section, harmless, effective in (
@@ -162,7 +162,7 @@ def test_a_policy_may_tune_the_filters_of_streams(api):
 
 
 def test_only_an_impersonator_publishes_for_others(api, node):
-    """Case 270."""
+    """Without the tag, the user-id of a message must be that of its publisher."""
     api("PUT users/gateway", {"password": "secret", "tags": "impersonator"})
     api("PUT permissions/%2F/gateway", permission(".*"))
     with connect(node, "gateway") as client:

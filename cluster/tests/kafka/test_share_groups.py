@@ -84,7 +84,7 @@ def commit(consumer):
 
 
 def test_two_consumers_share_one_partition_from_its_end(cluster, topic):
-    """Case 77, with the default settings."""
+    """Share consumers (KIP-932) with the default settings divide the records that arrive after they have joined."""
     name, received = topic(), ([], [])
     settings = {"bootstrap.servers": cluster.bootstrap, "group.id": name}
     with (

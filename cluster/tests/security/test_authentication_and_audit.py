@@ -277,7 +277,7 @@ def test_without_authorization_only_a_tag_makes_an_administrator(new_cluster):
 
 
 def test_a_name_that_looks_like_an_administrators_is_another_user(new_cluster):
-    """Case 202."""
+    """The names differ only in an invisible first character, or in how an accent is encoded."""
     cluster, name = new_cluster(nodes=1), "ad\u00e9"
     twins = ["\u200d" + name, "\u0301" + name, "ade\u0301"]
     token = Api(cluster.leader(), admin_token(cluster))

@@ -31,7 +31,7 @@ struct SlowLinkTests {
         return try publisher.replies().count { if case .ack = $0.method { true } else { false } }
     }
 
-    /// Case 281: each message needs two seconds to reach the followers.
+    /// Each message needs two seconds to reach the followers.
     @Test(.slow) func largeMessagesDeposeNoLeader() throws {
         try publisher.call(.methods(.confirmSelect(noWait: false)))
         let before = terms
@@ -44,7 +44,7 @@ struct SlowLinkTests {
         #expect(terms == before)
     }
 
-    /// Case 285: the follower needs 20 seconds to copy a burst.
+    /// The follower needs 20 seconds to copy a burst.
     @Test(.slow) func clientsOfAFollowerThatCopiesKeepTheirExclusiveQueues() throws {
         let consumer = try cluster.connect(to: follower)
         try consumer.declare("replies", [.exclusive])

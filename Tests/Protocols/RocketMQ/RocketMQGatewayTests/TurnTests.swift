@@ -15,8 +15,8 @@ import Testing
 @testable import HoldfastGatewayCore
 @testable import HoldfastRocketMQGateway
 
-/// Cases 253 to 255. The group "g" reads the three partitions of "jobs". A take without an invisible time is that of a
-/// share consumer; the others are those of POP and gRPC.
+/// The group "g" reads the three partitions of "jobs". A take without an invisible time is that of a share consumer;
+/// the others are those of POP and gRPC.
 final class TurnTests {
     private let cluster: RocketMQCluster
     private var lastToken: UInt64 = 0

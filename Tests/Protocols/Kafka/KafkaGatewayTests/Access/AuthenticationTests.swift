@@ -51,7 +51,7 @@ struct AuthenticationTests {
         }
     }
 
-    /// Case 201: the name was compared as a `String`, which took seconds.
+    /// Comparing this name as a `String` would take seconds.
     @Test func aLongNameIsRefusedBeforeAnyLookup() {
         let name = "a" + String(repeating: "\u{301}", count: 16_000) + String(repeating: "\u{316}", count: 16_000)
         #expect(ClientLink.plainCredentials(ByteSlice(utf8: "\0\(name)\0wrong")) == nil)

@@ -14,7 +14,7 @@ struct ClockCheckTests {
     private static let hours: Int64 = 5 * 3_600_000
     private static let appendTime = CreateTopicsRequest.Config(name: "message.timestamp.type", value: "LogAppendTime")
 
-    /// Case 287: the leader's clock is wrong for three seconds. Then another node takes over.
+    /// The leader's clock is wrong for three seconds. Then another node takes over.
     @Test(.slow, arguments: [hours, -hours]) func aShortJumpOfTheLeadersClockLeavesNoTrace(jump: Int64) throws {
         let cluster = try TestCluster.ready(nodes: 3, node: { $0.tasks.retentionCheckInterval = .milliseconds(500) })
         let (leader, time) = (cluster.cluster.members[try cluster.elect()], cluster.cluster.clock)
