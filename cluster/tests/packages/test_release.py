@@ -97,9 +97,9 @@ def test_compose_accepts_the_file_that_builds_the_image():
     subprocess.run([TOOLS / "docker-compose", "config", "--quiet"], cwd=REPOSITORY / "docker", check=True)
 
 
-def test_actionlint_accepts_the_workflow():
+def test_actionlint_accepts_the_workflows():
     require(TOOLS / "actionlint")
-    subprocess.run([TOOLS / "actionlint", REPOSITORY / ".github/workflows/release.yaml"], check=True)
+    subprocess.run([TOOLS / "actionlint", *REPOSITORY.glob(".github/workflows/*")], check=True)
 
 
 def test_arm64_uses_the_crc_instructions_only_if_the_processor_has_them(scratch):
