@@ -13,6 +13,7 @@ Uses only the standard library, so that it runs before .venv/ exists. A cluster 
 
 from __future__ import annotations
 
+import errno
 import http.client
 import json
 import os
@@ -29,7 +30,7 @@ from typing import Any
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.keys import admin_token, keyed_environment, link_key
 from holdfast_cluster.paths import default_root, name_flag
-from holdfast_cluster.ports import KINDS, Ports, free_ports, port_is_free
+from holdfast_cluster.ports import KINDS, PortInUse, Ports, on_free_ports, port_is_free
 from holdfast_cluster.processes import start_time
 from holdfast_cluster.shape import Shape
 from holdfast_cluster.waiting import wait_until
@@ -199,10 +200,10 @@ class Node:
         return [(name, self.cluster.shape.ports.of(kind, self.number)) for kind, name in KINDS.items()]
 
     def check_ports(self) -> None:
-        """Raises ClusterError if one of the node's ports is in use."""
+        """Raises PortInUse if one of the node's ports is in use."""
         for kind, port in self.named_ports():
             if not port_is_free(port):
-                raise ClusterError(
+                raise PortInUse(
                     f"port {port} (the {kind} port of node {self.number}) is in use. Choose others with "
                     f"--port-offset, or see which process uses it: ss -ltnp 'sport = :{port}'"
                 )
@@ -401,7 +402,8 @@ class Cluster:
                         f"\nAnother build created this cluster. Start from scratch with: "
                         f"cluster/up{name_flag(self.directory)} --fresh (deletes the data of all nodes)"
                     )
-                raise ClusterError(f"node {node.number} exited; its log ({node.log}) ends:\n{node.log_tail()}{advice}")
+                kind = PortInUse if f"(errno {errno.EADDRINUSE})" in node.log_tail(1) else ClusterError
+                raise kind(f"node {node.number} exited; its log ({node.log}) ends:\n{node.log_tail()}{advice}")
 
     def wait_ready(self, seconds: float = 30, nodes: Sequence[Node] | None = None) -> Node:
         """Waits until `nodes` (by default all) are ready and the cluster has a leader. Returns the leader."""
@@ -416,7 +418,7 @@ class Cluster:
             return wait_until(leader_when_ready, seconds, f"a leader and for node {names} to be ready")
         except ClusterError as error:
             logs = "\n".join(f"--- log of node {node.number} ends:\n{node.log_tail(8)}" for node in nodes)
-            raise ClusterError(f"{error}\n{logs}") from None
+            raise type(error)(f"{error}\n{logs}") from None
 
     # Changes of membership
 
@@ -541,8 +543,13 @@ def ephemeral_cluster(
 ) -> Cluster:
     """Starts a new cluster for one run in .cluster/NAME.run, on `ports` or free ones, and waits until it is ready.
 
-    `prepare` is called with the cluster before its nodes are formatted. `options` are those of `Cluster`.
+    `prepare` is called with the cluster before its nodes are formatted, and again if the cluster must move to other
+    ports. `options` are those of `Cluster`.
     """
+    if ports is None:
+        return on_free_ports(
+            offset, lambda free: ephemeral_cluster(name, offset, binary, nodes, prepare, free, **options)
+        )
     # This folder is deleted first. It never holds a user's cluster, because --name allows no dot.
     directory = default_root() / f"{name}.run"
     old = Cluster.find(directory)
@@ -550,7 +557,7 @@ def ephemeral_cluster(
         old.delete()
     elif directory.exists():
         shutil.rmtree(directory)
-    cluster = Cluster.create(directory, nodes, ports or free_ports(offset), binary, ephemeral=True, **options)
+    cluster = Cluster.create(directory, nodes, ports, binary, ephemeral=True, **options)
     try:
         if prepare is not None:
             prepare(cluster)

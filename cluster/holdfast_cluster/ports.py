@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import socket
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from typing import TypeVar
 
 from holdfast_cluster.errors import ClusterError
+
+T = TypeVar("T")
 
 # Names of the ports in messages, by field of `Ports`
 KINDS = {
@@ -29,6 +33,12 @@ SHARD_PORTS, SHARD_PERIOD = 10, 200
 FIRST_PORT, BLOCK = 10000, 145
 # A block has no room for the brokers of a shard. They go above the ports that Linux gives to outgoing connections.
 FIRST_SHARD_PORT = 61000
+# Maximum number of blocks on which `on_free_ports` tries to start a cluster
+MAXIMUM_STARTS = 10
+
+
+class PortInUse(ClusterError):
+    """A node cannot start, because another program has one of its ports."""
 
 
 def port_is_free(port: int) -> bool:
@@ -115,6 +125,21 @@ def free_ports(offset: int) -> Ports:
                 offset=candidate,
             )
     raise ClusterError(f"no free ports found from offset {offset} on; choose another --port-offset")
+
+
+def on_free_ports(offset: int, start: Callable[[Ports], T]) -> T:
+    """Calls `start` with `free_ports(offset)`, and returns its result.
+
+    Another program can take a port before the node has opened it. `start` must then stop what it has started, and raise
+    PortInUse. It is called again with the next free block.
+    """
+    for _ in range(MAXIMUM_STARTS - 1):
+        ports = free_ports(offset)
+        try:
+            return start(ports)
+        except PortInUse:
+            offset = ports.offset + BLOCK
+    return start(free_ports(offset))
 
 
 def with_free_brokers(ports: Ports, number: int, lowest: int) -> Ports:

@@ -6,6 +6,7 @@ import random
 import subprocess
 import time
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +22,7 @@ from holdfast_cluster.faults.proxied import ProxyNetwork
 from holdfast_cluster.faults.rounds import Round, read_again
 from holdfast_cluster.faults.stage import GrownStage, Stage
 from holdfast_cluster.paths import default_root, require_binary
+from holdfast_cluster.ports import Ports, on_free_ports
 
 SITES = 3
 # Stages that do not begin with three nodes, and those whose nodes are no plain `PlacedNode`
@@ -184,7 +186,7 @@ class Campaign:
             return kind(storage.build_forgetful(default_root() / "faults-build"))
         return storage.PlainStorage()
 
-    def open_stage(self, name: str) -> Stage:
+    def open_stage(self, name: str, ports: Ports) -> Stage:
         rate = self.arguments.rate or default_rate(require_binary())
         kind = GrownStage if name == "grown" else Stage
         stage = kind(
@@ -192,7 +194,7 @@ class Campaign:
             self.network(name),
             self.storage_for(name),
             require_binary(),
-            self.arguments.port_offset,
+            ports,
             rate,
             NODE_COUNTS.get(name, 3),
             NODE_TYPES.get(name, PlacedNode),
@@ -211,7 +213,7 @@ class Campaign:
         stage = None
         try:
             for number, (fault, seed) in enumerate(rounds, 1):
-                stage = stage or self.open_stage(name)
+                stage = stage or on_free_ports(self.arguments.port_offset, partial(self.open_stage, name))
                 self.number += 1
                 is_good = self.judge(stage, Round(stage, fault, seed, self.pace).play())
                 if is_good and (number == len(rounds) or stage.storage.is_worn()):

@@ -26,7 +26,7 @@ from holdfast_cluster.faults.storage import PlainStorage
 from holdfast_cluster.history import QUIET
 from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.paths import default_root
-from holdfast_cluster.ports import free_ports
+from holdfast_cluster.ports import Ports
 from holdfast_cluster.waiting import wait_until
 
 TOPIC = "faults"
@@ -61,7 +61,7 @@ class Stage:
         network: Network,
         storage: PlainStorage,
         binary: Path,
-        offset: int,
+        ports: Ports,
         rate: int,
         nodes: int = 3,
         node_type: type[PlacedNode] = PlacedNode,
@@ -90,7 +90,6 @@ class Stage:
         self.round = 0
         # The topic that only the present round has; none before the first round
         self.round_topics = set()
-        ports = free_ports(offset)
         network.bind(ports)
         self.cluster = Cluster.create(
             self.directory,

@@ -137,7 +137,7 @@ def stage(scratch, monkeypatch):
     monkeypatch.setenv("CLUSTER_ROOT", str(scratch))
     monkeypatch.setattr(rounds, "LIVENESS_SECONDS", 0.5)
     network = ProxyNetwork(3, 1)
-    stage = Stage("links", network, PlainStorage(), "none", next_offset(), rate=100)
+    stage = Stage("links", network, PlainStorage(), "none", free_ports(next_offset()), rate=100)
     stage.cluster.nodes.clear()
     stage.leader = lambda: wait_until(stage.cluster.leader, 0, "a leader")
     site = ClientSite("c1", [], stage.directory / "client-1.log")

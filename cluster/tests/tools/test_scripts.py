@@ -2,11 +2,14 @@
 
 import json
 import os
+import socket
 import subprocess
+from contextlib import ExitStack
 from dataclasses import replace
 
 import pytest
 
+from holdfast_cluster.nodes import Node
 from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.ports import BLOCK, KINDS, Ports, block, free_ports, port_is_free
 from holdfast_cluster.testing.port_blocks import next_offset
@@ -91,6 +94,26 @@ def test_the_ports_of_other_protocols_move_with_the_kafka_port():
 def test_the_blocks_of_temporary_clusters_share_no_port():
     ports = [port for number in range(20) for port in block(number * BLOCK)]
     assert len(set(ports)) == len(ports)
+
+
+@pytest.mark.parametrize("moment", ["before the check", "after the check"])
+def test_a_temporary_cluster_moves_if_another_program_takes_a_port_during_its_start(new_cluster, moment):
+    taken = []
+
+    class RacingNode(Node):
+        def check_ports(self):
+            if moment == "after the check":
+                super().check_ports()
+            if self.number == 2 and not taken:
+                taken.append(sockets.enter_context(socket.create_server((self.host, self.peer_port))))
+            if moment == "before the check":
+                super().check_ports()
+
+    with ExitStack() as sockets:
+        cluster = new_cluster(node_type=RacingNode)
+        port = taken[0].getsockname()[1]
+    assert cluster.node(2).peer_port > port and len(cluster.running()) == 3
+    assert port_is_free(port - 1), "node 1 of the first start still runs"
 
 
 def scripts_for(scratch, ports):

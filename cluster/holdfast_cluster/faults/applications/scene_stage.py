@@ -11,9 +11,9 @@ from holdfast_cluster.faults.applications.scenes import PRODUCER, Scene
 from holdfast_cluster.faults.narrowing import narrow
 from holdfast_cluster.faults.placed import PlacedNode
 from holdfast_cluster.faults.proxied import ProxyNetwork
-from holdfast_cluster.nodes import Node, ephemeral_cluster
+from holdfast_cluster.nodes import Cluster, Node, ephemeral_cluster
 from holdfast_cluster.paths import require_binary
-from holdfast_cluster.ports import Ports, free_ports
+from holdfast_cluster.ports import Ports, on_free_ports
 from holdfast_cluster.spools import Spool
 from holdfast_cluster.waiting import wait_until
 
@@ -59,18 +59,21 @@ class SceneNode(PlacedNode):
 class SceneStage:
     def __init__(self, scene: Scene, port_offset: int, has_spool: bool, cleanup: ExitStack) -> None:
         self.number = 0
-        ports = free_ports(port_offset)
-        self.network = SceneNetwork(scene.proxied, ports)
-        cleanup.callback(self.network.close)
-        self.cluster = ephemeral_cluster(
-            "application",
-            port_offset,
-            require_binary(),
-            ports=ports,
-            serve_options=SERVE_SETTINGS,
-            format_options=LOG_SETTINGS,
-            node_type=lambda cluster, number: SceneNode(cluster, number, self.network),
-        )
+
+        def start(ports: Ports) -> tuple[SceneNetwork, Cluster]:
+            network = SceneNetwork(scene.proxied, ports)
+            cleanup.callback(network.close)
+            return network, ephemeral_cluster(
+                "application",
+                port_offset,
+                require_binary(),
+                ports=ports,
+                serve_options=SERVE_SETTINGS,
+                format_options=LOG_SETTINGS,
+                node_type=lambda cluster, number: SceneNode(cluster, number, network),
+            )
+
+        self.network, self.cluster = on_free_ports(port_offset, start)
         cleanup.callback(self.cluster.delete)
         command = [str(self.cluster.binary), "topic", "create", TOPIC, "--bootstrap", self.cluster.bootstrap]
         done = subprocess.run(command, capture_output=True, text=True, env=self.cluster.environment())
