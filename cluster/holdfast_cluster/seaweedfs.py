@@ -4,18 +4,22 @@ from __future__ import annotations
 
 import json
 import socket
-from contextlib import ExitStack
 from pathlib import Path
 
 from holdfast_cluster.paths import REPOSITORY
 
 KEY_ID, SECRET = "AKIAHOLDFASTTESTS", "secret/of+the/tests"
 WEED = REPOSITORY / ".build" / "seaweedfs" / "bin" / "weed"
+_reservations: list[socket.socket] = []
 
 
-def unused_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+def reserve_port() -> int:
+    """Returns a port for a server that sets SO_REUSEADDR. Linux gives it to no other socket until this process ends."""
+    holder = socket.socket()
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    _reservations.append(holder)
+    return holder.getsockname()[1]
 
 
 def server_command(folder: Path, anonymous: bool = False) -> tuple[list[str | Path], int]:
@@ -25,7 +29,7 @@ def server_command(folder: Path, anonymous: bool = False) -> tuple[list[str | Pa
         users.append({"name": "anonymous", "actions": ["Admin"]})
     (folder / "users.json").write_text(json.dumps({"identities": users}))
     names = [f"{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
-    ports = dict(zip(names, unused_ports(len(names)), strict=True))
+    ports = {name: reserve_port() for name in names}
     return [
         WEED,
         "server",

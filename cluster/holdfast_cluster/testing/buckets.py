@@ -14,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from holdfast_cluster.seaweedfs import KEY_ID, SECRET, WEED, server_command, unused_ports
+from holdfast_cluster.seaweedfs import KEY_ID, SECRET, WEED, reserve_port, server_command
 from holdfast_cluster.waiting import wait_until
 
 Request = namedtuple("Request", "method path headers")
@@ -230,7 +230,7 @@ def _running(command, port, folder):
 @pytest.fixture(scope="session")
 def moto(tmp_path_factory):
     """moto accepts any signature and any checksum. It also plays STS."""
-    (port,) = unused_ports(1)
+    port = reserve_port()
     with _running([sys.executable, "-m", "moto.server", f"-p{port}"], port, tmp_path_factory.mktemp("moto")) as server:
         yield server
 

@@ -109,7 +109,8 @@ def test_readmes_command_for_the_fault_suite_passes_all_rounds():
 def run_fault_suite(until):
     """Runs README's command, and interrupts it once its output so far satisfies `until`."""
     output = ""
-    with subprocess.Popen(shlex.split(FAULTS), cwd=REPOSITORY, stdout=subprocess.PIPE, text=True) as process:
+    command = [*shlex.split(FAULTS), "--port-offset", str(next_offset())]
+    with subprocess.Popen(command, cwd=REPOSITORY, stdout=subprocess.PIPE, text=True) as process:
         try:
             while not until(output) and (line := process.stdout.readline()):
                 output += line

@@ -309,29 +309,7 @@ def test_wrong_tls_and_authentication_settings_are_refused_by_name(secure, certi
         done = subprocess.run(common + words, capture_output=True, text=True, timeout=SECONDS)
         assert done.returncode != 0 and expected in done.stderr, done.stderr
     node.kill()
-    wrong = ["--tls-key", str(certificates / "client.key")]
-    options = list(secure.serve_options)
-    options[options.index("--tls-key") : options.index("--tls-key") + 2] = wrong
-    done = subprocess.run(
-        [
-            str(binary),
-            "serve",
-            "--data",
-            str(node.data),
-            "--node-id",
-            "1",
-            "--peers",
-            "1=127.0.0.1:7991",
-            "--kafka-listen",
-            "127.0.0.1:7992",
-            "--peer-listen",
-            "127.0.0.1:7991",
-            "--admin-listen",
-            "127.0.0.1:7993",
-            *options,
-        ],
-        capture_output=True,
-        text=True,
-        timeout=SECONDS,
-    )
-    assert done.returncode != 0 and "is not the key of the certificate in" in done.stderr, done.stderr
+    command = node.serve_command()[1:]
+    command[command.index("--tls-key") + 1] = certificates / "client.key"
+    code, _, errors = run(*command)
+    assert code != 0 and "is not the key of the certificate in" in errors, errors
