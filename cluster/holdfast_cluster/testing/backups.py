@@ -97,7 +97,9 @@ def read(cluster, topic="t"):
 
 
 def transactional(cluster):
-    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "payer"})
+    producer = confluent_kafka.Producer(
+        {"bootstrap.servers": cluster.bootstrap, "transactional.id": "payer", "transaction.timeout.ms": 900_000}
+    )
     producer.list_topics("paid", 30)
     producer.init_transactions(30)
     return producer

@@ -302,7 +302,7 @@ def delayed_messages_meet_a_full_queue(scene):
 @row("pending-message-refused")
 def a_topic_refuses_a_committed_message(scene):
     client = scene.rocketmq()
-    half = client.send_half("narrowed", b"x" * 5000, "absent")
+    half = client.send_half("narrowed", b"x" * 5000, "absent", properties={"CHECK_IMMUNITY_TIME_IN_SECONDS": 600})
     scene.api("/topic/configure", name="narrowed", settings={"max.message.bytes": "2000"})
     client.end(half, "absent", remoting.COMMIT).ok()
     yield "Topic 'narrowed' is refusing"

@@ -102,7 +102,8 @@ def test_each_refusal_says_what_to_do(bucket, scratch):
 
 
 def test_a_command_retries_a_request_that_may_succeed_later(bucket, scratch):
-    answers = [None, error(503, "SlowDown"), Answer(200, bytes(9 << 20)), error(403, "AccessDenied")]
+    # A store that has never answered gets only a few seconds of retries, so the first failure is an answer.
+    answers = [error(503, "SlowDown"), None, Answer(200, bytes(9 << 20)), error(403, "AccessDenied")]
     bucket.proxy.fault = lambda *_: answers.pop(0)
     assert "AccessDenied" in failure(bucket, scratch) and not answers
 
@@ -169,7 +170,10 @@ def test_sts_gives_a_key_for_a_web_identity(moto, bucket, scratch, monkeypatch):
 
 
 def check_renewal(new_cluster, bucket, scratch, monkeypatch, kind):
-    """The service holds back its second key until the first one has signed three more requests."""
+    """The service holds back its second key until the first one has signed three more requests.
+
+    A refused request brings the renewal forward. A short-lived key could expire before those requests are made.
+    """
     token_file, tokens, released = scratch / "token", [], threading.Event()
 
     def give(request, body):
@@ -182,7 +186,7 @@ def check_renewal(new_cluster, bucket, scratch, monkeypatch, kind):
             "AccessKeyId": f"KEY{number}",
             "SecretAccessKey": "temporary-secret",
             "SessionToken" if body else "Token": "session-token",
-            "Expiration": f"{datetime.now(UTC) + timedelta(seconds=12):%Y-%m-%dT%H:%M:%S.%fZ}",
+            "Expiration": f"{datetime.now(UTC) + timedelta(hours=1):%Y-%m-%dT%H:%M:%S.%fZ}",
         }
         xml = "".join(f"<{name}>{value}</{name}>" for name, value in key.items())
         return Answer(200, (xml if body else json.dumps(key)).encode())
@@ -200,6 +204,8 @@ def check_renewal(new_cluster, bucket, scratch, monkeypatch, kind):
             monkeypatch.setenv(f"AWS_{name}", str(value))
         try:
             cluster = start(new_cluster, bucket, {"object-store-key-file": None})
+            refusals = [error(403, "ExpiredToken")]
+            bucket.proxy.fault = lambda *request: refusals.pop() if refusals else bucket.proxy.forward(*request)
             write_until(cluster, lambda: len(tokens) > 1, "a renewal")
             assert tokens[:2] == ["identity-1", "identity-2"], "the token is an old one"
             before = len(bucket.proxy.requests)
@@ -224,7 +230,7 @@ def test_a_temporary_key_is_renewed_while_uploads_go_on(kind, new_cluster, bucke
     ("defect", "words"),
     [
         ("put-without-checksum", "lacks its checksum"),
-        ("renews-key-at-its-end", "uploads during the renewal"),
+        ("renews-key-at-its-end", "waiting for a renewal"),
         ("reads-token-once", "token is an old one"),
     ],
 )

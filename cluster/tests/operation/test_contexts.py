@@ -90,7 +90,7 @@ def test_addresses_of_other_services_are_reported(cluster):
     # A server that accepts the connection but never answers
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"127.0.0.1:{silent.getsockname()[1]}"
-        code, _, err = run("topic", "list", "--bootstrap", address, "--timeout", 1, seconds=SOON)
+        code, _, err = run("topic", "list", "--bootstrap", address, "--timeout", 5, seconds=SOON)
         assert code == 1 and f"{address} did not respond" in err, err
 
 
@@ -107,8 +107,8 @@ def test_commands_use_a_named_context(cluster, scratch):
         line.split() for line in run("context", "list", **home)[1].splitlines()
     ]
     # Environment variables override the context, and flags override both.
-    nowhere = {"HOLDFAST_BOOTSTRAP": "127.0.0.1:1", "HOLDFAST_TIMEOUT": "0.2"}
-    code, _, err = run("topic", "list", **home, **nowhere)
+    nowhere = {"HOLDFAST_BOOTSTRAP": "127.0.0.1:1"}
+    code, _, err = run("topic", "list", **home, **nowhere, HOLDFAST_TIMEOUT="0.2")
     assert code == 1 and "HOLDFAST_BOOTSTRAP is 127.0.0.1:1" in err, err
     assert run("topic", "delete", "found", "--bootstrap", cluster.bootstrap, **home, **nowhere)[0] == 0
     code, _, err = run("context", "use", "yours", **home)
@@ -144,9 +144,8 @@ def test_nodes_ignore_the_variables_for_commands(scratch):
 
 @pytest.mark.slow
 def test_progress_is_shown_only_on_terminals(closed):
-    command = [str(require_binary()), "topic", "list", "--bootstrap", closed, "--timeout", "2"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=SOON)
-    assert "\r" not in done.stderr and done.stdout == ""
+    command = [str(require_binary()), "topic", "list", "--bootstrap", closed]
+    piped = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     ours, theirs = pty.openpty()
     done = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=theirs, stdin=subprocess.DEVNULL)
     os.close(theirs)
@@ -162,6 +161,8 @@ def test_progress_is_shown_only_on_terminals(closed):
     assert b"\rwaiting for the cluster: " in shown and b"refused" in shown
     # The progress line is erased before the error is printed.
     assert b"\r\x1b[Kholdfast: no broker can be reached" in shown
+    output, errors = piped.communicate(timeout=SOON)
+    assert b"\r" not in errors and output == b""
 
 
 @pytest.mark.parametrize("key, code", [(b"\n", 1), (b"\x03", -signal.SIGINT)])

@@ -3,6 +3,7 @@
 import itertools
 import json
 import re
+import signal
 from contextlib import ExitStack, closing
 
 import pika
@@ -247,10 +248,13 @@ def test_sends_that_cross_the_close_of_their_connection_are_counted(new_cluster)
     """A malformed first request closes each connection. The sends behind it exceed one read."""
     node, malformed, body = new_cluster(nodes=1).node(1), b"\0\0\0\1x", bytes(100_000)
     with wire.Connection(node.kafka_port) as kafka, remoting.Connection(node.rocketmq_port) as rocketmq:
+        # The node reads for only a second after the close, so all sends must be in the kernel by then.
+        node.signal(signal.SIGSTOP)
         request = kafka.frame(wire.PRODUCE, 3, wire.produce_body("late", 0, wire.batch([body]), acks=0))
         kafka.send(malformed + request * 20)
         _, request = rocketmq.frame(remoting.SEND, remoting.send_fields("late"), body, remoting.ONEWAY)
         rocketmq.socket.sendall(malformed + request * 20)
+        node.signal(signal.SIGCONT)
         names = [f'holdfast_discarded_messages_total{{kind="{kind}"}}' for kind in ("acks-0", "oneway")]
         wait_until(lambda: [metric(node, name) for name in names] == [20, 20], SECONDS, "the counts")
 

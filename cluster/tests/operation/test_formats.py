@@ -235,6 +235,8 @@ def test_the_golden_files_are_read(new_cluster, scratch, source):
 
     cluster = new_cluster(nodes=1, prepare=prepare, serve_options=SERVE)
     assert cluster.leader().status()["level"] == 1
+    # This comes first, because the locks expire a minute after the start.
+    check_rocketmq_state(cluster)
     assert read(cluster) == [b"v" * SIZE] * COUNT
     assert read(cluster, "paid") == [b"early", b"late"]
     for kind in ("user", "acl", "group", "quota"):
@@ -244,7 +246,6 @@ def test_the_golden_files_are_read(new_cluster, scratch, source):
         check_queues(cluster, name)
     with Client(cluster.leader().amqp_port) as client:
         assert [client.take(f"{name} failed").headers["x-delivery-count"] for name in ("early", "late")] == [1, 1]
-    check_rocketmq_state(cluster)
     assert publish_with_ids(cluster, "early", "late", "new") == 3
     assert read(cluster, "left") == [b"early", b"late"]
     with Client(cluster.leader().amqp_port) as client:

@@ -8,9 +8,12 @@ import pika
 import pytest
 
 from holdfast_cluster import remoting, wire
+from holdfast_cluster.keys import admin_token
 from holdfast_cluster.nodes import ephemeral_cluster
 from holdfast_cluster.paths import require_binary
-from holdfast_cluster.testing.clusters import delete_checked, kafka_ports, wait_applied
+from holdfast_cluster.testing.amqp_client import Client
+from holdfast_cluster.testing.api_client import Api
+from holdfast_cluster.testing.clusters import delete_checked, follower, kafka_ports, start_all, wait_applied
 from holdfast_cluster.testing.commands import command
 from holdfast_cluster.testing.kafka_requests import delete_before
 from holdfast_cluster.testing.port_blocks import next_offset
@@ -37,7 +40,7 @@ PARTS = (
 
 @pytest.fixture(scope="module")
 def cluster():
-    options = ("--loss-alarm-ms", "10000", "--group-rebalance-delay-ms", "0")
+    options = ("--group-rebalance-delay-ms", "0")
     cluster = ephemeral_cluster("test-message-counts", next_offset(), require_binary(), serve_options=options)
     yield cluster
     delete_checked(cluster)
@@ -66,12 +69,15 @@ def series(cluster, name):
     return [next(int(line.split()[-1]) for line in page if line.startswith(name + " ")) for page in pages]
 
 
-def test_losses_are_counted_outlast_the_leader_and_their_alarms_end(cluster, api, amqp, topic):
+def test_losses_are_counted_outlast_the_leader_and_their_alarms_end(new_cluster):
+    cluster = new_cluster(serve_options=("--group-rebalance-delay-ms", "0"))
+    api = Api(follower(cluster), admin_token(cluster))
+    amqp, group = Client(api.node.amqp_port), "billing"
     expired, missed = 'holdfast_queues_drops_total{reason="expired"}', "holdfast_groups_missed_total"
     assert series(cluster, expired) == series(cluster, missed) == [0, 0, 0]
     full, stale = amqp.queue(max_length=5, overflow="reject-publish"), amqp.queue(message_ttl=0)
     (failing, _), (delaying, _) = amqp.queue_with_dead_letters(), amqp.queue_with_dead_letters(message_ttl=0)
-    group = topic()
+    wire.create_topic(kafka_ports(cluster), group, 1)
     fill(cluster, group, 1000)
     command(cluster, "consume", group, "--group", group, "--count", "10")
     for name in (failing, delaying, stale):
@@ -109,6 +115,12 @@ def test_losses_are_counted_outlast_the_leader_and_their_alarms_end(cluster, api
     assert json.loads(command(cluster, "group", "describe", group, "--json"))["progress"][0]["lag"] == 0
     assert "  none\n" in command(cluster, "group", "seek", group, "-t", group, "--to", "start", "--dry-run")
 
+    # The checks above could not rely on so short an alarm.
+    cluster.kill_all()
+    cluster.serve_options += ["--loss-alarm-ms", "1000"]
+    start_all(cluster)
+    api("/message/send", topic=stale, value="x")
+    counts(api, "queue", stale, drops={"expired": 13})
     wait_for_alarms(api, {full: [], stale: [], failing: [], group: []})
     counts(api, "group", group, state="caught-up", missed=990)
 
@@ -163,7 +175,7 @@ def test_groups_are_listed_at_once_without_an_admin_port(cluster, topic):
 
 def test_a_group_behind_an_open_transaction_is_blocked(cluster, api, topic):
     name, servers = topic(), {"bootstrap.servers": cluster.bootstrap}
-    producer = confluent_kafka.Producer({**servers, "transactional.id": "cashier-7"})
+    producer = confluent_kafka.Producer({**servers, "transactional.id": "cashier-7", "transaction.timeout.ms": 900_000})
     producer.init_transactions(30)
     producer.begin_transaction()
     producer.produce(name, b"open")

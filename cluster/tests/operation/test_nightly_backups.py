@@ -56,7 +56,7 @@ def test_a_week_of_backups(new_cluster, scratch):
     _, second = base_backups()
     until_second, parts = list(values), set(timeline.glob("parts/*"))
     values += write(cluster, 10, 30_000)
-    with subprocess.Popen([cluster.binary, *command, cluster.admin, "--bytes-per-second", "20000"]) as slow:
+    with subprocess.Popen([cluster.binary, *command, cluster.admin, "--bytes-per-second", "5000"]) as slow:
         try:
             wait_until(lambda: set(timeline.glob("parts/*")) > parts, 30, "the backup to begin")
             assert "another process" in holdfast(cluster, *command, cluster.admin, code=1)

@@ -109,7 +109,7 @@ def test_an_advertised_address_of_another_cluster_gets_no_password(cluster, new_
             "--bootstrap",
             f"127.0.0.3:{port}",
             "--timeout",
-            2,
+            5,
             "--login",
             "ann",
             "--sasl-mechanism",

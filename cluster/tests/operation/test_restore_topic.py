@@ -338,7 +338,7 @@ def test_a_group_that_reads_during_the_restore_is_named_and_not_counted(new_clus
 
 def test_a_purged_queue_is_refilled_while_it_is_in_use(new_cluster, scratch):
     cluster = new_cluster(nodes=1)
-    old, headers = [b"%d" % number * 2000 for number in range(4)], {"retries": 0, "limits": [30, False]}
+    old, headers = [b"%d" % number * 100_000 for number in range(4)], {"retries": 0, "limits": [30, False]}
     with Client(cluster.leader().amqp_port) as client:
         queue = "jobs"
         client.channel.queue_declare(queue, durable=True, arguments={"x-max-length": 4})

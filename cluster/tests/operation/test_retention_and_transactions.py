@@ -99,7 +99,9 @@ def test_retention_warns_of_each_stopped_group_and_waits_if_the_topic_says_so(cl
 def begin(cluster, name, producer=None):
     """Returns a producer with an open transaction. Its transactional id is the name of its topic."""
     if producer is None:
-        producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": name})
+        producer = Producer(
+            {"bootstrap.servers": cluster.bootstrap, "transactional.id": name, "transaction.timeout.ms": 900_000}
+        )
         producer.init_transactions(30)
     producer.begin_transaction()
     producer.produce(name, b"open")

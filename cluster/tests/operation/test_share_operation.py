@@ -37,6 +37,8 @@ def cluster():
 @pytest.fixture
 def client(api):
     with remoting.Connection(api.node.rocketmq_port) as connection:
+        # A node closes a connection without a first request after 10 seconds.
+        connection.route(remoting.TEMPLATE_TOPIC)
         yield connection
 
 
@@ -174,7 +176,7 @@ def test_a_group_that_stalls_or_misses_messages_raises_alarms(cluster, api, topi
     wait_for_alarm(api, "group-messages-deleted", False)
 
 
-def test_the_examples_of_the_handbook_print_what_they_promise(cluster, api):
+def test_the_examples_of_the_handbook_print_what_they_promise(cluster, api, client):
     def run(program, *command):
         output = subprocess.check_output([*command, program], env=variables, text=True, timeout=120)
         assert set(re.findall(r"^# Prints: (.*)", program, re.M)) <= set(output.splitlines()), output
@@ -192,7 +194,5 @@ def test_the_examples_of_the_handbook_print_what_they_promise(cluster, api):
         assert len(list(pool.map(lambda program: run(program, sys.executable, "-c"), programs))) == 3
     wait_for(api, "workers", 0, 0, 0, 1)
     run(operation, "bash", "-ec")
-    # A node closes a connection without a first request after 10 seconds, and the examples may take longer.
-    with remoting.Connection(api.node.rocketmq_port) as client:
-        client.send("jobs", b"wanted", 0, {"TAGS": "paid", "region": "eu-west"}).ok()
-        assert client.read("jobs", 1, tags=condition, expressionType="SQL92")[0].body == b"wanted"
+    client.send("jobs", b"wanted", 0, {"TAGS": "paid", "region": "eu-west"}).ok()
+    assert client.read("jobs", 1, tags=condition, expressionType="SQL92")[0].body == b"wanted"

@@ -215,8 +215,8 @@ def test_consumers_wait_for_a_failing_bucket_and_other_topics_go_on(tiered, buck
     node = cluster.leader()
     bucket.proxy.refuse()
     pushed = rocketmq.consumer(NEW, node, "pushed", "old")
+    wait_until(lambda: "AccessDenied" in alarms(cluster).get("remote-segment-reads-fail", ""), SECONDS, "the alarm")
     with remoting.Connection(node.rocketmq_port) as raw, Connection(node.kafka_port) as kafka:
-        wait_until(lambda: "AccessDenied" in alarms(cluster).get("remote-segment-reads-fail", ""), SECONDS, "the alarm")
         assert raw.pop("old", "popped", wait_ms=200).messages() == [] and pushed.events == []
         assert kafka.list_offset("old", 0, timestamp(77))[0] == KAFKA_STORAGE_ERROR
         error, _, records = kafka.fetch("old", 0, COUNT - 1)
@@ -442,6 +442,8 @@ def test_a_deleted_topic_comes_back_with_its_remote_records_and_its_groups(tiere
     cluster = tiered()
     node, local_start = cluster.leader(), await_local_start(cluster, 100)["localStart"]
     with Connection(node.kafka_port) as kafka, remoting.Connection(node.rocketmq_port) as rocketmq:
+        # A node closes a connection without a first request after 10 seconds.
+        rocketmq.route("old")
         commit(kafka, "readers", "old", 1, 77)
         # The log start is now inside a remote segment.
         delete_before(kafka, "old", 0, 13)

@@ -1,7 +1,6 @@
 """One stranger cannot use up the admin port or the log, and large lists come in pages."""
 
 import json
-import os
 import re
 import signal
 import socket
@@ -16,8 +15,8 @@ from holdfast_cluster.waiting import wait_until
 STRANGER = "127.0.0.9"
 
 
-def call(stack, node, port, request):
-    link = stack.enter_context(socket.create_connection((node.host, port), 20, (STRANGER, 0)))
+def call(stack, node, port, request, source=STRANGER):
+    link = stack.enter_context(socket.create_connection((node.host, port), 60, (source, 0)))
     link.sendall(request)
     return link
 
@@ -41,11 +40,14 @@ def test_a_stranger_takes_neither_all_sockets_nor_all_requests_nor_the_log(new_c
         wait_until(lambda: metric(node, "holdfast_left_out_log_lines_total") >= 200, 20, "lines to be left out")
     assert 0 < node.log.read_text().count(STRANGER) <= 100
     with ExitStack() as stack:
-        # The overview waits a second for a node that hangs.
-        os.kill(others[0].pid, signal.SIGSTOP)
-        stack.callback(os.kill, others[0].pid, signal.SIGCONT)
-        links = [call(stack, node, node.admin_port, b"GET /api/v1/overview HTTP/1.1\r\n\r\n") for _ in range(100)]
-        assert node.get("/api/v1/overview", 20, Authorization="")[0] == 200
+        # The overview waits a second for a node that hangs. The paused node finds all requests at once.
+        node.signal(signal.SIGSTOP)
+        request = b"GET /api/v1/overview HTTP/1.1\r\n\r\n"
+        links = [call(stack, node, node.admin_port, request) for _ in range(100)]
+        other_host = call(stack, node, node.admin_port, request, node.host)
+        others[0].signal(signal.SIGSTOP)
+        node.signal(signal.SIGCONT)
+        assert other_host.recv(12) == b"HTTP/1.1 200"
         assert {link.recv(12) for link in links} == {b"HTTP/1.1 200", b"HTTP/1.1 503"}
 
 

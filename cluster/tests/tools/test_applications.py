@@ -46,7 +46,7 @@ def example(name, old="", new=""):
 
 
 def test_auto_ack_loses_messages_and_manual_ack_does_not():
-    output = faults(0, "--example", "rabbitmq-ack", "--hold", "0.1", "--grace", "1")
+    output = faults(0, "--example", "rabbitmq-ack", "--hold", "0.1")
     assert "lost: stored, but never processed" in output and "holdfast doctor: auto-ack" in output
 
 

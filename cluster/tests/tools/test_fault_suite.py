@@ -24,7 +24,7 @@ from holdfast_cluster.ports import free_ports
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 
-FOREVER = "exec sleep 60"
+FOREVER = "exec sleep infinity"
 
 
 class ScriptedNode(PlacedNode):
@@ -162,6 +162,12 @@ def stage(scratch, monkeypatch):
 
 @pytest.mark.slow
 def test_histories_are_taken_wherever_a_round_failed(stage):
+    def has_sent():
+        unanswered = stage.sites[0].ask("pause", patience=0)["left"]
+        stage.sites[0].ask("resume")
+        return unanswered
+
+    wait_until(has_sent, 60, "the first record")
     outcome = rounds.Round(stage, SimpleNamespace(name="none"), 1).play()
     assert "no acknowledgement" in outcome.problem and "records" not in outcome.complete, outcome.problem
     (history,) = outcome.histories["records"]["sites"]
