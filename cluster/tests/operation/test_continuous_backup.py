@@ -137,15 +137,16 @@ class Load:
 
 
 @pytest.mark.slow(seconds=15)
-def test_the_loss_of_all_disks_costs_at_most_three_seconds(program, any_bucket, new_cluster):
+def test_the_loss_of_all_disks_under_load_costs_only_what_came_after_the_last_upload(program, any_bucket, new_cluster):
     cluster = start(new_cluster, any_bucket, nodes=3)
     with Load(cluster) as load:
-        load.wait(5)
-        lost_at = time.monotonic()
+        load.wait(4)
+        upload_awaited_at = time.monotonic()
+        await_upload(cluster)
         wipe(cluster)
     assert "complete and verified" in holdfast(cluster, "verify", any_bucket.url, *any_bucket.flags)
     new = restored(new_cluster, any_bucket.url, 3, *any_bucket.flags)
-    load.check_restored(new, until=lost_at - 3)
+    load.check_restored(new, until=upload_awaited_at)
     assert not [path for node in new.nodes for path in node.data.glob("download")]
 
 

@@ -1,7 +1,6 @@
 """The message counts of each queue and group, in the API, the commands, the metrics and the alarms."""
 
 import json
-import time
 
 import confluent_kafka
 import pika
@@ -168,9 +167,8 @@ def test_groups_are_listed_at_once_without_an_admin_port(cluster, topic):
     group = topic()
     fill(cluster, group, 1)
     command(cluster, "consume", group, "--group", group, "--count", "1")
-    start = time.monotonic()
-    assert group in command(cluster, "group", "list", "--admin", "127.0.0.1:1")
-    assert time.monotonic() - start < 4
+    # A command that retried the admin port would do so for an hour.
+    assert group in command(cluster, "group", "list", "--admin", "127.0.0.1:1", "--timeout", "1h")
 
 
 def test_a_group_behind_an_open_transaction_is_blocked(cluster, api, topic):

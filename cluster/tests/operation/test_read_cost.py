@@ -14,7 +14,7 @@ from holdfast_cluster.wire import NO_ERROR, Connection, batch, batches
 pytestmark = pytest.mark.slow
 
 SECONDS = 300
-BATCHES, PER_REQUEST = 8000, 50
+BATCHES, PER_REQUEST, VALUE_BYTES = 8000, 50, 16_000
 SEGMENTS = ("--segment-bytes", str(16 << 20))
 # The backlog is eight times as large as the cache for tiered storage.
 OPTIONS = (*SEGMENTS, f"--max-request-bytes={4 << 20}", f"--cache-bytes={1 << 20}", f"--memory-bytes={1 << 30}")
@@ -23,7 +23,7 @@ OPTIONS = (*SEGMENTS, f"--max-request-bytes={4 << 20}", f"--cache-bytes={1 << 20
 def write_backlog(cluster, partitions, *settings):
     """Writes batches of 16 KB, to up to 50 partitions in each log entry. Returns their total size."""
     command(cluster, "topic", "create", "backlog", f"--partitions={partitions}", *settings)
-    records = batch([bytes(16_000)])
+    records = batch([bytes(VALUE_BYTES)])
     with Connection(cluster.nodes[0].kafka_port, seconds=SECONDS) as link:
         for first in range(0, BATCHES, PER_REQUEST):
             parts = [(number % partitions, records) for number in range(first, first + PER_REQUEST)]
@@ -47,8 +47,9 @@ def read_backlog(node, partitions):
 
 
 def file_reads(node):
-    """Bytes that the node has read from files, with those of sendfile and of the scrubber."""
-    return int(Path(f"/proc/{node.pid}/io").read_text().split()[1])
+    """Bytes that the node has read from files, also by sendfile. The scrubber's grow with time, and do not count."""
+    scrubbed = metric(node, "holdfast_scrubbed_entries_total") * PER_REQUEST * VALUE_BYTES
+    return int(Path(f"/proc/{node.pid}/io").read_text().split()[1]) - scrubbed
 
 
 @pytest.mark.parametrize("partitions", [1, 50, 1000])

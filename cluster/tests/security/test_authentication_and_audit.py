@@ -1,5 +1,7 @@
 """Users at the admin port, and the audit trail of all protocols."""
 
+import time
+
 import confluent_kafka.admin
 import pika
 import pytest
@@ -254,12 +256,13 @@ def test_a_new_password_or_a_deletion_ends_the_sessions(cluster):
 
 def test_a_flood_of_refusals_hides_no_change(cluster):
     node = cluster.leader()
-    nobody = login(node, "nobody")
+    nobody, began = login(node, "nobody"), time.monotonic()
     for _ in range(300):
         nobody("/topic/delete", 403, name="flood")
     login(node, "ann")("/topic/delete", 404, name="ann-unhidden")
     expect_line(cluster, "change requested", "ann", "ann-unhidden")
-    assert logs(cluster).count("'flood'") <= 100
+    # A host gets 20 lines in each period of 10 s.
+    assert logs(cluster).count("'flood'") <= 20 * (2 + (time.monotonic() - began) // 10)
 
 
 def test_without_authorization_only_a_tag_makes_an_administrator(new_cluster):

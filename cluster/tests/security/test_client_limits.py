@@ -1,5 +1,6 @@
 """No client holds up a node or fills it: compressed batches, silent connections, unread answers, guessed users."""
 
+import select
 import socket
 import time
 from contextlib import ExitStack
@@ -92,13 +93,14 @@ def test_silent_strangers_do_not_fill_a_secure_port(new_cluster, certificates):
     port = cluster.nodes[0].kafka_port
     with ExitStack() as stack:
         for door in (SASL, SSL):
-            # The oldest stranger must go at once, not after the ten seconds that it has for its handshake.
             address = ("127.0.0.1", port + door)
             links = [
-                stack.enter_context(socket.create_connection(address, 5, (f"127.0.0.{host}", 0)))
+                stack.enter_context(socket.create_connection(address, 60, (f"127.0.0.{host}", 0)))
                 for host in range(10, 15)
             ]
-            assert links[0].recv(1) == b""
+            assert select.select(links, [], [], 60)[0] == links[:1] and links[0].recv(1) == b""
+        # The oldest strangers were evicted. They have not just used up the ten seconds for their handshakes.
+        wait_until(lambda: "handshakes are not complete" in cluster.nodes[0].log.read_text(), 60, "the eviction")
         assert dropped(cluster, "login") == 1
         assert stack.enter_context(Connection(port + SASL)).api_versions()
         settings = {"bootstrap.servers": f"127.0.0.1:{port + SSL}", "security.protocol": "SSL"}
