@@ -7,6 +7,7 @@ from urllib.parse import urlencode
 
 from jsonschema import Draft202012Validator, validators
 
+from holdfast_cluster.testing.clusters import wait_applied
 from holdfast_cluster.waiting import wait_until
 
 # The API has no fractions. JSON Schema would accept 1.0 as an integer, and any number where a schema has no type.
@@ -115,6 +116,7 @@ def walk(api, **parameters):
 
 def stored(api, topic, count):
     """Waits until the node of `api` has applied this many offsets of the topic."""
+    wait_applied(api.node.cluster)
     api.until(lambda answer: sum(one["end"] for one in answer["partitions"]) == count, "/messages", topic=topic)
 
 

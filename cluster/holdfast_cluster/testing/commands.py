@@ -6,6 +6,7 @@ import subprocess
 
 from holdfast_cluster.keys import keyed_environment
 from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.clusters import wait_applied
 
 
 def run(*arguments, stdin=None, seconds=60, **variables):
@@ -64,7 +65,9 @@ def tool(cluster, *words, stdin=None, code=0):
 
 
 def allow(cluster, *words):
+    """Adds an access rule, and waits until all running nodes enforce it."""
     tool(cluster, "acl", "add", *words)
+    wait_applied(cluster)
 
 
 def command(cluster, *words, code=0):

@@ -418,8 +418,11 @@ def assert_named(scene, expected, tab, prometheus):
     series = raised_series(scene)
     for words, code in ((("status",), 0), (("alarm", "list"), 1), (("health",), 0)):
         # On a slow machine, the verdict may miss the command's time limit. The command then says so.
-        outputs = (scene.command(*words, code=code) for _ in range(10))
-        output = next(one for one in outputs if "the alarms are not known" not in one)
+        output = wait_until(
+            lambda: "the alarms are not known" not in (text := scene.command(*words, code=code)) and text,
+            SECONDS,
+            f"a verdict for {words}",
+        )
         assert unnamed(expected, output.splitlines()) == [] and "healthy'" not in output, output
     tab.page.goto("about:blank")
     tab.open(scene.successor)
@@ -487,8 +490,10 @@ def test_a_data_directory_in_memory_is_an_alarm_unless_it_is_allowed(new_cluster
         )
         [node] = cluster.nodes
         assert [(one["code"], one["node"]) for one in Api(node)("/overview")["alarms"]] == [("volatile-data", 1)]
-        code, output, errors = run("health", "--admin", node.admin)
-        assert (code, output) == (0, "ready\n") and "is in memory" in errors
+        # The command leaves out alarms that it does not get at once.
+        health = ("health", "--admin", node.admin)
+        code, output, _ = wait_until(lambda: "is in memory" in (done := run(*health))[2] and done, SECONDS, "the alarm")
+        assert (code, output) == (0, "ready\n")
         node.stop()
         cluster.serve_options.append("--allow-volatile-data=true")
         node.start()

@@ -14,7 +14,7 @@ from holdfast_cluster.keys import admin_token, key_file
 from holdfast_cluster.testing.amqp_client import Client, Consumer, bodies
 from holdfast_cluster.testing.api_client import Api, values, walk
 from holdfast_cluster.testing.clients import SECONDS
-from holdfast_cluster.testing.clusters import follower
+from holdfast_cluster.testing.clusters import follower, wait_applied
 from holdfast_cluster.testing.commands import holdfast, run
 from holdfast_cluster.testing.topics import write_batch
 from holdfast_cluster.waiting import wait_until
@@ -190,7 +190,7 @@ def test_the_overview_shows_all_nodes_and_counts_traffic(api, cluster, topic, to
     assert later["commits"]["count"] > first["commits"]["count"]
     size = len(batch([b"1", b"2", b"3"]))
     counts = {"messagesIn": 3, "bytesIn": size, "messagesOut": 2, "bytesOut": size}
-    assert counts.items() <= api("/topic", name=name)["traffic"].items()
+    api.until(lambda answer: counts.items() <= answer["traffic"].items(), "/topic", name=name)
     metrics = cluster.leader().get("/metrics", 30)[1].decode()
     for metric, value in (("records", 3), ("bytes", size), ("in_records_total", 3), ("out_records_total", 2)):
         assert f'\nholdfast_topic_{metric}{{topic="{name}"}} {value}\n' in metrics
@@ -316,7 +316,7 @@ def test_a_queue_shows_its_messages_and_dead_letters_and_keeps_them(api, amqp, t
         "routingKey": "order.new",
         "properties": {"contentType": "text/plain", "headers": {"n": 5}},
     }
-    [letter] = api("/messages", topic=dead)["messages"]
+    [letter] = api.until(values, "/messages", topic=dead)["messages"]
     assert {"queue": name, "reason": "rejected", "exchange": "amq.topic", "count": 1}.items() <= letter["death"].items()
     assert [api("/trace", topic=name, offset=offset)["settled"] for offset in (0, 1)] == [False, True]
 
@@ -353,6 +353,7 @@ def test_amqp_clients_are_shown_with_their_node_and_their_exclusive_queues(api):
 @pytest.mark.slow
 def test_bad_requests_are_refused_with_a_reason(api, topic):
     name = topic()
+    wait_applied(api.node.cluster)
     for path, operations in api.description["paths"].items():
         wrong, right = ("POST", "GET") if "get" in operations else ("GET", "POST")
         assert api.exchange(wrong, "/api/v1" + path)[0] == 405

@@ -67,10 +67,10 @@ def test_retention_warns_of_each_stopped_group_and_waits_if_the_topic_says_so(cl
 
     texts = wait_for_alarms(api, "retention-nears-group", "billing", "pullers", "poppers")
     assert "will start losing records of topic 'sized' when a partition gets" in texts["billing"]
-    assert (
-        "is keeping 9 records beyond its retention, because group 'archive'"
-        in wait_for_alarms(api, "group-holds-records", "kept")["kept"]
-    )
+    wait_for_alarms(api, "group-holds-records", "kept")
+    # A scan between the two batches counts only the first one.
+    words = "is keeping 9 records beyond its retention, because group 'archive'"
+    api.until(lambda overview: words in alarm_texts(overview, "group-holds-records")["kept"], "/overview")
     assert api("/topic", name="kept")["heldBy"] == {"group": "archive", "unread": 9, "beyondRetention": 9}
     assert "kept for group 'archive': 9 unread records" in command(cluster, "topic", "describe", "kept")
     assert "compact" in api("/topic/configure", 400, name="kept", settings={"cleanup.policy": "compact"})["error"]

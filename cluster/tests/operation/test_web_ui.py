@@ -21,7 +21,7 @@ from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.amqp_client import Client, bodies
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clients import CODECS, Confluent
-from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower, kafka_ports
+from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower, kafka_ports, wait_applied
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
@@ -45,6 +45,8 @@ def produce(cluster, topic, *records, **settings):
     for record in records:
         producer.produce(topic, **record)
     assert producer.flush(SECONDS) == 0
+    # A follower lists the messages that it has applied, and only a live list is loaded again.
+    wait_applied(cluster)
 
 
 @pytest.fixture(scope="module")
@@ -571,6 +573,7 @@ def test_an_operator_finds_a_rocketmq_message_redrives_it_and_commits_a_parked_o
         half = client.send_half("bills", b"second", "payers")
         client.heartbeat("payers", "cashiers", "bills", "x || y").ok()
         client.send_back(client.read("bills", 1)[0], "cashiers", level=-1).ok()
+        wait_applied(cluster)
         tab.open(node, "trace?id=" + sent.fields["msgId"])
         tab.sees(".facts", "Tags" + HTML, "Message idID1", "Retries0")
         tab.open(node, "topic?name=.DLQ.cashiers")

@@ -15,7 +15,7 @@ from aiokafka.helpers import create_ssl_context
 
 from holdfast_cluster.certificates import SASL, SASL_SSL, SSL, secure_options
 from holdfast_cluster.faults.storage import why_no_strace
-from holdfast_cluster.testing.clusters import addresses, total_metric
+from holdfast_cluster.testing.clusters import addresses, total_metric, wait_applied
 from holdfast_cluster.testing.commands import allow, run, tool
 from holdfast_cluster.testing.secure_clients import client_certificate, write
 from holdfast_cluster.waiting import wait_until
@@ -40,6 +40,7 @@ def secure(new_cluster, certificates):
     )
     for user in ("alice", "bob"):
         tool(cluster, "user", "set", user, stdin=f"{user}-secret\n")
+    wait_applied(cluster)
     return cluster
 
 
@@ -207,9 +208,8 @@ def test_wrong_passwords_and_unknown_users_are_refused(secure, certificates):
     # A deleted user cannot log in.
     tool(secure, "user", "delete", "bob")
     assert tool(secure, "user", "list").split() == ["alice"]
-    bob, deleted = login(secure, certificates, "bob"), max(node.status()["applied"] for node in secure.nodes)
-    for node in secure.nodes:
-        wait_until(lambda: node.status()["applied"] >= deleted, SECONDS, "every node to know of the deletion")
+    wait_applied(secure)
+    bob = login(secure, certificates, "bob")
     assert_login_is_refused(bob)
     assert write({**bob, "message.timeout.ms": 2000}, "any", [b"x"]) is not None
     assert "RESOURCE_NOT_FOUND" in tool(secure, "user", "delete", "bob", code=1)
@@ -243,6 +243,7 @@ def test_acls_decide_what_users_may_do(secure, certificates):
     rule = ("--user", "bob", "--operation", "read", "--topic", "orders")
     assert "removed" in tool(secure, "acl", "remove", *rule, "--deny")
     assert "no such rule" in tool(secure, "acl", "remove", *rule, "--deny", code=1)
+    wait_applied(secure)
     assert read(bob, "orders", 2, group="readers-2") == [b"1", b"2"]
 
 

@@ -13,7 +13,7 @@ from holdfast_cluster.nodes import ephemeral_cluster
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.background import load
-from holdfast_cluster.testing.clusters import delete_checked, follower, metric
+from holdfast_cluster.testing.clusters import delete_checked, follower, metric, wait_applied
 from holdfast_cluster.testing.commands import allow, tool
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
@@ -61,7 +61,7 @@ def cluster():
             root("/exchange/bind", name="ann-x", queue=name + "-q")
             for group in ("ann", "private"):
                 root("/group/reset-offsets", name=group, topic=name, to="earliest")
-        settle(cluster)
+        wait_applied(cluster)
         yield cluster
     finally:
         delete_checked(cluster)
@@ -69,11 +69,6 @@ def cluster():
 
 def login(node, user):
     return Api(node, login=f"{user}:{PASSWORD}")
-
-
-def settle(cluster):
-    last = cluster.leader().status()["last"]
-    wait_until(lambda: all(node.status()["applied"] >= last for node in cluster.nodes), 30, "the followers")
 
 
 def logs(cluster):
@@ -212,7 +207,6 @@ def test_a_page_of_queues_skips_many_hidden_ones(cluster):
         },
     )
     allow(cluster, "--user", "reader", "--topic", "bob", "--prefix", "--operation", "describe")
-    settle(cluster)
     page = Api(reader.node, reader("/login")["session"])("/queue/list", limit=1)
     assert [one["name"] for one in page["queues"]] == ["bob-1"] and page["next"] == "bob-2"
 
@@ -244,13 +238,13 @@ def test_a_user_cannot_reach_beyond_its_permissions(cluster):
 def test_a_new_password_or_a_deletion_ends_the_sessions(cluster):
     for change in ("set", "delete"):
         tool(cluster, "user", "set", "brief", stdin=PASSWORD + "\n")
-        settle(cluster)
+        wait_applied(cluster)
         basic = login(cluster.leader(), "brief")
         session = Api(follower(cluster), basic("/login")["session"])
         assert session("/access")["user"] == "brief"
         session("/login", 400)
         tool(cluster, "user", change, "brief", stdin="another\n")
-        settle(cluster)
+        wait_applied(cluster)
         assert [api("/topics", 401)["code"] for api in (basic, session)] == ["authentication-failed"] * 2
 
 

@@ -395,7 +395,6 @@ def make_administrator(scene, name):
     def add_rules(*words):
         for resource in (("--topic", "*"), ("--group", "*"), ("--cluster",)):
             allow(scene.cluster, "--user", name, "--operation", "all", *resource, *words)
-        wait_applied(scene.cluster)
 
     add_rules()
     return lambda: add_rules("--deny")

@@ -14,7 +14,7 @@ from holdfast_cluster.management import Management, message, permission, take
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.testing.amqp_client import SECONDS, Client
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import follower, metric
+from holdfast_cluster.testing.clusters import follower, metric, wait_applied
 from holdfast_cluster.testing.commands import allow, holdfast, run, tool
 from holdfast_cluster.waiting import wait_until
 
@@ -110,6 +110,7 @@ def test_authentication_tags_and_permissions(new_cluster, scratch):
     node = follower(cluster)
     tool(cluster, "user", "set", "root", stdin="secret\n")
     holdfast(cluster, "user", "set-tags", "root", "administrator", "--admin", node.admin)
+    wait_applied(cluster)
     tags = ("none", "management", "policymaker", "monitoring")
     root, nobody, plain, maker, monitor = (Management(node.management_port, name, "secret") for name in ("root", *tags))
     root("GET users")

@@ -197,7 +197,7 @@ def test_nodes_with_tls_replicate_and_accept_only_the_certificate_of_each_node(e
     with Connection(node.peer_port) as plain:
         plain.send(struct.pack(">I", len(greeting)) + greeting)
         assert b"HFPL" not in plain.wait_closed()
-    wait_until(lambda: "peer-tls-ca" in node.log_tail() and "does not use it" in node.log_tail(), 20, "both reasons")
+    wait_until(lambda: "peer-tls-ca" in (log := node.log.read_text()) and "does not use it" in log, 60, "both reasons")
 
     create_topic(kafka_ports(cluster), "t", 1)
     node.kill()
