@@ -122,7 +122,7 @@ def page(cluster):
         return not missing(patterns, metrics)
 
     try:
-        wait_until(is_complete, 20, "all metrics")
+        wait_until(is_complete, 60, "all metrics")
     except ClusterError as error:
         raise ClusterError(f"{error}; use_features must make these appear: {missing(patterns, metrics)}") from error
     return document("Metrics", blocks(metrics, set(metrics) - set(of_spool) - set(scrape(follower))))

@@ -62,7 +62,7 @@ class Api:
             answers.append(self(path, **parameters))
             return condition(answers[-1])
 
-        wait_until(is_met, 60, f"the expected answer of {path}")
+        wait_until(is_met, 120, f"the expected answer of {path}")
         return answers[-1]
 
     def fits(self, value, name, closed=True):

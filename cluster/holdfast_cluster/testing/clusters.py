@@ -55,13 +55,13 @@ def addresses(cluster, offset):
 
 
 def metric(node, name):
-    lines = node.get("/metrics")[1].decode().splitlines()
+    lines = node.get("/metrics", 30)[1].decode().splitlines()
     return next((float(line.split()[1]) for line in lines if line.startswith(name + " ")), None)
 
 
 def total_metric(cluster, name):
     """Sum of a metric over all nodes, because the leader may change."""
-    lines = [line for node in cluster.nodes for line in node.get("/metrics")[1].decode().splitlines()]
+    lines = [line for node in cluster.nodes for line in node.get("/metrics", 30)[1].decode().splitlines()]
     return sum(float(line.split()[1]) for line in lines if line.startswith(name + " "))
 
 

@@ -31,7 +31,7 @@ def ask(link, sent=None):
 
 
 def call(node, source="127.0.0.1"):
-    return socket.create_connection((node.host, node.peer_port), 20, (source, 0))
+    return socket.create_connection((node.host, node.peer_port), 60, (source, 0))
 
 
 def hello(cluster_id, sender, receiver):

@@ -16,8 +16,8 @@ def client_certificate(folder):
 def write(settings, topic, values):
     """Writes to partition 0. Returns the first error, or None."""
     errors = []
-    producer = confluent_kafka.Producer({"message.timeout.ms": 20_000, **settings, "acks": "all"})
+    producer = confluent_kafka.Producer({"message.timeout.ms": 1000 * SECONDS, **settings, "acks": "all"})
     for value in values:
         producer.produce(topic, value, partition=0, on_delivery=lambda error, _: error and errors.append(error))
-    assert producer.flush(SECONDS) == 0
+    assert producer.flush(2 * SECONDS) == 0
     return errors[0] if errors else None

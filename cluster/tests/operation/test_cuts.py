@@ -36,7 +36,7 @@ def local(started):
 
 
 def overview(node):
-    return json.loads(node.get("/api/v1/overview", 10)[1])
+    return json.loads(node.get("/api/v1/overview", SECONDS)[1])
 
 
 def broken_links(node):

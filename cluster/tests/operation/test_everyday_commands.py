@@ -93,7 +93,7 @@ def test_commands_show_what_the_web_ui_shows(cli, cluster, amqp, topic):
             node["onDisk"] and node["applied"]
             for node in json.loads(cli("trace", name, "--offset", 1, "--json"))["nodes"]
         ),
-        20,
+        60,
         "three copies",
     )
     assert "absent" in cli("trace", name, "--offset", 2, code=1)

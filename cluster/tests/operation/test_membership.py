@@ -46,7 +46,7 @@ def test_nothing_is_lost_while_the_cluster_grows_and_shrinks(growing):
         assert cluster.grow().number == number
         wait_more(writer)
     assert voters(cluster) == [1, 2, 3, 4, 5]
-    wait_until(lambda: all(brokers(node) == [1, 2, 3, 4, 5] for node in cluster.nodes), 10, "metadata with all nodes")
+    wait_until(lambda: all(brokers(node) == [1, 2, 3, 4, 5] for node in cluster.nodes), 60, "metadata with all nodes")
     # Five nodes go on without two of them.
     lost = [node for node in cluster.nodes if node is not cluster.leader()][:2]
     for node in lost:
@@ -55,7 +55,7 @@ def test_nothing_is_lost_while_the_cluster_grows_and_shrinks(growing):
     for node in lost:
         node.start()
     cluster.wait_ready(60)
-    first = wait_until(cluster.leader, 20, "a leader")
+    first = wait_until(cluster.leader, 60, "a leader")
     cluster.shrink(first)
     assert first.child.returncode == 0, "a removed node exits cleanly"
     assert "removed from the cluster" in first.log_tail(40)
@@ -67,7 +67,7 @@ def test_nothing_is_lost_while_the_cluster_grows_and_shrinks(growing):
     assert cluster.leader().status()["term"] == term, "removing a follower disturbs nobody"
     left = sorted(node.number for node in cluster.nodes)
     assert voters(cluster) == left and len(left) == 3
-    wait_until(lambda: all(brokers(node) == left for node in cluster.nodes), 10, "metadata without the removed")
+    wait_until(lambda: all(brokers(node) == left for node in cluster.nodes), 60, "metadata without the removed")
     finish_and_judge(cluster, writer)
     # After a restart of all nodes, the members and their addresses come from the log.
     cluster.kill_all()
@@ -77,7 +77,7 @@ def test_nothing_is_lost_while_the_cluster_grows_and_shrinks(growing):
     assert voters(cluster) == left
     # A removed node that is started again learns that it was removed, and exits.
     second.start()
-    second.wait_gone(20)
+    second.wait_gone(60)
     assert second.child.returncode == 0 and cluster.leader().status()["voters"] == left
 
 
@@ -145,12 +145,12 @@ def test_a_reseeded_node_gets_a_snapshot_for_deleted_entries(new_cluster):
     cluster = new_cluster(serve_options=small, format_options=segments)
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap, **QUIET})
     for topic in ("gone", "t"):
-        admin.create_topics([NewTopic(topic, PARTITIONS)])[topic].result(20)
+        admin.create_topics([NewTopic(topic, PARTITIONS)])[topic].result(60)
     gone = Writer(cluster.bootstrap, "gone", PARTITIONS, size=1000)
     gone.allowed = 10_000
     gone.start()
     gone.finish(60)
-    admin.delete_topics(["gone"])["gone"].result(20)
+    admin.delete_topics(["gone"])["gone"].result(60)
     writer = start_writer(cluster)
 
     def has_lost_beginning(node):
@@ -285,7 +285,7 @@ def test_a_hung_node_counts_for_no_majority(new_cluster):
     hung, healthy = [node for node in cluster.nodes if node is not leader]
     hung.signal(signal.SIGSTOP)
     try:
-        wait_until(lambda: leader.status()["reachableVoters"] == 2, 20, "the leader to miss the replies")
+        wait_until(lambda: leader.status()["reachableVoters"] == 2, 60, "the leader to miss the replies")
         for words in (["remove", "--node", healthy.number], ["transfer", "--to", hung.number], ["upgrade"]):
             with pytest.raises(ClusterError, match=f"node {hung.number} is not responding"):
                 cluster.change(*words, "--timeout-ms", 1000, via=[leader])

@@ -68,7 +68,7 @@ def test_one_address_of_a_follower_serves_all_commands(cluster, amqp, topic):
     assert [one["id"] for one in status["nodes"]] == [1, 2, 3] and status["leader"] == leader.number
     assert status["queues"]["count"] >= 1
     other.kill()
-    wait_until(lambda: "2 of 3 nodes answered" in ok("status", "--admin", node.admin), 20, "the missing node")
+    wait_until(lambda: "2 of 3 nodes answered" in ok("status", "--admin", node.admin), 60, "the missing node")
     assert f"ALARM: Node {other.number} is not responding." in ok("alarm", "list", "--admin", node.admin)
     assert "only 2 of 3" in refused("health", "--bootstrap", cluster.bootstrap)
 

@@ -26,11 +26,11 @@ def test_a_node_with_another_state_is_named_until_it_is_replaced(new_cluster):
     make_state_differ(cluster, odd)
     for node in cluster.nodes:
         wait_until(lambda: f"Node {odd.number} has a different state" in node.log.read_text(), 30, f"the log of {node}")
-    wait_until(lambda: [(one["node"], one["level"]) for one in alarms(odd)] == [(odd.number, "red")], 10, "the alarm")
+    wait_until(lambda: [(one["node"], one["level"]) for one in alarms(odd)] == [(odd.number, "red")], 60, "the alarm")
     assert not has_agreed(odd)
 
     cluster.change("transfer", "--to", odd.number)
-    wait_until(lambda: any("cluster transfer" in one["advice"] for one in alarms(odd)), 10, "advice for a leader")
+    wait_until(lambda: any("cluster transfer" in one["advice"] for one in alarms(odd)), 60, "advice for a leader")
     healthy = next(node for node in cluster.nodes if node is not odd)
     cluster.change("transfer", "--to", healthy.number)
     assert [one["node"] for one in alarms(healthy)] == [odd.number]

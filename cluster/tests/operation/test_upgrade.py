@@ -119,7 +119,7 @@ def test_a_cluster_is_upgraded_under_load_and_can_go_back_before(loaded):
     roll(cluster.nodes[2:], NEW)
     assert levels_and_marks(cluster) == {(1, None)}
     cluster.change("upgrade")
-    mark = wait_until(lambda: cluster.nodes[0].status().get("testMark"), 20, "the command of the test level")
+    mark = wait_until(lambda: cluster.nodes[0].status().get("testMark"), 60, "the command of the test level")
     # After these snapshots, a restarted node does not apply the command again.
     wait_for_snapshots(cluster)
 

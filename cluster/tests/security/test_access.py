@@ -162,7 +162,7 @@ def test_commands_connect_through_every_listener(secure, certificates, scratch):
     )
     # Some of the commands try for 5 s, so they run side by side.
     with ThreadPoolExecutor(len(mistakes)) as pool:
-        results = pool.map(lambda mistake: run("topic", "list", *mistake[0], seconds=20, **mistake[1]), mistakes)
+        results = pool.map(lambda mistake: run("topic", "list", *mistake[0], **mistake[1]), mistakes)
     for (flags, _, expected), (code, _, err) in zip(mistakes, results):
         assert code == 1 and all(words in err for words in expected), (flags, err)
     insecure = ("--bootstrap", tls, "--tls-insecure", *shown)

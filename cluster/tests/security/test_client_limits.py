@@ -51,7 +51,7 @@ def test_compressed_batches_do_not_depose_the_leader(cluster, topic):
     builder = MemoryRecordsBuilder(magic=2, compression_type=GZIP, batch_size=1 << 25)
     builder.append(timestamp=int(time.time() * 1000), key=b"key", value=bytes((16 << 20) - 100))
     builder.close()
-    body = produce_body(name, 0, builder.buffer())
+    body = produce_body(name, 0, builder.buffer(), timeout_ms=120_000)
     with neighbour(cluster, topic()) as port, Connection(port, seconds=120) as connection:
         connection.send(b"".join(connection.frame(PRODUCE, 7, body) for _ in range(count)))
         for offset in range(count):

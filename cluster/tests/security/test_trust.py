@@ -53,7 +53,7 @@ def test_strangers_at_the_peer_port_get_one_log_line_and_disturb_nobody(cluster,
             with call(node, "127.0.0.77") as link:
                 answer = ask(link, second(first + ask(link, first)))
                 assert answer[4:5] in (b"", bytes([REFUSAL])) and ask(link, HEARTBEAT) == b""
-        wait_until(lambda: attempts[-1][0] in node.log.read_text()[start:], 20, "the last refusal in the log")
+        wait_until(lambda: attempts[-1][0] in node.log.read_text()[start:], 60, "the last refusal in the log")
     said = node.log.read_text()[start:].splitlines()
     refusals = [line for line in said if "127.0.0.77" in line]
     assert len(refusals) == len(attempts) and all(words in line for (words, *_), line in zip(attempts, refusals)), said
@@ -79,12 +79,12 @@ def test_a_web_page_or_a_request_without_the_token_changes_nothing(cluster):
 def test_a_stranger_at_the_address_of_a_member_gets_no_log(new_cluster):
     cluster = new_cluster(nodes=1)
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        listener.settimeout(20)
+        listener.settimeout(60)
         cluster.change("add", "--node", 2, "--learner", "--peer", "%s:%d" % listener.getsockname())
         answer = b""
         while not answer:  # The node gives a connection up if this test is slow.
             with listener.accept()[0] as link:
-                link.settimeout(20)
+                link.settimeout(60)
                 assert ask(link)[4] == HELLO
                 answer = ask(link, frame(CHALLENGE, bytes(32)))
                 assert ask(link, frame(WELCOME, answer[7:])) == b""

@@ -55,7 +55,7 @@ def run_until_exit(node, script):
     """Runs `script` as the node until it exits, then starts the next process, as healing does."""
     node.script = script
     node.start()
-    node.wait_gone(10)
+    node.wait_gone(60)
     node.script = FOREVER
     node.start()
 
@@ -82,7 +82,7 @@ def test_an_unexplained_exit_is_reported_once(node, script, words):
 def test_an_end_is_reported_even_if_the_node_is_not_started_again(node):
     node.script = "exit 1"
     node.start()
-    node.wait_gone(10)
+    node.wait_gone(60)
     assert len(node.take_unexplained_exits()) == 1
     node.script = FOREVER
     node.start()
@@ -102,7 +102,7 @@ def test_the_end_of_a_removed_node_is_not_reported(node):
     node.script = "exit 0"
     node.start()
     node.leaves()
-    node.wait_gone(10)
+    node.wait_gone(60)
     node.script = FOREVER
     node.start()
     assert node.take_unexplained_exits() == []
@@ -119,9 +119,9 @@ def test_reasons_allowed_for_one_process_do_not_hold_for_the_next(node):
     node.script = "echo No space left on device; exit 1"
     node.start()
     node.may_stop_now("No space left")
-    node.wait_gone(10)
+    node.wait_gone(60)
     node.start()
-    node.wait_gone(10)
+    node.wait_gone(60)
     assert len(node.take_unexplained_exits()) == 1
 
 

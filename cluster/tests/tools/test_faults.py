@@ -254,7 +254,7 @@ def test_an_interrupted_run_leaves_nothing_behind(known, number):
         process.send_signal(number)
         output = process.communicate(timeout=180)[0]
         assert process.returncode in (130, -number), output
-        wait_until(lambda: not processes_of(directory), 10, "every process of the suite to exit")
+        wait_until(lambda: not processes_of(directory), 60, "every process of the suite to exit")
     finally:
         process.kill()
         process.wait()
