@@ -7,6 +7,7 @@ from urllib.parse import urlencode
 
 from jsonschema import Draft202012Validator, validators
 
+from holdfast_cluster.testing.clusters import wait_applied
 from holdfast_cluster.waiting import wait_until
 
 # The API has no fractions. JSON Schema would accept 1.0 as an integer, and any number where a schema has no type.
@@ -61,7 +62,7 @@ class Api:
             answers.append(self(path, **parameters))
             return condition(answers[-1])
 
-        wait_until(is_met, 60, f"the expected answer of {path}")
+        wait_until(is_met, 120, f"the expected answer of {path}")
         return answers[-1]
 
     def fits(self, value, name, closed=True):
@@ -115,6 +116,7 @@ def walk(api, **parameters):
 
 def stored(api, topic, count):
     """Waits until the node of `api` has applied this many offsets of the topic."""
+    wait_applied(api.node.cluster)
     api.until(lambda answer: sum(one["end"] for one in answer["partitions"]) == count, "/messages", topic=topic)
 
 

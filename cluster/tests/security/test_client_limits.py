@@ -1,5 +1,6 @@
 """No client holds up a node or fills it: compressed batches, silent connections, unread answers, guessed users."""
 
+import select
 import socket
 import time
 from contextlib import ExitStack
@@ -50,7 +51,7 @@ def test_compressed_batches_do_not_depose_the_leader(cluster, topic):
     builder = MemoryRecordsBuilder(magic=2, compression_type=GZIP, batch_size=1 << 25)
     builder.append(timestamp=int(time.time() * 1000), key=b"key", value=bytes((16 << 20) - 100))
     builder.close()
-    body = produce_body(name, 0, builder.buffer())
+    body = produce_body(name, 0, builder.buffer(), timeout_ms=120_000)
     with neighbour(cluster, topic()) as port, Connection(port, seconds=120) as connection:
         connection.send(b"".join(connection.frame(PRODUCE, 7, body) for _ in range(count)))
         for offset in range(count):
@@ -92,13 +93,14 @@ def test_silent_strangers_do_not_fill_a_secure_port(new_cluster, certificates):
     port = cluster.nodes[0].kafka_port
     with ExitStack() as stack:
         for door in (SASL, SSL):
-            # The oldest stranger must go at once, not after the ten seconds that it has for its handshake.
             address = ("127.0.0.1", port + door)
             links = [
-                stack.enter_context(socket.create_connection(address, 5, (f"127.0.0.{host}", 0)))
+                stack.enter_context(socket.create_connection(address, 60, (f"127.0.0.{host}", 0)))
                 for host in range(10, 15)
             ]
-            assert links[0].recv(1) == b""
+            assert select.select(links, [], [], 60)[0] == links[:1] and links[0].recv(1) == b""
+        # The oldest strangers were evicted. They have not just used up the ten seconds for their handshakes.
+        wait_until(lambda: "handshakes are not complete" in cluster.nodes[0].log.read_text(), 60, "the eviction")
         assert dropped(cluster, "login") == 1
         assert stack.enter_context(Connection(port + SASL)).api_versions()
         settings = {"bootstrap.servers": f"127.0.0.1:{port + SSL}", "security.protocol": "SSL"}

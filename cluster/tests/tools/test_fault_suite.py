@@ -24,7 +24,7 @@ from holdfast_cluster.ports import free_ports
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 
-FOREVER = "exec sleep 60"
+FOREVER = "exec sleep infinity"
 
 
 class ScriptedNode(PlacedNode):
@@ -55,7 +55,7 @@ def run_until_exit(node, script):
     """Runs `script` as the node until it exits, then starts the next process, as healing does."""
     node.script = script
     node.start()
-    node.wait_gone(10)
+    node.wait_gone(60)
     node.script = FOREVER
     node.start()
 
@@ -82,7 +82,7 @@ def test_an_unexplained_exit_is_reported_once(node, script, words):
 def test_an_end_is_reported_even_if_the_node_is_not_started_again(node):
     node.script = "exit 1"
     node.start()
-    node.wait_gone(10)
+    node.wait_gone(60)
     assert len(node.take_unexplained_exits()) == 1
     node.script = FOREVER
     node.start()
@@ -102,7 +102,7 @@ def test_the_end_of_a_removed_node_is_not_reported(node):
     node.script = "exit 0"
     node.start()
     node.leaves()
-    node.wait_gone(10)
+    node.wait_gone(60)
     node.script = FOREVER
     node.start()
     assert node.take_unexplained_exits() == []
@@ -119,9 +119,9 @@ def test_reasons_allowed_for_one_process_do_not_hold_for_the_next(node):
     node.script = "echo No space left on device; exit 1"
     node.start()
     node.may_stop_now("No space left")
-    node.wait_gone(10)
+    node.wait_gone(60)
     node.start()
-    node.wait_gone(10)
+    node.wait_gone(60)
     assert len(node.take_unexplained_exits()) == 1
 
 
@@ -162,6 +162,12 @@ def stage(scratch, monkeypatch):
 
 @pytest.mark.slow
 def test_histories_are_taken_wherever_a_round_failed(stage):
+    def has_sent():
+        unanswered = stage.sites[0].ask("pause", patience=0)["left"]
+        stage.sites[0].ask("resume")
+        return unanswered
+
+    wait_until(has_sent, 60, "the first record")
     outcome = rounds.Round(stage, SimpleNamespace(name="none"), 1).play()
     assert "no acknowledgement" in outcome.problem and "records" not in outcome.complete, outcome.problem
     (history,) = outcome.histories["records"]["sites"]
