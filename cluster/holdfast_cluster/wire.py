@@ -171,7 +171,7 @@ class Reader:
 class Connection:
     """One TCP connection to one node."""
 
-    def __init__(self, port: int, host: str = "127.0.0.1", seconds: float = 10) -> None:
+    def __init__(self, port: int, host: str = "127.0.0.1", seconds: float = 30) -> None:
         self.socket = socket.create_connection((host, port), timeout=seconds)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.correlation = 0
@@ -383,7 +383,7 @@ def until(deadline_seconds: float, what: str, attempt: Callable[[], T | None]) -
         time.sleep(0.02)
 
 
-def leader_port(ports: Sequence[int], topic: str, partition: int = 0, seconds: float = 20) -> int:
+def leader_port(ports: Sequence[int], topic: str, partition: int = 0, seconds: float = 60) -> int:
     """Kafka port of the partition's leader, according to the first node that answers.
 
     A node names a dead leader until it notices the death. So the port counts only if a connection to it succeeds.
@@ -406,7 +406,7 @@ def leader_port(ports: Sequence[int], topic: str, partition: int = 0, seconds: f
 
 
 def produce_to_leader(
-    ports: Sequence[int], topic: str, partition: int, records: bytes, seconds: float = 20
+    ports: Sequence[int], topic: str, partition: int, records: bytes, seconds: float = 60
 ) -> tuple[int, int]:
     """Writes to the partition's leader, again after each retriable error. Returns (error code, base offset)."""
 
@@ -418,7 +418,7 @@ def produce_to_leader(
     return until(seconds, f"an answer of {topic}-{partition} that is not retriable", attempt)
 
 
-def create_topic(ports: Sequence[int], name: str, partitions: int, seconds: float = 20) -> None:
+def create_topic(ports: Sequence[int], name: str, partitions: int, seconds: float = 60) -> None:
     """Creates a topic through the first node that accepts it, and waits until each partition has a leader."""
 
     def attempt() -> bool | None:

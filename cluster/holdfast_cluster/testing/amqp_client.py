@@ -67,6 +67,8 @@ class Client:
 
     def __init__(self, port, **parameters):
         self.port, self.names = port, []
+        # pika sends no heartbeats while the test does something else.
+        parameters = {"heartbeat": 0, "socket_timeout": SECONDS, "stack_timeout": 2 * SECONDS, **parameters}
         self.connection = pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", port, **parameters))
         self._channel = None
 

@@ -49,6 +49,8 @@ class Kcat:
                 "kcat",
                 "-C",
                 "-q",
+                "-m",
+                str(SECONDS),
                 "-b",
                 bootstrap,
                 "-t",

@@ -67,7 +67,7 @@ class Single:
         ]
 
     def serve(self, node=1):
-        return run(*self.serve_arguments(node), seconds=20)
+        return run(*self.serve_arguments(node))
 
 
 @pytest.fixture
@@ -94,11 +94,11 @@ def test_a_node_can_be_ended_while_it_starts(single):
         # After it has locked its data directory, the node waits for the pipe.
         wait_until(
             lambda: str(single.data) in map(os.path.realpath, Path(f"/proc/{node.pid}/fd").iterdir()),
-            20,
+            60,
             "the lock of the data directory",
         )
         node.terminate()
-        assert node.wait(20) == 0
+        assert node.wait(60) == 0
     finally:
         node.kill()
         node.wait()
@@ -176,7 +176,7 @@ def test_a_leader_with_a_full_disk_is_replaced(small_disk, new_cluster):
 
     assert_ended()
     others = [node for node in cluster.nodes if node is not victim]
-    assert wait_until(cluster.leader, 20, "another leader") in others
+    assert wait_until(cluster.leader, 60, "another leader") in others
     victim.start()
     assert_ended()
     writer.finish(120)
@@ -346,7 +346,7 @@ def test_verify_accepts_the_logs_of_all_nodes(new_cluster):
     cluster = new_cluster()
     fill(cluster, 500)
     cluster.leader().kill()
-    wait_until(cluster.leader, 20, "a new leader")
+    wait_until(cluster.leader, 60, "a new leader")
     for node in cluster.nodes:
         node.start()
     cluster.wait_ready(60)

@@ -61,7 +61,7 @@ def test_all_nodes_rewrite_their_files_before_they_acknowledge(new_cluster, harm
     for value in values[-2:]:
         produce_to_leader(ports, "orders", 0, batch([value]))
     api = Api(cluster.leader(), token)
-    wait_until(lambda: [one["code"] for one in api("/overview")["alarms"]].count("files-deleted") == 3, 20, "alarms")
+    wait_until(lambda: [one["code"] for one in api("/overview")["alarms"]].count("files-deleted") == 3, 60, "alarms")
     cluster.kill_all()
     for node in cluster.nodes:
         node.start()

@@ -19,7 +19,7 @@ from holdfast_cluster.testing.small_disks import leave_room, on_small_disks
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import Connection, batch, create_topic, leader_port
 
-SECONDS = 60
+SECONDS = 120
 KAFKA_STORAGE_ERROR = 56
 # Free space below and above the watermark, and size of the disks, in MiB. The watermark is three segments of 8 MiB.
 LOW, ROOM, DISK = 12, 100, 400

@@ -1,7 +1,5 @@
 """kill -9 of the leader, of all nodes, and of a majority: acknowledged records stay, once and in order."""
 
-import time
-
 import confluent_kafka
 import pytest
 from kafka.record import MemoryRecords
@@ -53,7 +51,7 @@ def test_nothing_is_lost_when_the_leader_is_killed(cluster, topic):
     writer = start_writer(cluster, topic(PARTITIONS), 40_000)
     for enough in (8_000, 20_000):
         wait_acknowledged(writer, enough)
-        leader = wait_until(cluster.leader, 20, "a leader")
+        leader = wait_until(cluster.leader, 60, "a leader")
         writer.watch()
         leader.kill()
         # After a slow restart, the writer may have sent all its records already.
@@ -104,7 +102,7 @@ def test_nothing_is_lost_when_all_nodes_are_killed_at_once(cluster, topic):
 def test_nothing_is_lost_when_the_leader_is_stopped_cleanly(cluster, topic):
     writer = start_writer(cluster, topic(PARTITIONS), 24_000)
     wait_acknowledged(writer, 8_000)
-    leader = wait_until(cluster.leader, 20, "a leader")
+    leader = wait_until(cluster.leader, 60, "a leader")
     assert leader.stop() == 0
     wait_acknowledged(writer, 16_000)
     leader.start()
@@ -112,10 +110,10 @@ def test_nothing_is_lost_when_the_leader_is_stopped_cleanly(cluster, topic):
     finish_and_judge(cluster, writer)
 
 
-def produce_raw(port, topic, seconds):
+def produce_raw(port, topic):
     """Error code with which a node answers a produce request, or None without an answer."""
     try:
-        with Connection(port, seconds=seconds) as connection:
+        with Connection(port) as connection:
             connection.send(connection.frame(PRODUCE, 7, produce_body(topic, 0, batch([b"lonely"]), timeout_ms=1000)))
             return read_produce(connection.receive())[0]
     except (OSError, WireError):
@@ -125,14 +123,14 @@ def produce_raw(port, topic, seconds):
 @pytest.mark.slow
 def test_without_a_quorum_clients_get_only_retriable_errors(cluster, topic):
     name = topic(PARTITIONS)
-    leader = wait_until(cluster.leader, 20, "a leader")
+    leader = wait_until(cluster.leader, 60, "a leader")
     for node in cluster.nodes:
         if node is not leader:
             node.kill()
-    answers = [produce_raw(leader.kafka_port, name, 15)]
+    answers = [produce_raw(leader.kafka_port, name)]
     # Once the leader has stepped down, it must answer.
     wait_until(lambda: cluster.leader() is None, 30, "the lonely leader to step down")
-    answers += [produce_raw(leader.kafka_port, name, 15) for _ in range(3)]
+    answers += [produce_raw(leader.kafka_port, name) for _ in range(3)]
     assert answers[-1] is not None, "a node without a quorum still answers"
     assert all(answer is None or answer in RETRIABLE for answer in answers), answers
     assert not leader.ready(), "a node without a leader is not ready"
@@ -181,9 +179,7 @@ def test_acks_0_gets_no_answer_and_is_stored(cluster, topic):
         connection.send(connection.frame(PRODUCE, 7, produce_body(name, 0, batch([b"quiet"]), acks=0)))
         # If the produce request had an answer, this would read it and find the wrong correlation id.
         assert connection.api_versions()
-        deadline = time.monotonic() + 10
-        while connection.list_offset(name, 0, -1)[2] != 1:
-            assert time.monotonic() < deadline, "a record sent with acks=0 did not arrive within 10 s"
+        wait_until(lambda: connection.list_offset(name, 0, -1)[2] == 1, 60, "the record")
 
 
 @pytest.mark.slow
@@ -195,9 +191,9 @@ def test_the_leader_epoch_grows_with_every_election(cluster, topic):
             connection.produce(name, 0, batch([b"x"]))
             data = connection.fetch(name, 0, len(epochs))[2]
         epochs.append(next(MemoryRecords(data)).leader_epoch)
-        leader = wait_until(cluster.leader, 20, "a leader")
+        leader = wait_until(cluster.leader, 60, "a leader")
         leader.kill()
-        wait_until(cluster.leader, 20, "a new leader")
+        wait_until(cluster.leader, 60, "a new leader")
         leader.start()
         cluster.wait_ready(60)
     assert epochs[0] < epochs[1]

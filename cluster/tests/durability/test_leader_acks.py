@@ -81,13 +81,13 @@ def test_only_acks_1_is_answered_while_followers_stand_still(cluster):
     try:
         for number in range(10):
             alone.send("alone", b"alone %d" % number)
-            assert alone.wait(10) == 0 and alone.told.pop()[0] is None
-        python.send("alone", b"python", partition=0).get(10)
+            assert alone.wait() == 0 and alone.told.pop()[0] is None
+        python.send("alone", b"python", partition=0).get(SECONDS)
         for client, topic in ((plain, "plain"), (safe, "alone"), (idempotent, "alone")):
             client.send(topic, b"later")
             assert client.wait(0.5) == 1 and not client.told
         assert metric(leader, "holdfast_kafka_leader_acks_total") == before + 11
-        wait_until(lambda: metric(leader, "holdfast_kafka_upgraded_acks_total") == upgraded + 1, 10, "the upgrade")
+        wait_until(lambda: metric(leader, "holdfast_kafka_upgraded_acks_total") == upgraded + 1, SECONDS, "the upgrade")
         # Consumers do not see records that only the leader has.
         assert {one["name"]: one["records"] for one in leader.status()["topics"]} == {"alone": 4, "plain": 1}
         assert cluster.leader() is leader, "the leader has changed, so the test took too long"

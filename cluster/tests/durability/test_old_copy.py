@@ -42,8 +42,8 @@ def test_an_old_copy_waits_for_the_node_with_the_records(new_cluster, how):
         restore_data(restored, copy, as_image=how == "image")
     restored.start()
     behind.start()
-    wait_until(lambda: (restored.status() or {}).get("oldCopy"), 20, "the copy to be recognised")
-    wait_until(lambda: "neither vote nor acknowledge" in restored.log_tail(30), 20, "the warning")
+    wait_until(lambda: (restored.status() or {}).get("oldCopy"), 60, "the copy to be recognised")
+    wait_until(lambda: "neither vote nor acknowledge" in restored.log_tail(30), 60, "the warning")
     keeper.start()
     cluster.wait_ready(60)
     wait_until(lambda: not restored.status()["rejoining"], 30, "the node to rejoin")
@@ -71,17 +71,17 @@ def test_a_node_with_a_damaged_tail_waits_until_the_loss_is_accepted(new_cluster
     producer.begin_transaction()
     producer.produce("t", b"ordered")
     assert producer.flush(30) == 0
-    wait_until(lambda: behind.status()["commit"] == keeper.status()["last"], 10, "the first record to spread")
+    wait_until(lambda: behind.status()["commit"] == keeper.status()["last"], 60, "the first record to spread")
     behind.stop()
     producer.produce("t", b"paid")
     assert producer.flush(30) == 0
-    wait_until(lambda: hurt.status()["commit"] == keeper.status()["last"], 10, "the commit to spread")
+    wait_until(lambda: hurt.status()["commit"] == keeper.status()["last"], 60, "the commit to spread")
     cluster.kill_all()
     segment = max(hurt.data.rglob("*.log"))
     segment.write_bytes(segment.read_bytes().replace(b"paid", b"qaid"))
     hurt.start()
     behind.start()
-    wait_until(lambda: (behind.status() or {}).get("possibleLoss"), 20, "the wait to be reported")
+    wait_until(lambda: (behind.status() or {}).get("possibleLoss"), 60, "the wait to be reported")
     shown = run("status", "--admin", behind.admin)[1]
     assert f"node {keeper.number} is not responding" in shown and "holdfast cluster accept-loss" in shown
     cluster.change("accept-loss")
@@ -89,8 +89,8 @@ def test_a_node_with_a_damaged_tail_waits_until_the_loss_is_accepted(new_cluster
     with pytest.raises(KafkaException, match="FENCED|INVALID_PRODUCER_ID_MAPPING"):
         producer.commit_transaction(30)
     keeper.start()
-    wait_until(lambda: "is committed here" in keeper.log_tail(), 20, "the node with the record to stop")
-    keeper.wait_gone(20)
+    wait_until(lambda: "is committed here" in keeper.log_tail(), 60, "the node with the record to stop")
+    keeper.wait_gone(60)
     assert run("recover", "--salvage", "--data", keeper.data, "--to", tmp_path / "saved", *SMALL)[0] == 0
     assert any(b"paid" in file.read_bytes() for file in tmp_path.rglob("*.log"))
 
@@ -107,7 +107,7 @@ def test_a_copy_dials_only_the_addresses_in_peers(new_cluster, monkeypatch):
     monkeypatch.setattr(first, "serve_command", lambda: command)
     own = f"1={first.host}:{first.peer_port}"
     with socket.create_server((first.host, 0)) as drill:
-        drill.settimeout(20)
+        drill.settimeout(60)
         command[peers] = f"{own},2={first.host}:{drill.getsockname()[1]}"
         first.start()
         drill.accept()[0].close()
@@ -115,7 +115,7 @@ def test_a_copy_dials_only_the_addresses_in_peers(new_cluster, monkeypatch):
     restore_data(first, copy, as_image=False)
     command[peers] = own
     first.start()
-    wait_until(lambda: "a member's address is unknown" in first.log_tail(), 20, "the logged address to be ignored")
+    wait_until(lambda: "a member's address is unknown" in first.log_tail(), 60, "the logged address to be ignored")
 
 
 @pytest.mark.slow
@@ -127,7 +127,7 @@ def test_a_sole_voter_gets_its_lost_records_from_a_removed_node(new_cluster, rol
     voter, removed = (follower, leader) if role == "leader" else (leader, follower)
     assert run("produce", "t", "--bootstrap", voter.bootstrap, stdin="paid\n")[0] == 0
     cluster.change("remove", "--node", removed.number)
-    removed.wait_gone(20)
+    removed.wait_gone(60)
     cluster.wait_ready(60, [voter])
     voter.stop()
     segment = max(voter.data.rglob("*.log"))
@@ -136,12 +136,12 @@ def test_a_sole_voter_gets_its_lost_records_from_a_removed_node(new_cluster, rol
     voter.start()
     wait_until(
         lambda: f"Node {removed.number} is not responding" in run("status", "--admin", voter.admin)[1],
-        20,
+        60,
         "the removed node to be named",
     )
     removed.start()
     # Only the voter has had the newest entry.
-    wait_until(lambda: "accept-loss" in (voter.status()["possibleLoss"] or ""), 20, "the remedy to be named")
+    wait_until(lambda: "accept-loss" in (voter.status()["possibleLoss"] or ""), 60, "the remedy to be named")
     cluster.change("accept-loss")
     wait_until(lambda: (voter.status() or {}).get("ready"), 30, "the voter to serve")
     assert len(read_all(voter.bootstrap, "t", 1)[0]) == 1

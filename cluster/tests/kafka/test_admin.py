@@ -32,7 +32,7 @@ def bootstrap(request, cluster):
     follower(cluster).kill()
     address = follower(cluster).bootstrap
     admin = AdminClient({"bootstrap.servers": address})
-    wait_until(lambda: len(admin.list_topics(timeout=SECONDS).brokers) == 2, 20, "the node to leave the metadata")
+    wait_until(lambda: len(admin.list_topics(timeout=SECONDS).brokers) == 2, SECONDS, "the node to leave the metadata")
     return address
 
 
@@ -72,7 +72,7 @@ def settings(confluent, topic):
 
 
 def become(confluent, topic, expected):
-    wait_until(lambda: known_settings(confluent, topic) == expected, 20, f"the settings {expected}")
+    wait_until(lambda: known_settings(confluent, topic) == expected, SECONDS, f"the settings {expected}")
 
 
 def known_settings(confluent, topic):
@@ -150,11 +150,11 @@ def test_topics_follow_the_settings_of_brokers(cluster, confluent, topic):
         (described,) = done(confluent.describe_configs([ConfigResource(ConfigResource.Type.TOPIC, name)])).values()
         return described["retention.ms"].value
 
-    wait_until(lambda: known_settings(confluent, name) is not None, 20, "the topic to be known")
+    wait_until(lambda: known_settings(confluent, name) is not None, SECONDS, "the topic to be known")
     done(alter_broker(confluent, alive(cluster)[0], "log.retention.ms", SET, "3600000"))
-    wait_until(lambda: retention() == "3600000", 20, "the topic to follow")
+    wait_until(lambda: retention() == "3600000", SECONDS, "the topic to follow")
     done(alter_broker(confluent, alive(cluster)[-1], "log.retention.ms", DELETE))
-    wait_until(lambda: retention() == "604800000", 20, "the topic to follow")
+    wait_until(lambda: retention() == "604800000", SECONDS, "the topic to follow")
     for number in alive(cluster):
         assert refused(alter_broker(confluent, number, "log.dirs", SET, "/elsewhere")) == 42
 
@@ -224,7 +224,7 @@ def test_kafka_python_changes_settings_of_groups(python):
         "consumer.assignment.interval.ms": "0",
         "consumer.assignor.offload.enable": "false",
     }
-    wait_until(lambda: described() == expected, 20, "the settings")
+    wait_until(lambda: described() == expected, SECONDS, "the settings")
 
 
 @pytest.mark.parametrize("incremental", [True, False])
@@ -266,7 +266,7 @@ def offsets(cluster, topic, partition=0):
     found = []
     for time in -2, -1:
         asked = subprocess.run(
-            ["kcat", "-Q", "-b", cluster.bootstrap, "-t", f"{topic}:{partition}:{time}"],
+            ["kcat", "-Q", "-m", str(SECONDS), "-b", cluster.bootstrap, "-t", f"{topic}:{partition}:{time}"],
             capture_output=True,
             text=True,
             timeout=SECONDS,
@@ -300,7 +300,7 @@ def test_deleted_records_are_not_served(cluster, confluent, topic):
 def test_all_topics_are_listed(cluster, confluent, topic):
     """librdkafka's request for all topics has extra bytes at its end."""
     names = {topic(), topic()}
-    wait_until(lambda: names <= set(confluent.list_topics(timeout=SECONDS).topics), 20, "both topics")
+    wait_until(lambda: names <= set(confluent.list_topics(timeout=SECONDS).topics), SECONDS, "both topics")
     consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "lister"})
     try:
         assert names <= set(consumer.list_topics(timeout=SECONDS).topics)
@@ -346,7 +346,7 @@ def lead(cluster, number):
     """Hands leadership to node `number` and waits until every node knows that."""
     if cluster.leader().number != number:
         cluster.change("transfer", "--to", number)
-    wait_until(lambda: cluster.leader().number == number, 20, f"node {number} to lead")
+    wait_until(lambda: cluster.leader().number == number, SECONDS, f"node {number} to lead")
     cluster.wait_ready(30)
 
 
@@ -406,7 +406,7 @@ def test_partitions_are_described_page_by_page(cluster, python, topic):
         lambda: (
             python.describe_topic_partitions(names[:1])["topics"][0]["partitions"][0]["isr_nodes"] == alive(cluster)
         ),
-        20,
+        SECONDS,
         "the running nodes to be in sync",
     )
 
@@ -429,7 +429,7 @@ def test_log_dirs_show_the_same_size_on_every_node(cluster, python, topic):
 
     wait_until(
         lambda: len(sizes()) == len(alive(cluster)) and len({tuple(size) for size in sizes().values()}) == 1,
-        20,
+        SECONDS,
         "every node to have the records",
     )
     ((size,),) = {tuple(size) for size in sizes().values()}

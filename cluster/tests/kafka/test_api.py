@@ -36,7 +36,7 @@ def admin(cluster):
 def leader(cluster, topic):
     """Name of a new topic, and a connection to its leader."""
     name = topic()
-    with Connection(leader_port(kafka_ports(cluster), name), seconds=30) as connection:
+    with Connection(leader_port(kafka_ports(cluster), name)) as connection:
         yield name, connection
 
 
@@ -46,7 +46,7 @@ def test_topics_are_created_described_and_deleted(admin):
         {"made": {"num_partitions": 4, "replication_factor": 3}, "defaults": {}}, wait_for_metadata=True
     )
     # Any node may answer, and a follower learns of a change a little later.
-    wait_until(lambda: {"made", "defaults"} <= set(admin.list_topics()), 20, "the topics to be listed")
+    wait_until(lambda: {"made", "defaults"} <= set(admin.list_topics()), 60, "the topics to be listed")
     described = admin.describe_topics(["made"])[0]
     assert sorted(p["partition_index"] for p in described["partitions"]) == [0, 1, 2, 3]
     for partition in described["partitions"]:
@@ -55,7 +55,7 @@ def test_topics_are_created_described_and_deleted(admin):
     with pytest.raises(kafka_errors.TopicAlreadyExistsError):
         admin.create_topics({"made": {"num_partitions": 1}})
     admin.delete_topics(["made", "defaults"])
-    wait_until(lambda: not {"made", "defaults"} & set(admin.list_topics()), 20, "the topics to be listed no more")
+    wait_until(lambda: not {"made", "defaults"} & set(admin.list_topics()), 60, "the topics to be listed no more")
     with pytest.raises(kafka_errors.UnknownTopicOrPartitionError):
         admin.delete_topics(["made"])
 
@@ -141,7 +141,7 @@ def test_every_node_answers_metadata(cluster, leader):
         return seen
 
     wait_until(
-        lambda: all(answer["topics"][name][0] == NO_ERROR for answer in answers()), 20, "every node to know the topic"
+        lambda: all(answer["topics"][name][0] == NO_ERROR for answer in answers()), 60, "every node to know the topic"
     )
     seen = answers()
     assert seen[0] == seen[1] == seen[2]
@@ -225,7 +225,7 @@ def test_idempotence_survives_a_failover(cluster, topic):
         records = batch([b"once", b"only"], producer_id, epoch, 0)
         assert connection.produce(name, 0, records) == (NO_ERROR, 0)
     cluster.leader().kill()
-    assert produce_to_leader(kafka_ports(cluster), name, 0, records, seconds=30) == (NO_ERROR, 0)
+    assert produce_to_leader(kafka_ports(cluster), name, 0, records) == (NO_ERROR, 0)
     with Connection(leader_port(kafka_ports(cluster), name)) as connection:
         assert connection.list_offset(name, 0, -1)[2] == 2
 

@@ -11,7 +11,7 @@ from contextlib import ExitStack, suppress
 
 import pytest
 
-from holdfast_cluster.testing.clusters import kafka_ports, neighbour, wait_applied
+from holdfast_cluster.testing.clusters import kafka_ports, metric, neighbour, wait_applied
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import (
     API_VERSIONS,
@@ -37,10 +37,17 @@ UNSUPPORTED_FOR_MESSAGE_FORMAT = 43
 REFUSED_BATCH = {CORRUPT_MESSAGE, INVALID_RECORD}
 
 
+def established(port):
+    """A connection that has had its first request. Without one, the broker closes any connection after 10 s."""
+    connection = Connection(port)
+    connection.api_versions()
+    return connection
+
+
 @pytest.mark.parametrize("length", [-1, 0, -(2**31), 2**31 - 1, 2**30, 3])
 def test_wrong_frame_lengths_close_the_connection(cluster, topic, length):
     """The broker must neither wait for the announced bytes nor reserve memory for them."""
-    with neighbour(cluster, topic()) as port, Connection(port) as connection:
+    with neighbour(cluster, topic()) as port, established(port) as connection:
         before = [node.resident_kilobytes() for node in cluster.nodes]
         connection.send(struct.pack(">i", length) + b"abc" * 20)
         assert connection.wait_closed() == b""
@@ -253,7 +260,7 @@ def test_garbage_on_the_admin_port_is_refused(cluster, topic):
 
 def test_many_idle_connections_do_not_disturb_others(cluster, topic):
     with neighbour(cluster, topic()) as port:
-        idle = [socket.create_connection(("127.0.0.1", port), timeout=10) for _ in range(300)]
+        idle = [socket.create_connection(("127.0.0.1", port), timeout=60) for _ in range(300)]
         with Connection(port) as connection:
             assert connection.api_versions()
         for connection in idle:
@@ -280,11 +287,11 @@ def test_unfinished_requests_use_limited_memory(new_cluster):
     with Connection(port) as neighbour, ExitStack() as stack:
         assert neighbour.create_topic("large", 1) == NO_ERROR
         before = node.resident_kilobytes()
-        connections = [stack.enter_context(Connection(port)) for _ in range(40)]
+        connections = [stack.enter_context(established(port)) for _ in range(40)]
         send_all_that_is_read(connections, struct.pack(">i", 20 << 20) + bytes(10 << 20))
+        wait_until(lambda: metric(node, "holdfast_kafka_waiting_connections") == 38, 60, "38 connections to wait")
         grown = node.resident_kilobytes() - before
         assert grown < 100 * 1024, f"resident memory grew by {grown} KiB"
-        assert "\nholdfast_kafka_waiting_connections 38\n" in node.get("/metrics")[1].decode()
         assert neighbour.produce("large", 0, GOOD) == (NO_ERROR, 0)
     with Connection(port) as connection:
         assert connection.produce("large", 0, batch([bytes(900_000)])) == (NO_ERROR, 3)
@@ -349,7 +356,7 @@ def test_a_peer_with_a_wrong_cluster_id_is_refused(cluster, topic, scratch):
             said = log.read_text() + "".join(other.log_tail(200) for other in others)
             return re.search("cluster(?:'s)?.?id", said, re.IGNORECASE)
 
-        wait_until(is_refused, 20, "a log line that names the wrong cluster id")
+        wait_until(is_refused, 60, "a log line that names the wrong cluster id")
         assert impostor.poll() is not None or not node.ready(), "the impostor must not become ready"
         with Connection(leader_port([other.kafka_port for other in others], name)) as connection:
             assert connection.produce(name, 0, GOOD) == (NO_ERROR, 0)

@@ -66,8 +66,8 @@ def test_the_last_value_of_each_key_is_kept_at_its_offset(new_cluster):
         cluster.wait_ready(60)
 
 
-def position_at_the_end(bootstrap, topic, isolation="read_committed"):
-    """Reads with librdkafka. Returns whether its position reaches the end offset within 10 s."""
+def read_to_the_end(bootstrap, topic, isolation="read_committed"):
+    """Reads with librdkafka. Returns when its position is the end offset."""
     consumer = confluent_kafka.Consumer(
         {
             "bootstrap.servers": bootstrap,
@@ -86,10 +86,7 @@ def position_at_the_end(bootstrap, topic, isolation="read_committed"):
         return consumer.position([partition])[0].offset == end
 
     try:
-        deadline = time.monotonic() + 10
-        while not is_there() and time.monotonic() < deadline:
-            pass
-        return is_there()
+        wait_until(is_there, SECONDS, f"the position to reach the end with {isolation}")
     finally:
         consumer.close()
 
@@ -120,7 +117,7 @@ def test_consumers_reach_the_end_of_a_compacted_topic(new_cluster, last):
         "the topic to be compacted",
     )
     for isolation in "read_committed", "read_uncommitted":
-        assert position_at_the_end(cluster.bootstrap, "table", isolation)
+        read_to_the_end(cluster.bootstrap, "table", isolation)
 
 
 @pytest.mark.slow

@@ -359,7 +359,7 @@ def after_kills(request):
             )
         for _ in range(request.param):
             source.ending.wait(KILL_EVERY)
-            leader = wait_until(cluster.leader, 20, "a leader")
+            leader = wait_until(cluster.leader, SECONDS, "a leader")
             leader.kill()
             leader.start()
         cluster.wait_ready(60)

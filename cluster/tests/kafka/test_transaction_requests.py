@@ -61,7 +61,7 @@ class Producer:
 def producer(cluster, topic):
     """Name of a topic with two partitions, and a producer that is connected to its leader."""
     name = topic(2)
-    with Connection(leader_port(kafka_ports(cluster), name), seconds=30) as connection:
+    with Connection(leader_port(kafka_ports(cluster), name)) as connection:
         yield name, Producer(connection, f"by-hand-{name}")
 
 

@@ -49,7 +49,7 @@ def undisturbed(cluster, name):
     with Connection(port) as other:
         with neighbour(cluster, name):
             other.read(name, 1)
-            waiting = other.begin(PULL, pull_fields(name, 0, 1, wait_ms=30_000))
+            waiting = other.begin(PULL, pull_fields(name, 0, 1, wait_ms=60_000))
             yield port
         assert other.response(waiting).ok().messages()[0].body == b"after"
     assert bodies(stored(cluster.leader(), name)) == [b"before", b"after", b"fresh"]

@@ -149,7 +149,8 @@ def test_a_failed_message_returns_16_times_and_then_is_a_dead_letter(cluster, to
     details = {"tags": "t", "keys": "k", "properties": {"colour": "red"}}
     rocketmq.producer(NEW, node).send(name, "poison", **details)
     for count, consumer in consumers.items():
-        got = consumer.wait(count)
+        for so_far in range(1, count + 1):
+            got = consumer.wait(so_far)
         assert [one.retries for one in got] == list(range(count))
         assert all(later.seen_ms - earlier.seen_ms >= 999 for earlier, later in zip(got, got[1:]))
         assert all(one.topic == name and details.items() <= vars(one).items() for one in got)

@@ -205,14 +205,17 @@ def test_half_sent_requests_and_closed_windows_cannot_fill_a_node(new_cluster):
     with Client(node.rocketmq_port) as other:
         assert other.result(other.start("QueryRoute", route("orders")))[0] == OK
         with ExitStack() as stack:
-            clients = [stack.enter_context(Client(node.rocketmq_port)) for _ in range(8)]
-            for client in clients:
-                client.start("SendMessage", prefixed(bytes(10 << 20), 16 << 20), end=False)
+            streams = {}
+            for _ in range(8):
+                client = stack.enter_context(Client(node.rocketmq_port))
+                # The node closes a connection that has no complete request in its first 10 s.
+                assert works(client)
+                streams[client] = client.start("SendMessage", prefixed(bytes(10 << 20), 16 << 20), end=False)
                 client.ping()
             assert 60 << 20 <= metric(node, ARRIVING) <= 64 << 20
             assert other.result(other.start("Unknown", prefixed(bytes(6 << 20))))[0] == UNIMPLEMENTED
-            for client in clients[:3]:
-                assert client.result(1) == (EXHAUSTED, "the user's incomplete requests exceed 67108864 bytes")
+            for client, stream in list(streams.items())[:3]:
+                assert client.result(stream) == (EXHAUSTED, "the user's incomplete requests exceed 67108864 bytes")
         wait_until(lambda: metric(node, ARRIVING) == 0, 30, "the memory to be free")
 
         with Client(node.rocketmq_port, window=0) as deaf:

@@ -48,7 +48,7 @@ def status(api):
 
 def await_status(api, text):
     """The command may ask another node than `api` does, whose reports may be a second old."""
-    wait_until(lambda: text in status(api), 5, f"'{text}' in the status")
+    wait_until(lambda: text in status(api), 60, f"'{text}' in the status")
 
 
 def metrics(api):

@@ -37,7 +37,11 @@ def test_thousands_of_waiting_changes_do_not_depose_the_leader(new_shards):
     shards = new_shards(3, 1)
     spread_topic(shards, "other", 1)
     with neighbour(shards[0], "other") as port, ExitStack() as stack:
-        links = [stack.enter_context(Connection(port, seconds=60)) for _ in range(3000)]
+        links = []
+        for _ in range(3000):
+            links.append(stack.enter_context(Connection(port, seconds=60)))
+            # The node closes a connection that has no request in its first 10 s.
+            links[-1].api_versions()
         links[-1].create_topic("orders", 1)
         for number, link in enumerate(links):
             change = ("holdfast.dedup.window.ms", SET, str(60000 + number))
