@@ -74,9 +74,9 @@ class RawConnection:
         )
         return self
 
-    def open(self, heartbeat=0):
+    def open(self):
         """Opens the connection and channel 1."""
-        self.log_in().send(method(Connection.TuneOk(CHANNELS, FRAME_BYTES, heartbeat), 0))
+        self.log_in().send(method(Connection.TuneOk(CHANNELS, FRAME_BYTES, heartbeat=0), 0))
         self.ask(Connection.Open("/"), Connection.OpenOk, 0)
         self.ask(Channel.Open(), Channel.OpenOk)
         return self

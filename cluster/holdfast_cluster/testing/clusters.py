@@ -89,6 +89,15 @@ def followers(cluster):
     return [node for node in cluster.nodes if node.number != leader.number]
 
 
+def set_election_timeout(cluster, milliseconds):
+    """Restarts each node with this timeout. The leader is last and hands over, so no election waits for it."""
+    cluster.serve_options += ["--election-ms", str(milliseconds)]
+    for node in (*followers(cluster), cluster.leader()):
+        node.stop()
+        node.start()
+        cluster.wait_ready(90)
+
+
 def start_all(cluster):
     for node in cluster.nodes:
         node.start()

@@ -26,8 +26,9 @@ NEW, OLD = "rocketmq-client-python", "rocketmq"
 PACKAGES = (NEW, OLD)
 SECONDS = 60
 DRIVER = Path(__file__).with_name("rocketmq_driver.py")
-# Options of `holdfast serve`. Delay level 2 waits 2 s, and all others 1 s. A half message gets five checks.
-FIRST_CHECK_MS, CHECKS = 1500, 5
+# Options of `holdfast serve`. Delay level 2 waits 2 s, and all others 1 s. A half message gets ten checks,
+# so a test has 10 s to end it before it is parked.
+FIRST_CHECK_MS, CHECKS = 1500, 10
 QUICK_TIMERS = (
     "--rocketmq-delay-levels",
     "1s 2s" + " 1s" * 16,

@@ -256,7 +256,13 @@ def test_a_wrong_handshake_opens_nothing(raw, case):
 @pytest.mark.slow
 def test_a_silent_client_gets_heartbeats_and_then_loses_its_messages(raw, amqp):
     amqp.publish(QUEUE, b"held")
-    raw.open(heartbeat=1).ask(Basic.Get(queue=QUEUE), Basic.GetOk)
+    # The client may be silent for only 2 s, so it sends all its methods at once.
+    raw.log_in().send(
+        method(Connection.TuneOk(CHANNELS, FRAME_BYTES, heartbeat=1), 0),
+        method(Connection.Open("/"), 0),
+        method(Channel.Open()),
+        method(Basic.Get(queue=QUEUE)),
+    )
     assert any(isinstance(received, Heartbeat) for received in list(iter(raw.receive, None)))
     amqp.wait_ready(QUEUE, 1)
     assert amqp.drain(QUEUE)[0].method.redelivered

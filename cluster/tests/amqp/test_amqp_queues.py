@@ -4,9 +4,11 @@ import datetime
 import decimal
 
 import pytest
+from pamqp.commands import Basic, Queue
 from pika.exceptions import NackError, ProbableAccessDeniedError
 
 from holdfast_cluster.testing.amqp_client import SECONDS, Client, Consumer, bodies, refused
+from holdfast_cluster.testing.amqp_wire import RawConnection, method
 from holdfast_cluster.testing.clusters import follower
 from holdfast_cluster.waiting import wait_until
 
@@ -140,12 +142,18 @@ def test_an_auto_delete_queue_ends_with_its_last_consumer(amqp, exclusive):
 
 @pytest.mark.slow
 def test_a_queue_expires_only_without_consumers(amqp):
-    used = amqp.queue(expires=1000)
-    Consumer(amqp, used)
-    # Asking for a queue counts as using it, so the test watches a message return instead.
-    unused = amqp.queue(expires=1000)
-    wait_until(lambda: not amqp.is_routed(unused), SECONDS, "the unused queue to expire")
-    assert amqp.has_queue(used) and not amqp.has_queue(unused)
+    used = amqp.name()
+    with RawConnection(amqp.port) as raw:
+        # Both methods go at once, so that the queue cannot expire between them.
+        raw.open().send(
+            method(Queue.Declare(queue=used, durable=True, arguments={"x-expires": 1000}, nowait=True)),
+            method(Basic.Consume(queue=used)),
+        )
+        raw.expect(Basic.ConsumeOk)
+        # Asking for a queue counts as using it, so the test watches a message return instead.
+        unused = amqp.queue(expires=1000)
+        wait_until(lambda: not amqp.is_routed(unused), SECONDS, "the unused queue to expire")
+        assert amqp.has_queue(used) and not amqp.has_queue(unused)
 
 
 @both_kinds

@@ -9,24 +9,18 @@ import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 from holdfast_cluster.history import read_all
-from holdfast_cluster.testing.clusters import followers, metric
+from holdfast_cluster.testing.clusters import followers, metric, set_election_timeout
 from holdfast_cluster.testing.commands import run
 from holdfast_cluster.waiting import wait_until
 
 SECONDS = 60
-# A leader without a majority steps down after an election timeout. The tests must be done before that.
-PATIENT = ("--election-ms", "30000")
 
 
 @pytest.fixture
 def cluster(new_cluster):
     made = new_cluster()
-    # The long timeout is set by a restart of each node. The leader is last and hands over, so no election waits for it.
-    made.serve_options += PATIENT
-    for node in (*followers(made), made.leader()):
-        node.stop()
-        node.start()
-        made.wait_ready(90)
+    # A leader without a majority steps down after an election timeout. The tests must be done before that.
+    set_election_timeout(made, 30_000)
     admin = AdminClient({"bootstrap.servers": made.bootstrap})
     topics = [NewTopic("alone", 1, config={"holdfast.acks.leader": "allow"}), NewTopic("plain", 1)]
     for future in admin.create_topics(topics).values():
@@ -90,7 +84,7 @@ def test_only_acks_1_is_answered_while_followers_stand_still(cluster):
         wait_until(lambda: metric(leader, "holdfast_kafka_upgraded_acks_total") == upgraded + 1, SECONDS, "the upgrade")
         # Consumers do not see records that only the leader has.
         assert {one["name"]: one["records"] for one in leader.status()["topics"]} == {"alone": 4, "plain": 1}
-        assert cluster.leader() is leader, "the leader has changed, so the test took too long"
+        assert leader.status()["role"] == "leader", "the leader has changed, so the test took too long"
     finally:
         stopped(still, False)
     for client in (plain, safe, idempotent):

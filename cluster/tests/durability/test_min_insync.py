@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 from kafka import errors as kafka_errors
 
-from holdfast_cluster.testing.clusters import followers, kafka_ports, metric
+from holdfast_cluster.testing.clusters import followers, kafka_ports, leader_and_followers, metric, set_election_timeout
 from holdfast_cluster.testing.commands import run
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import Connection, batch, leader_port
@@ -137,16 +137,19 @@ def test_an_outcome_is_pending_while_copies_are_missing(new_cluster):
 def test_a_paused_node_delays_acknowledgements(new_cluster):
     """The leader waits for the missing copy, then returns an error. The record stays, and a later retry succeeds."""
     cluster = new_cluster()
+    # The first record must arrive while the paused node still counts as reachable, which is for two election timeouts.
+    set_election_timeout(cluster, 5000)
     create(cluster, "three", 3)
     await_reachable(cluster, 3)
-    slow = followers(cluster)[0]
-    with Connection(leader_port(kafka_ports(cluster), "three"), seconds=SECONDS) as connection:
+    leader, slow, _ = leader_and_followers(cluster)
+    with Connection(leader.kafka_port) as connection:
         _, producer_id, epoch = connection.init_producer_id()
         records = batch([b"r"], producer_id, epoch, 0)
         slow.signal(signal.SIGSTOP)
         try:
             assert connection.produce("three", 0, records)[0] == NOT_ENOUGH_REPLICAS_AFTER_APPEND
             assert connection.list_offset("three", 0, -1)[2] == 1
+            wait_until(lambda: metric(leader, "holdfast_reachable_voters") == 2, SECONDS, "2 reachable")
             assert connection.produce("three", 0, records)[0] == NOT_ENOUGH_REPLICAS
         finally:
             slow.signal(signal.SIGCONT)
@@ -209,12 +212,7 @@ def test_queues_follow_a_policy_and_the_clusters_setting(new_cluster):
 def test_a_new_leader_waits_for_a_node_that_has_not_replied_yet(new_cluster):
     """A majority makes the leader ready. It must not take the third node for lost at once."""
     cluster = new_cluster()
-    # The long timeout is set by a restart of each node. The leader is last and hands over, so no election waits for it.
-    cluster.serve_options += ["--election-ms", "30000"]
-    for node in (*followers(cluster), cluster.leader()):
-        node.stop()
-        node.start()
-        cluster.wait_ready(90)
+    set_election_timeout(cluster, 30_000)
     heir, slow = followers(cluster)
     assert run("policy", "set", "safe", "", '{"min-insync-replicas": 3}', "--admin", cluster.admin)[0] == 0
     with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", heir.amqp_port)) as connection:

@@ -1,8 +1,8 @@
 """Topics, configurations, offsets, producer ids and long polling, with kafka-python and with handmade requests."""
 
 import re
-import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from kafka import KafkaAdminClient
@@ -23,6 +23,9 @@ from holdfast_cluster.wire import (
     leader_port,
     produce_to_leader,
 )
+
+# A fetch that waits so long runs into the timeout of its connection.
+HOUR_MS = 3_600_000
 
 
 @pytest.fixture
@@ -243,24 +246,14 @@ def test_fetch_waits_when_there_is_nothing(leader):
 
 def test_fetch_is_answered_as_soon_as_a_record_is_there(cluster, leader):
     name, connection = leader
-    result = {}
-
-    def wait():
-        result["fetched"] = connection.fetch(name, 0, 0, max_wait_ms=25_000)
-        result["at"] = time.monotonic()
-
-    thread = threading.Thread(target=wait)
-    began = time.monotonic()
-    thread.start()
-    with Connection(leader_port(kafka_ports(cluster), name)) as other:
+    with ThreadPoolExecutor(1) as pool, Connection(leader_port(kafka_ports(cluster), name)) as other:
+        fetch = pool.submit(connection.fetch, name, 0, 0, max_wait_ms=HOUR_MS)
         # These round trips give the fetch time to reach the broker before the record does.
         for _ in range(50):
             other.api_versions()
         assert other.produce(name, 0, batch([b"awaited"])) == (NO_ERROR, 0)
-    thread.join(30)
-    error, high_watermark, data = result["fetched"]
+    error, high_watermark, data = fetch.result()
     assert (error, high_watermark) == (NO_ERROR, 1) and b"awaited" in data
-    assert result["at"] - began < 20, "the fetch waited for its deadline although a record was there"
 
 
 @pytest.mark.slow
@@ -289,9 +282,7 @@ def test_fetch_out_of_range_fails_at_once(leader):
     name, connection = leader
     connection.produce(name, 0, batch([b"only"]))
     for offset in (5, -1, 2**62):
-        began = time.monotonic()
-        assert connection.fetch(name, 0, offset, max_wait_ms=20_000)[0] == OFFSET_OUT_OF_RANGE
-        assert time.monotonic() - began < 15, "an error is not worth waiting for"
+        assert connection.fetch(name, 0, offset, max_wait_ms=HOUR_MS)[0] == OFFSET_OUT_OF_RANGE
 
 
 def test_fetch_from_the_middle_of_a_batch_returns_it_whole(leader):

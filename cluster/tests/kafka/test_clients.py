@@ -116,8 +116,11 @@ def test_a_consumer_that_fetches_by_id_follows_a_new_topic(cluster):
         return found
 
     assert read(5) == [(number, b"old %d" % number) for number in range(5)]
+    # A fetch from the new topic would reset the offset as long as that topic is still empty.
+    reader.pause(reader.assignment())
     admin.delete_topics([name])[name].result()
     make(b"new", 9)
+    reader.resume(reader.assignment())
     assert read(4) == [(number, b"new %d" % number) for number in range(5, 9)]
     reader.close()
     assert any("FetchRequest (v16" in line for line in log.requests), log.requests[:20]

@@ -196,7 +196,7 @@ def test_compaction_keeps_last_values_while_leaders_are_killed(new_cluster):
     writer.start()
     try:
         for _ in range(3):
-            written = sum(offset for offset, _ in acknowledged.values())
+            written = sum(offset for offset, _ in list(acknowledged.values()))
             wait_until(
                 lambda: sum(offset for offset, _ in list(acknowledged.values())) > written + 40 * 500,
                 SECONDS,

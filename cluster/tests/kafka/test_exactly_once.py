@@ -1,4 +1,4 @@
-"""Copying with transactions while the leader is killed every 5 s: no record is lost or duplicated."""
+"""Copying with transactions while the leader is killed again and again: no record is lost or duplicated."""
 
 import asyncio
 import threading
@@ -19,10 +19,11 @@ from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import create_topic
 
 PARTITIONS = 3
-KILL_EVERY = 5
-# Short, because the group must be complete between two kills. A new leader waits a whole session for lost members.
-SESSION_MS, HEARTBEAT_MS = 3000, 1000
-QUICK_GROUPS = ("--group-min-session-ms", "1000", "--group-rebalance-delay-ms", "0")
+# Number of records that each client copies before the next kill.
+BETWEEN_KILLS = 100
+# Short, because a new leader waits a whole session for lost members.
+SESSION_MS, HEARTBEAT_MS = 6000, 1000
+QUICK_GROUPS = ("--group-rebalance-delay-ms", "0")
 # Lead of the source over the copies, in records. The slowest client needs some seconds to copy so many.
 AHEAD = 3000
 SECONDS = 60
@@ -335,6 +336,19 @@ def read_committed(bootstrap, topic):
 CLIENTS = {client.name_of_client: client for client in (Confluent, KafkaPython, Aiokafka)}
 
 
+def wait_for_progress(pipelines):
+    def copied(copies):
+        return sum(copy.copied for copy in copies)
+
+    goals = {name: copied(copies) + BETWEEN_KILLS for name, (_, copies) in pipelines.items()}
+    for name, (_, copies) in pipelines.items():
+        wait_until(
+            lambda: copied(copies) >= goals[name] or any(copy.failure for copy in copies),
+            2 * SECONDS,
+            f"{name} to copy more records",
+        )
+
+
 @pytest.fixture(scope="module", params=(4, pytest.param(12, marks=pytest.mark.long)), ids="{} kills".format)
 def after_kills(request):
     """A cluster on which all clients have copied during the kills, and {name of client: (source, copies)}."""
@@ -358,7 +372,7 @@ def after_kills(request):
                 f"every copy with {name} to be at work",
             )
         for _ in range(request.param):
-            source.ending.wait(KILL_EVERY)
+            wait_for_progress(pipelines)
             leader = wait_until(cluster.leader, SECONDS, "a leader")
             leader.kill()
             leader.start()

@@ -13,7 +13,7 @@ import aiokafka
 import confluent_kafka
 import kafka
 import pytest
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 from kafka.admin import KafkaAdminClient
 
 from holdfast_cluster.paths import require_binary
@@ -226,6 +226,13 @@ def test_members_of_three_clients_and_two_protocols(cluster, topic):
 @pytest.mark.slow
 def test_a_static_member_gets_its_partitions_back(cluster, topic):
     name, group = topic(PARTITIONS), "consumer-static"
+    # The group keeps the partitions of a static member until its session ends.
+    session = ConfigEntry("consumer.session.timeout.ms", "600000", incremental_operation=AlterConfigOpType.SET)
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    (future,) = admin.incremental_alter_configs(
+        [ConfigResource("group", group, incremental_configs=[session])]
+    ).values()
+    future.result(SECONDS)
 
     def member(instance):
         return Confluent(
@@ -328,6 +335,10 @@ def test_a_new_leader_moves_nobody_in_the_consumer_protocol(new_cluster):
     classic.stop()
 
 
+def next_record(consumer):
+    return wait_until(lambda: (one := consumer.poll(1)) and not one.error() and one, SECONDS, "a record")
+
+
 @pytest.mark.slow
 def test_committed_offsets_survive_a_failover(new_cluster):
     cluster = new_cluster()
@@ -341,22 +352,14 @@ def test_committed_offsets_survive_a_failover(new_cluster):
     }
     first = confluent_kafka.Consumer(group)
     first.subscribe(["kept"])
-    count, deadline = 0, time.monotonic() + SECONDS
-    while count < 400 and time.monotonic() < deadline:
-        message = first.poll(1)
-        if message is not None and not message.error():
-            count += 1
-            last = message
-    first.commit(last, asynchronous=False)
+    first.commit([next_record(first) for _ in range(400)][-1], asynchronous=False)
     cluster.leader().kill()
     second = confluent_kafka.Consumer(group)
     places = second.committed([confluent_kafka.TopicPartition("kept", 0)], timeout=30)
     assert places[0].offset == 400
     first.close()
     second.subscribe(["kept"])
-    while (message := second.poll(1)) is None or message.error():
-        assert time.monotonic() < deadline
-    assert message.offset() == 400
+    assert next_record(second).offset() == 400
     second.close()
 
 
@@ -392,7 +395,7 @@ def test_kafka_python_goes_on_after_its_committed_offsets(cluster, topic):
         "group_id": "python-group",
         "auto_offset_reset": "earliest",
         "enable_auto_commit": False,
-        "consumer_timeout_ms": 10_000,
+        "consumer_timeout_ms": SECONDS * 1000,
     }
     consumer = kafka.KafkaConsumer(name, **options)
     found = []
@@ -403,8 +406,11 @@ def test_kafka_python_goes_on_after_its_committed_offsets(cluster, topic):
     consumer.commit()
     consumer.close()
     assert sorted(found) == sorted(pairs)
-    again = kafka.KafkaConsumer(name, **{**options, "consumer_timeout_ms": 3000})
-    assert list(again) == []
+    # The key puts this record after older ones of its partition.
+    CLIENTS[1].write(cluster.bootstrap, name, [(pairs[0][0], b"later")])
+    again = kafka.KafkaConsumer(name, **options)
+    assert next(again).value == b"later"
+    assert sum(map(again.position, again.assignment())) == len(pairs) + 1
     again.close()
 
 

@@ -7,7 +7,7 @@ import kafka
 import pytest
 from kafka.protocol.admin.client_quotas import DescribeClientQuotasRequest
 
-from holdfast_cluster.testing.clusters import kafka_ports, total_metric
+from holdfast_cluster.testing.clusters import kafka_ports, total_metric, wait_applied
 from holdfast_cluster.testing.commands import run
 from holdfast_cluster.testing.kafka_requests import ask
 from holdfast_cluster.testing.quotas import alter
@@ -39,32 +39,30 @@ def quota(cluster):
     def make(entity, **values):
         entities.append((entity, dict.fromkeys(values)))
         assert alter(cluster.nodes[0].kafka_port, entity, **values) == 0
+        wait_applied(cluster)
         for node in cluster.nodes:
-            expected = {key: value for key, value in values.items() if value is not None}
-            wait_until(lambda: described(node.kafka_port).get(tuple(entity.items())) == expected, SECONDS, "the quota")
+            assert described(node.kafka_port).get(tuple(entity.items())) == values
 
     yield make
     for entity, values in entities:
         assert alter(cluster.nodes[0].kafka_port, entity, **values) == 0
 
 
-def write(cluster, topic, client, count, size=10_000):
-    """Writes records. Returns the seconds that it took, and the longest throttle time that the broker reported."""
+def write(cluster, topic, client, *sizes):
+    """Writes records of these sizes, one by one. Returns the seconds that it took, and the longest throttle time."""
     waits = []
     producer = confluent_kafka.Producer(
         {
             "bootstrap.servers": cluster.bootstrap,
             "client.id": client,
             "linger.ms": 0,
-            "batch.num.messages": 1,
             "throttle_cb": lambda event: waits.append(event.throttle_time),
         }
     )
     began = time.monotonic()
-    for _ in range(count):
+    for size in sizes:
         producer.produce(topic, b"x" * size, partition=0)
-        producer.poll(0)
-    assert producer.flush(SECONDS) == 0
+        assert producer.flush(SECONDS) == 0
     return time.monotonic() - began, max(waits, default=0)
 
 
@@ -134,21 +132,21 @@ def test_quota_commands_set_list_and_delete(cluster):
 
 @pytest.mark.slow
 def test_a_producer_is_slowed_down(cluster, topic, quota):
-    """As in Kafka, the bytes of 10 s are free. The other 40,000 bytes take 2 s at 20,000 bytes per second."""
+    """As in Kafka, the bytes of 10 s are free. The other 40,000 bytes of the first record delay the second by 2 s."""
     name = topic()
     quota({"client-id": "slow"}, producer_byte_rate=20_000.0)
-    seconds, wait = write(cluster, name, "slow", 24)
-    assert 1.5 <= seconds <= 20 and wait > 0
+    seconds, wait = write(cluster, name, "slow", 240_000, 1)
+    assert seconds >= 1.5 and 1.5 <= wait <= 2.5
     assert total_metric(cluster, "holdfast_kafka_throttled_requests_total") > 0
     assert total_metric(cluster, "holdfast_rate_quotas") == 3
-    seconds, wait = write(cluster, name, "quick", 24)
+    seconds, wait = write(cluster, name, "quick", 240_000, 1)
     assert wait == 0
 
 
 @pytest.mark.slow(seconds=10)
 def test_a_consumer_is_slowed_down(cluster, topic, quota):
     name = topic()
-    write(cluster, name, "writer", 60)
+    write(cluster, name, "writer", *[10_000] * 60)
     quota({"client-id": None}, consumer_byte_rate=30_000.0)
 
     def read(client):

@@ -74,10 +74,11 @@ def test_records_have_the_time_of_the_producer_or_of_the_leader(cluster, admin):
     create(admin, "stamped", config={"message.timestamp.type": "LogAppendTime"})
     began = int(time.time() * 1000)
     assert produce(cluster, "stamped", b"a", timestamp=1000) is None
+    ended = time.time() * 1000
     configure(admin, "stamped", message_timestamp_type="CreateTime")
     assert produce(cluster, "stamped", b"b", timestamp=2000) is None
     first, second = (message.timestamp() for message in records(cluster, "stamped", 2))
-    assert first[0] == confluent_kafka.TIMESTAMP_LOG_APPEND_TIME and began - 1000 <= first[1] <= began + 60_000
+    assert first[0] == confluent_kafka.TIMESTAMP_LOG_APPEND_TIME and began - 1000 <= first[1] <= ended + 1000
     assert second == (confluent_kafka.TIMESTAMP_CREATE_TIME, 2000)
     consumer = kafka.KafkaConsumer(
         "stamped", bootstrap_servers=cluster.bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=SECONDS * 1000
@@ -167,7 +168,8 @@ def test_retention_deletes_old_and_surplus_records(new_cluster):
     create(admin, "small", config={"retention.bytes": "100000"})
     create(admin, "kept")
     pairs = [(None, b"%4d " % number + b"v" * 1000) for number in range(1000)]
-    for name in ("brief", "small", "kept"):
+    # "brief" is last, so that the check that empties it sees all records of the others.
+    for name in ("small", "kept", "brief"):
         for first in range(0, 1000, 100):
             Confluent().write(cluster.bootstrap, name, pairs[first : first + 100])
     wait_until(lambda: log_start(cluster.bootstrap, "brief") == 1000, SECONDS, "old records to be deleted")

@@ -288,15 +288,17 @@ def test_a_new_incarnation_fences_the_old_one(cluster, topic):
 def test_a_transaction_that_takes_too_long_is_aborted(cluster, topic):
     name = topic(PARTITIONS)
     producer = confluent_kafka.Producer(
-        {"bootstrap.servers": cluster.bootstrap, "transactional.id": f"late-{name}", "transaction.timeout.ms": 1500}
+        {"bootstrap.servers": cluster.bootstrap, "transactional.id": f"late-{name}", "transaction.timeout.ms": 10_000}
     )
+    # The record must be stored before the timeout, so the producer finds its partition first.
+    producer.list_topics(name, SECONDS)
     producer.init_transactions(SECONDS)
     producer.begin_transaction()
     producer.produce(name, b"too late", partition=1)
     producer.flush(SECONDS)
     admin = KafkaAdminClient(bootstrap_servers=cluster.bootstrap)
     late = f"late-{name}"
-    wait_until(lambda: "CompleteAbort" in str(admin.describe_transactions([late])[late]), 30, "the abort")
+    wait_until(lambda: "CompleteAbort" in str(admin.describe_transactions([late])[late]), SECONDS, "the abort")
     admin.close()
     with pytest.raises(KafkaException):
         producer.commit_transaction(SECONDS)

@@ -226,9 +226,9 @@ def test_half_sent_requests_and_closed_windows_cannot_fill_a_node(new_cluster):
 
 @pytest.mark.slow
 def test_a_stalled_request_and_a_silent_client_time_out(new_cluster):
-    node = new_cluster(nodes=1, serve_options=("--connections-max-idle-ms", "2000")).nodes[0]
+    node = new_cluster(nodes=1, serve_options=("--connections-max-idle-ms", "8000")).nodes[0]
     with Client(node.rocketmq_port) as silent, Client(node.rocketmq_port) as busy:
         stalled = [busy.begin("SendMessage"), busy.start("SendMessage", prefixed(b"half", 1 << 20), end=False)]
-        wait_until(lambda: works(busy) and all(one in busy.resets for one in stalled), 30, "the timeout")
+        wait_until(lambda: works(busy) and all(one in busy.resets for one in stalled), 60, "the timeout")
         assert set(map(busy.result, stalled)) == {(UNAVAILABLE, "the rest of the request did not arrive in time")}
         assert "sent no first request" in silent.last_words()[1]

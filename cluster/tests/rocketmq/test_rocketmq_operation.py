@@ -19,6 +19,8 @@ from holdfast_cluster.waiting import wait_until
 # One worker runs all of these tests, so that they share a cluster.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("rocketmq-operation")]
 NON_EMPTY_GROUP = 68
+# Properties of a half message that stays open. The cluster parks any other within a second.
+NO_CHECK = {"CHECK_IMMUNITY_TIME_IN_SECONDS": 600}
 
 
 @pytest.fixture(scope="module")
@@ -146,11 +148,14 @@ def test_a_redrive_says_that_kafka_offsets_keep_the_dead_letters(api, client):
 
 
 def test_parked_half_messages_raise_an_alarm_until_an_operator_ends_them(api, client):
-    ids = [client.send_half("paid", body, "payers")["transactionId"] for body in (b"no", b"yes")]
+    unchecked = [client.send_half("paid", b"open", "payers", properties=NO_CHECK) for _ in range(2)]
     page = api("/half-messages", limit=1)
-    assert [
-        row["transactionId"] for row in page["messages"] + api("/half-messages", from_=page["next"])["messages"]
-    ] == ids
+    rows = page["messages"] + api("/half-messages", from_=page["next"])["messages"]
+    assert [row["transactionId"] for row in rows] == [half["transactionId"] for half in unchecked]
+    for half in unchecked:
+        client.end(half, "payers", remoting.ROLLBACK).ok()
+
+    ids = [client.send_half("paid", body, "payers")["transactionId"] for body in (b"no", b"yes")]
     # Checks count only while a producer of the group is connected.
     client.heartbeat(producer_group="payers").ok()
     overview = api.until(lambda overview: overview["pending"]["parked"] == 2, "/overview")
@@ -168,7 +173,7 @@ def test_parked_half_messages_raise_an_alarm_until_an_operator_ends_them(api, cl
 
 
 def test_a_topic_that_refuses_a_pending_message_raises_an_alarm(api, client):
-    half = client.send_half("narrowed", b"x" * 5000, "absent")
+    half = client.send_half("narrowed", b"x" * 5000, "absent", properties=NO_CHECK)
     api("/topic/configure", name="narrowed", settings={"max.message.bytes": "2000"})
     client.end(half, "absent", remoting.COMMIT).ok()
     overview = api.until(lambda overview: "pending-message-refused" in alarms(overview), "/overview")

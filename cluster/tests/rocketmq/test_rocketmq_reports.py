@@ -81,8 +81,9 @@ def failing_syncs(node):
     with subprocess.Popen(command) as tracer:
         try:
             threads = list(Path(f"/proc/{node.pid}/task").glob("*/status"))
+            # A sync of the node's own may end it before the test looks.
             wait_until(
-                lambda: all(f"TracerPid:\t{tracer.pid}\n" in one.read_text() for one in threads),
+                lambda: node.pid is None or all(f"TracerPid:\t{tracer.pid}\n" in one.read_text() for one in threads),
                 SECONDS,
                 "strace to attach",
             )

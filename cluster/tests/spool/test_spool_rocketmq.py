@@ -13,18 +13,24 @@ from holdfast_cluster.testing.grpc_clients import message as grpc_message
 from holdfast_cluster.testing.rocketmq_clients import PACKAGES
 
 UPDATE_TOPIC = 17
+# With this option, a slow delivery does not count as an outage.
+PATIENT = "--away-ms=600000"
+
+
+def start_through(spool):
+    spool.start().wait_for(
+        lambda figures: figures["delivering"] and figures["acknowledgedBy"] == "cluster", "the cluster"
+    )
 
 
 @pytest.fixture
 def through(new_cluster):
     """The only node of a cluster, and a spool with `--through` for it."""
     cluster = new_cluster(nodes=1)
-    spool = Spool(cluster, "--max-bytes", 128 << 20, "--through")
+    spool = Spool(cluster, "--max-bytes", 128 << 20, "--through", PATIENT)
     spool.options += ["--rocketmq-listen", spool.rocketmq]
     try:
-        spool.start().wait_for(
-            lambda figures: figures["delivering"] and figures["acknowledgedBy"] == "cluster", "the cluster"
-        )
+        start_through(spool)
         yield cluster.nodes[0], spool
     finally:
         print(f"the log of the spool ends:\n{spool.log_tail(25)}")
@@ -34,7 +40,6 @@ def through(new_cluster):
 @pytest.mark.slow
 def test_messages_arrive_once_and_unchanged_after_an_outage_and_a_crash(through, rocketmq):
     node, spool = through
-    producers = [rocketmq.producer(package, spool) for package in PACKAGES]
     with Connection(node.rocketmq_port) as direct, Connection(spool.rocketmq_port) as client:
         direct.send("t", b"direct", defaultTopicQueueNums=2).ok()
         assert [queues["writeQueueNums"] for queues in client.route("t").json()["queueDatas"]] == [2]
@@ -43,6 +48,11 @@ def test_messages_arrive_once_and_unchanged_after_an_outage_and_a_crash(through,
         client.send("t", b"0", 1, properties[0], bornTimestamp=1234).ok()
         assert direct.end_offset("t", 1) > 0, "the cluster has what it acknowledges"
 
+    spool.kill()
+    spool.options.remove(PATIENT)
+    start_through(spool)
+    producers = [rocketmq.producer(package, spool) for package in PACKAGES]
+    with Connection(node.rocketmq_port) as direct, Connection(spool.rocketmq_port) as client:
         node.signal(signal.SIGSTOP)
         for number in range(1, 50):
             client.send("t", b"%d" % number, 1, properties[number], bornTimestamp=1234).ok()
