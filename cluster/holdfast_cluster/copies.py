@@ -1,8 +1,12 @@
 """Copies the data of a node, and restores it later."""
 
+from __future__ import annotations
+
 import re
 import shutil
 import signal
+from collections.abc import Generator
+from contextlib import contextmanager
 from pathlib import Path
 
 from holdfast_cluster.nodes import Node
@@ -21,8 +25,9 @@ def restart_and_meet(node: Node, other: Node) -> None:
     wait_until(lambda: meetings() > before and node.ready(), 30, f"node {node.number} to meet node {other.number}")
 
 
-def copy_data(node: Node) -> Path:
-    """Copies the data directory while the process is paused. Returns the path of the copy."""
+@contextmanager
+def paused(node: Node) -> Generator[None]:
+    """Stops all threads of the process, so that its files do not change meanwhile."""
 
     def is_paused() -> bool:
         tasks = Path(f"/proc/{node.pid}/task").glob("*/stat")
@@ -31,9 +36,15 @@ def copy_data(node: Node) -> Path:
     node.signal(signal.SIGSTOP)
     try:
         wait_until(is_paused, 30, f"node {node.number} to pause")
-        return shutil.copytree(node.data, node.directory / "copy")
+        yield
     finally:
         node.signal(signal.SIGCONT)
+
+
+def copy_data(node: Node) -> Path:
+    """Copies the data directory while the process is paused. Returns the path of the copy."""
+    with paused(node):
+        return shutil.copytree(node.data, node.directory / "copy")
 
 
 def restore_data(node: Node, copy: Path, as_image: bool) -> None:

@@ -19,6 +19,7 @@ import pytest
 
 from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.remoting import SUCCESS, Connection
+from holdfast_cluster.testing.clusters import wait_applied
 from holdfast_cluster.waiting import wait_until
 
 # NEW has transactions, and can fail a message. OLD has async and batch sends, queue selectors and a pull consumer.
@@ -64,7 +65,8 @@ def numbered(count, prefix="message"):
 
 
 def stored(node, topic, partition=0):
-    """All messages of a partition."""
+    """All messages of a partition. A follower serves them from its own log, so it must catch up first."""
+    wait_applied(node.cluster)
     with Connection(node.broker_port) as raw:
         return raw.read(topic, raw.end_offset(topic, partition), partition)
 

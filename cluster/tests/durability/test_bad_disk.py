@@ -64,6 +64,8 @@ class Single:
             f"127.0.0.1:{self.ports.of('admin', 1)}",
             "--peers",
             self.peers(),
+            # The default ports of these are outside the test's block.
+            *(f"--{protocol}-listen=off" for protocol in ("amqp", "management", "rocketmq")),
         ]
 
     def serve(self, node=1):
@@ -127,9 +129,7 @@ def test_the_folder_of_another_node_is_refused(single):
 @pytest.mark.slow
 def test_a_port_in_use_is_named(single, kind):
     assert single.format()[0] == 0
-    with socket.socket() as holder:
-        holder.bind(("127.0.0.1", single.ports.of(kind, 1)))
-        holder.listen()
+    with socket.create_server(("127.0.0.1", single.ports.of(kind, 1))):
         code, words = single.serve()
     assert code != 0 and str(single.ports.of(kind, 1)) in words, words
 

@@ -4,6 +4,7 @@ import shutil
 
 import pytest
 
+from holdfast_cluster.copies import paused
 from holdfast_cluster.keys import admin_token
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clusters import kafka_ports
@@ -48,7 +49,8 @@ def test_all_nodes_rewrite_their_files_before_they_acknowledge(new_cluster, harm
     ports, token = kafka_ports(cluster), admin_token(cluster)
     create_topic(ports, "orders", 1)
     for node in cluster.nodes:
-        shutil.copytree(node.data, node.data.with_name("old"), ignore=shutil.ignore_patterns("*.start"))
+        with paused(node):
+            shutil.copytree(node.data, node.data.with_name("old"), ignore=shutil.ignore_patterns("*.start"))
     # The log gets more segments than keep a descriptor.
     values = [bytes([number]) * 550_000 for number in range(17)]
     values += [b"%d" % number * 400_000 for number in range(6)] + [b"small", b"after", b"last"]
@@ -57,7 +59,9 @@ def test_all_nodes_rewrite_their_files_before_they_acknowledge(new_cluster, harm
     for node in cluster.nodes:
         wait_until(lambda data=node.data: is_indexed(data), 60, "the index files")
     for node in cluster.nodes:
-        harm(node.data)
+        # Otherwise the node could rewrite files into a directory that `rmtree` is about to remove.
+        with paused(node):
+            harm(node.data)
     for value in values[-2:]:
         produce_to_leader(ports, "orders", 0, batch([value]))
     api = Api(cluster.leader(), token)

@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from holdfast_cluster.history import Writer, judge, read_all
 from holdfast_cluster.keys import admin_token
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import kafka_ports, metric, wait_applied
+from holdfast_cluster.testing.clusters import kafka_ports, metric, total_metric, wait_applied
 from holdfast_cluster.testing.commands import run
 from holdfast_cluster.testing.small_disks import leave_room, on_small_disks
 from holdfast_cluster.waiting import wait_until
@@ -111,11 +111,12 @@ def test_writes_wait_while_no_node_has_space(small_disk, new_cluster):
     assert producer.flush(SECONDS) == 0
     for disk in disks.values():
         leave_room(disk, LOW)
+    # The leader hands over as long as another node seems to have space.
+    wait_until(lambda: total_metric(cluster, "holdfast_disk_low") == 3, SECONDS, "the alarms of all nodes")
     leader = leader_says(cluster, True)
     wait_applied(cluster)
     # The alarm must show in the metrics, the health check, the log and the status.
     for node in cluster.nodes:
-        wait_until(lambda: metric(node, "holdfast_disk_low") == 1, SECONDS, f"the alarm of {node}")
         assert 0 < metric(node, "holdfast_disk_free_bytes") <= LOW << 20 < metric(node, "holdfast_disk_total_bytes")
         code, words = node.get("/health/ready")
         assert code == 200 and b"disk low" in words

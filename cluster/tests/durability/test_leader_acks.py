@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 from holdfast_cluster.history import read_all
-from holdfast_cluster.testing.clusters import followers, metric, set_election_timeout
+from holdfast_cluster.testing.clusters import followers, metric, set_election_timeout, wait_applied
 from holdfast_cluster.testing.commands import run
 from holdfast_cluster.waiting import wait_until
 
@@ -69,6 +69,8 @@ def test_only_acks_1_is_answered_while_followers_stand_still(cluster):
         assert client.wait() == 0
         client.told.clear()
     python.send("alone", b"first", partition=0).get(SECONDS)
+    # The leader has acknowledged some of them before their commit.
+    wait_applied(cluster)
     before, upgraded = (metric(leader, f"holdfast_kafka_{name}_acks_total") for name in ("leader", "upgraded"))
     still = followers(cluster)
     stopped(still, True)

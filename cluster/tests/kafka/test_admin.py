@@ -13,7 +13,7 @@ from kafka import admin as kafka_admin
 from kafka import errors as kafka_errors
 
 from holdfast_cluster.testing.clients import Confluent, Kcat
-from holdfast_cluster.testing.clusters import follower, kafka_ports
+from holdfast_cluster.testing.clusters import follower, kafka_ports, wait_applied
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import NO_ERROR, OFFSET_OUT_OF_RANGE, Connection, leader_port
 
@@ -346,8 +346,8 @@ def lead(cluster, number):
     """Hands leadership to node `number` and waits until every node knows that."""
     if cluster.leader().number != number:
         cluster.change("transfer", "--to", number)
-    wait_until(lambda: cluster.leader().number == number, SECONDS, f"node {number} to lead")
-    cluster.wait_ready(30)
+    wait_until(lambda: cluster.wait_ready(SECONDS).number == number, SECONDS, f"node {number} to lead")
+    wait_applied(cluster)
 
 
 @all_nodes

@@ -10,7 +10,7 @@ from kafka import errors as kafka_errors
 from kafka.admin import ConfigResource, ConfigResourceType
 
 from holdfast_cluster.paths import REPOSITORY
-from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.clusters import kafka_ports, wait_applied
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import (
     NO_ERROR,
@@ -48,9 +48,14 @@ def test_topics_are_created_described_and_deleted(admin):
     admin.create_topics(
         {"made": {"num_partitions": 4, "replication_factor": 3}, "defaults": {}}, wait_for_metadata=True
     )
-    # Any node may answer, and a follower learns of a change a little later.
     wait_until(lambda: {"made", "defaults"} <= set(admin.list_topics()), 60, "the topics to be listed")
-    described = admin.describe_topics(["made"])[0]
+
+    def in_sync():
+        """A node that an earlier test has stopped may still be catching up."""
+        described = admin.describe_topics(["made"])[0]
+        return all(len(partition["isr_nodes"]) == 3 for partition in described["partitions"]) and described
+
+    described = wait_until(in_sync, 60, "all nodes to be in sync")
     assert sorted(p["partition_index"] for p in described["partitions"]) == [0, 1, 2, 3]
     for partition in described["partitions"]:
         assert sorted(partition["replica_nodes"]) == sorted(partition["isr_nodes"]) == [1, 2, 3]
@@ -100,7 +105,7 @@ def test_validate_only_creates_nothing(admin):
 def test_partitions_can_be_added_but_not_removed(cluster, admin, leader):
     name, connection = leader
     admin.create_partitions({name: 3})
-    admin.wait_for_topics([name])
+    wait_applied(cluster)
     assert len(admin.describe_topics([name])[0]["partitions"]) == 3
     assert connection.produce(name, 2, batch([b"x"])) == (NO_ERROR, 0)
     with pytest.raises(kafka_errors.InvalidPartitionsError):
@@ -121,7 +126,10 @@ def test_described_configs_have_the_given_and_the_default_values(admin):
 
 @pytest.mark.slow
 def test_the_described_cluster_has_all_nodes(cluster, admin):
-    described = admin.describe_cluster()
+    def with_three_nodes():
+        return len((described := admin.describe_cluster())["brokers"]) == 3 and described
+
+    described = wait_until(with_three_nodes, 60, "three nodes")
     assert sorted(broker["node_id" if "node_id" in broker else "broker_id"] for broker in described["brokers"]) == [
         1,
         2,
@@ -135,19 +143,16 @@ def test_every_node_answers_metadata(cluster, leader):
     """All answers are the same once every follower has applied the creation of the topic."""
     name, _ = leader
 
-    def answers():
+    def agree():
         seen = []
         for node in cluster.nodes:
             with Connection(node.kafka_port) as connection:
                 seen.append(connection.metadata([name]))
-        assert all(answer["brokers"] == {n.number: n.kafka_port for n in cluster.nodes} for answer in seen)
-        return seen
+        return seen[0] == seen[1] == seen[2] and len(seen[0]["brokers"]) == 3 and seen[0]
 
-    wait_until(
-        lambda: all(answer["topics"][name][0] == NO_ERROR for answer in answers()), 60, "every node to know the topic"
-    )
-    seen = answers()
-    assert seen[0] == seen[1] == seen[2]
+    answer = wait_until(agree, 60, "the same answer from every node")
+    assert answer["brokers"] == {node.number: node.kafka_port for node in cluster.nodes}
+    assert answer["topics"][name][0] == NO_ERROR
 
 
 def test_documentation_lists_the_api_versions_that_are_served(cluster):

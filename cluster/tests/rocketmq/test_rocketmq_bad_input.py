@@ -23,7 +23,7 @@ from holdfast_cluster.remoting import (
     raw_frame,
     send_fields,
 )
-from holdfast_cluster.testing.clusters import follower, neighbour
+from holdfast_cluster.testing.clusters import follower, neighbour, wait_applied
 from holdfast_cluster.testing.rocketmq_clients import bodies, stored
 from holdfast_cluster.wire import Closed
 
@@ -48,7 +48,7 @@ def undisturbed(cluster, name):
     port = follower(cluster).rocketmq_port
     with Connection(port) as other:
         with neighbour(cluster, name):
-            other.read(name, 1)
+            wait_applied(cluster)
             waiting = other.begin(PULL, pull_fields(name, 0, 1, wait_ms=60_000))
             yield port
         assert other.response(waiting).ok().messages()[0].body == b"after"

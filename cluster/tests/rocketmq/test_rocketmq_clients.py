@@ -178,6 +178,7 @@ def test_transactions_end_by_the_producer_by_a_check_or_are_parked(new_cluster, 
         (b"checked commit", "t"),
     ]
     # A busy machine can delay an end until a further check has begun.
+    wait_until(lambda: bodies(producer.events).count(never) >= CHECKS, SECONDS, "the last check")
     checked = Counter(bodies(producer.events))
     assert checked[never] == CHECKS and checked["checked commit"] >= 2 and checked["checked rollback"] >= 1
     assert {(one.topic, one.tags) for one in producer.events} == {(name, "t")}

@@ -10,7 +10,7 @@ from holdfast_cluster.keys import admin_token
 from holdfast_cluster.nodes import ephemeral_cluster
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower
+from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower, wait_applied
 from holdfast_cluster.testing.commands import holdfast
 from holdfast_cluster.testing.kafka_requests import ask
 from holdfast_cluster.testing.port_blocks import next_offset
@@ -117,6 +117,7 @@ def test_a_group_shows_members_locks_and_dead_letters_and_gets_them_again(api, c
     assert "billing Stable rocketmq 1" in " ".join(tool(api, "group", "list").split())
     for line in ('members{group="billing"} 1', 'dead_letters{group="billing"} 2'):
         assert f"holdfast_group_{line}\n" in metrics(api)
+    wait_applied(api.node.cluster)
     [dead] = api("/messages", topic=group["deadLetterTopic"], id="ID-b")["messages"]
     assert dead["rocketmq"]["originalTopic"] == "billed"
     assert "ID-b" in tool(api, "find", "%DLQ%billing", "--id", "ID-b")

@@ -1,6 +1,5 @@
 """Losses, duplicates and stops that users of RocketMQ have reported. #N is an issue of apache/rocketmq."""
 
-import signal
 import subprocess
 import time
 from contextlib import ExitStack, contextmanager
@@ -9,6 +8,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AdminClient, NewPartitions
 
+from holdfast_cluster.copies import paused
 from holdfast_cluster.faults.stage import LOG_SETTINGS, SERVE_SETTINGS
 from holdfast_cluster.faults.storage import ForgetfulStorage, build_forgetful, why_no_fuse, why_no_strace
 from holdfast_cluster.history import QUIET
@@ -50,17 +50,6 @@ def restart(cluster, node):
     node.kill()
     node.start()
     cluster.wait_ready(60)
-
-
-@contextmanager
-def paused(*nodes):
-    for node in nodes:
-        node.signal(signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        for node in nodes:
-            node.signal(signal.SIGCONT)
 
 
 @contextmanager
@@ -268,7 +257,7 @@ def test_report_8_a_failed_message_is_lost_when_its_send_back_fails(cluster, top
     with Connection(node.rocketmq_port) as raw:
         raw.send(name, b"fails").ok()
         consumer.wait(1)
-        with paused(leader, other):
+        with paused(leader), paused(other):
             consumer.call("release")
             wait_until(lambda: "code:36" in consumer.log_tail(), SECONDS, "the client to give up its send-back")
             # Each send waits 2 s for a quorum, so the stop lasts over 10 s.

@@ -65,7 +65,8 @@ def test_a_planned_stop_leaves_the_routes_and_serves_on(new_cluster, ending):
         with Connection(name_server.rocketmq_port) as connection:
             return connection.brokers("TBW102")
 
-    own = min(brokers(node).items())[1]
+    own = node.rocketmq_broker
+    wait_until(lambda: own in brokers(node).values(), SECONDS, "a route with the node")
     with Connection(node.rocketmq_port) as client:
         client.send("orders", b"before").ok()
         node.signal(signal.SIGTERM)

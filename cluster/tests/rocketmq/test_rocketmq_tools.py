@@ -81,13 +81,14 @@ def test_rates_and_producers_are_those_of_all_nodes(links, name):
     assert [one["clientId"] for one in tool.call(PRODUCERS).json()["data"][name]] == [client.client_id]
 
 
-def test_a_consumer_at_another_node_tells_its_state_and_takes_a_message(links, name):
+def test_a_consumer_at_another_node_tells_its_state_and_takes_a_message(cluster, links, name):
     tool, consumer = links
     fields = {
         "consumerGroup": name,
         "clientId": consumer.client_id,
         "msgId": tool.send(name, b"again").ok().fields["msgId"],
     }
+    wait_applied(cluster)
     assert tool.call(CONSUMER_STATE, fields).code == NOT_ONLINE
     consumer.heartbeat(consumer_group=name, topic=name).ok()
     consumer.members(name).ok()
