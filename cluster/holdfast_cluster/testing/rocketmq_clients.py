@@ -19,6 +19,7 @@ import pytest
 
 from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.remoting import SUCCESS, Connection
+from holdfast_cluster.testing.clusters import wait_applied
 from holdfast_cluster.waiting import wait_until
 
 # NEW has transactions, and can fail a message. OLD has async and batch sends, queue selectors and a pull consumer.
@@ -26,8 +27,9 @@ NEW, OLD = "rocketmq-client-python", "rocketmq"
 PACKAGES = (NEW, OLD)
 SECONDS = 60
 DRIVER = Path(__file__).with_name("rocketmq_driver.py")
-# Options of `holdfast serve`. Delay level 2 waits 2 s, and all others 1 s. A half message gets five checks.
-FIRST_CHECK_MS, CHECKS = 1500, 5
+# Options of `holdfast serve`. Delay level 2 waits 2 s, and all others 1 s. A half message gets ten checks,
+# so a test has 10 s to end it before it is parked.
+FIRST_CHECK_MS, CHECKS = 1500, 10
 QUICK_TIMERS = (
     "--rocketmq-delay-levels",
     "1s 2s" + " 1s" * 16,
@@ -63,7 +65,8 @@ def numbered(count, prefix="message"):
 
 
 def stored(node, topic, partition=0):
-    """All messages of a partition."""
+    """All messages of a partition. A follower serves them from its own log, so it must catch up first."""
+    wait_applied(node.cluster)
     with Connection(node.broker_port) as raw:
         return raw.read(topic, raw.end_offset(topic, partition), partition)
 

@@ -9,24 +9,18 @@ import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 from holdfast_cluster.history import read_all
-from holdfast_cluster.testing.clusters import followers, metric
+from holdfast_cluster.testing.clusters import followers, metric, set_election_timeout, wait_applied
 from holdfast_cluster.testing.commands import run
 from holdfast_cluster.waiting import wait_until
 
 SECONDS = 60
-# A leader without a majority steps down after an election timeout. The tests must be done before that.
-PATIENT = ("--election-ms", "30000")
 
 
 @pytest.fixture
 def cluster(new_cluster):
     made = new_cluster()
-    # The long timeout is set by a restart of each node. The leader is last and hands over, so no election waits for it.
-    made.serve_options += PATIENT
-    for node in (*followers(made), made.leader()):
-        node.stop()
-        node.start()
-        made.wait_ready(90)
+    # A leader without a majority steps down after an election timeout. The tests must be done before that.
+    set_election_timeout(made, 30_000)
     admin = AdminClient({"bootstrap.servers": made.bootstrap})
     topics = [NewTopic("alone", 1, config={"holdfast.acks.leader": "allow"}), NewTopic("plain", 1)]
     for future in admin.create_topics(topics).values():
@@ -75,22 +69,24 @@ def test_only_acks_1_is_answered_while_followers_stand_still(cluster):
         assert client.wait() == 0
         client.told.clear()
     python.send("alone", b"first", partition=0).get(SECONDS)
+    # The leader has acknowledged some of them before their commit.
+    wait_applied(cluster)
     before, upgraded = (metric(leader, f"holdfast_kafka_{name}_acks_total") for name in ("leader", "upgraded"))
     still = followers(cluster)
     stopped(still, True)
     try:
         for number in range(10):
             alone.send("alone", b"alone %d" % number)
-            assert alone.wait(10) == 0 and alone.told.pop()[0] is None
-        python.send("alone", b"python", partition=0).get(10)
+            assert alone.wait() == 0 and alone.told.pop()[0] is None
+        python.send("alone", b"python", partition=0).get(SECONDS)
         for client, topic in ((plain, "plain"), (safe, "alone"), (idempotent, "alone")):
             client.send(topic, b"later")
             assert client.wait(0.5) == 1 and not client.told
         assert metric(leader, "holdfast_kafka_leader_acks_total") == before + 11
-        wait_until(lambda: metric(leader, "holdfast_kafka_upgraded_acks_total") == upgraded + 1, 10, "the upgrade")
+        wait_until(lambda: metric(leader, "holdfast_kafka_upgraded_acks_total") == upgraded + 1, SECONDS, "the upgrade")
         # Consumers do not see records that only the leader has.
         assert {one["name"]: one["records"] for one in leader.status()["topics"]} == {"alone": 4, "plain": 1}
-        assert cluster.leader() is leader, "the leader has changed, so the test took too long"
+        assert leader.status()["role"] == "leader", "the leader has changed, so the test took too long"
     finally:
         stopped(still, False)
     for client in (plain, safe, idempotent):

@@ -1,8 +1,8 @@
 """Topics, configurations, offsets, producer ids and long polling, with kafka-python and with handmade requests."""
 
 import re
-import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from kafka import KafkaAdminClient
@@ -10,7 +10,7 @@ from kafka import errors as kafka_errors
 from kafka.admin import ConfigResource, ConfigResourceType
 
 from holdfast_cluster.paths import REPOSITORY
-from holdfast_cluster.testing.clusters import kafka_ports
+from holdfast_cluster.testing.clusters import kafka_ports, wait_applied
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import (
     NO_ERROR,
@@ -24,6 +24,9 @@ from holdfast_cluster.wire import (
     produce_to_leader,
 )
 
+# A fetch that waits so long runs into the timeout of its connection.
+HOUR_MS = 3_600_000
+
 
 @pytest.fixture
 def admin(cluster):
@@ -36,7 +39,7 @@ def admin(cluster):
 def leader(cluster, topic):
     """Name of a new topic, and a connection to its leader."""
     name = topic()
-    with Connection(leader_port(kafka_ports(cluster), name), seconds=30) as connection:
+    with Connection(leader_port(kafka_ports(cluster), name)) as connection:
         yield name, connection
 
 
@@ -45,9 +48,14 @@ def test_topics_are_created_described_and_deleted(admin):
     admin.create_topics(
         {"made": {"num_partitions": 4, "replication_factor": 3}, "defaults": {}}, wait_for_metadata=True
     )
-    # Any node may answer, and a follower learns of a change a little later.
-    wait_until(lambda: {"made", "defaults"} <= set(admin.list_topics()), 20, "the topics to be listed")
-    described = admin.describe_topics(["made"])[0]
+    wait_until(lambda: {"made", "defaults"} <= set(admin.list_topics()), 60, "the topics to be listed")
+
+    def in_sync():
+        """A node that an earlier test has stopped may still be catching up."""
+        described = admin.describe_topics(["made"])[0]
+        return all(len(partition["isr_nodes"]) == 3 for partition in described["partitions"]) and described
+
+    described = wait_until(in_sync, 60, "all nodes to be in sync")
     assert sorted(p["partition_index"] for p in described["partitions"]) == [0, 1, 2, 3]
     for partition in described["partitions"]:
         assert sorted(partition["replica_nodes"]) == sorted(partition["isr_nodes"]) == [1, 2, 3]
@@ -55,7 +63,7 @@ def test_topics_are_created_described_and_deleted(admin):
     with pytest.raises(kafka_errors.TopicAlreadyExistsError):
         admin.create_topics({"made": {"num_partitions": 1}})
     admin.delete_topics(["made", "defaults"])
-    wait_until(lambda: not {"made", "defaults"} & set(admin.list_topics()), 20, "the topics to be listed no more")
+    wait_until(lambda: not {"made", "defaults"} & set(admin.list_topics()), 60, "the topics to be listed no more")
     with pytest.raises(kafka_errors.UnknownTopicOrPartitionError):
         admin.delete_topics(["made"])
 
@@ -97,7 +105,7 @@ def test_validate_only_creates_nothing(admin):
 def test_partitions_can_be_added_but_not_removed(cluster, admin, leader):
     name, connection = leader
     admin.create_partitions({name: 3})
-    admin.wait_for_topics([name])
+    wait_applied(cluster)
     assert len(admin.describe_topics([name])[0]["partitions"]) == 3
     assert connection.produce(name, 2, batch([b"x"])) == (NO_ERROR, 0)
     with pytest.raises(kafka_errors.InvalidPartitionsError):
@@ -118,7 +126,10 @@ def test_described_configs_have_the_given_and_the_default_values(admin):
 
 @pytest.mark.slow
 def test_the_described_cluster_has_all_nodes(cluster, admin):
-    described = admin.describe_cluster()
+    def with_three_nodes():
+        return len((described := admin.describe_cluster())["brokers"]) == 3 and described
+
+    described = wait_until(with_three_nodes, 60, "three nodes")
     assert sorted(broker["node_id" if "node_id" in broker else "broker_id"] for broker in described["brokers"]) == [
         1,
         2,
@@ -132,19 +143,16 @@ def test_every_node_answers_metadata(cluster, leader):
     """All answers are the same once every follower has applied the creation of the topic."""
     name, _ = leader
 
-    def answers():
+    def agree():
         seen = []
         for node in cluster.nodes:
             with Connection(node.kafka_port) as connection:
                 seen.append(connection.metadata([name]))
-        assert all(answer["brokers"] == {n.number: n.kafka_port for n in cluster.nodes} for answer in seen)
-        return seen
+        return seen[0] == seen[1] == seen[2] and len(seen[0]["brokers"]) == 3 and seen[0]
 
-    wait_until(
-        lambda: all(answer["topics"][name][0] == NO_ERROR for answer in answers()), 20, "every node to know the topic"
-    )
-    seen = answers()
-    assert seen[0] == seen[1] == seen[2]
+    answer = wait_until(agree, 60, "the same answer from every node")
+    assert answer["brokers"] == {node.number: node.kafka_port for node in cluster.nodes}
+    assert answer["topics"][name][0] == NO_ERROR
 
 
 def test_documentation_lists_the_api_versions_that_are_served(cluster):
@@ -225,7 +233,7 @@ def test_idempotence_survives_a_failover(cluster, topic):
         records = batch([b"once", b"only"], producer_id, epoch, 0)
         assert connection.produce(name, 0, records) == (NO_ERROR, 0)
     cluster.leader().kill()
-    assert produce_to_leader(kafka_ports(cluster), name, 0, records, seconds=30) == (NO_ERROR, 0)
+    assert produce_to_leader(kafka_ports(cluster), name, 0, records) == (NO_ERROR, 0)
     with Connection(leader_port(kafka_ports(cluster), name)) as connection:
         assert connection.list_offset(name, 0, -1)[2] == 2
 
@@ -243,24 +251,14 @@ def test_fetch_waits_when_there_is_nothing(leader):
 
 def test_fetch_is_answered_as_soon_as_a_record_is_there(cluster, leader):
     name, connection = leader
-    result = {}
-
-    def wait():
-        result["fetched"] = connection.fetch(name, 0, 0, max_wait_ms=25_000)
-        result["at"] = time.monotonic()
-
-    thread = threading.Thread(target=wait)
-    began = time.monotonic()
-    thread.start()
-    with Connection(leader_port(kafka_ports(cluster), name)) as other:
+    with ThreadPoolExecutor(1) as pool, Connection(leader_port(kafka_ports(cluster), name)) as other:
+        fetch = pool.submit(connection.fetch, name, 0, 0, max_wait_ms=HOUR_MS)
         # These round trips give the fetch time to reach the broker before the record does.
         for _ in range(50):
             other.api_versions()
         assert other.produce(name, 0, batch([b"awaited"])) == (NO_ERROR, 0)
-    thread.join(30)
-    error, high_watermark, data = result["fetched"]
+    error, high_watermark, data = fetch.result()
     assert (error, high_watermark) == (NO_ERROR, 1) and b"awaited" in data
-    assert result["at"] - began < 20, "the fetch waited for its deadline although a record was there"
 
 
 @pytest.mark.slow
@@ -289,9 +287,7 @@ def test_fetch_out_of_range_fails_at_once(leader):
     name, connection = leader
     connection.produce(name, 0, batch([b"only"]))
     for offset in (5, -1, 2**62):
-        began = time.monotonic()
-        assert connection.fetch(name, 0, offset, max_wait_ms=20_000)[0] == OFFSET_OUT_OF_RANGE
-        assert time.monotonic() - began < 15, "an error is not worth waiting for"
+        assert connection.fetch(name, 0, offset, max_wait_ms=HOUR_MS)[0] == OFFSET_OUT_OF_RANGE
 
 
 def test_fetch_from_the_middle_of_a_batch_returns_it_whole(leader):

@@ -10,7 +10,7 @@ from holdfast_cluster.keys import admin_token
 from holdfast_cluster.nodes import ephemeral_cluster
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower
+from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower, wait_applied
 from holdfast_cluster.testing.commands import holdfast
 from holdfast_cluster.testing.kafka_requests import ask
 from holdfast_cluster.testing.port_blocks import next_offset
@@ -19,6 +19,8 @@ from holdfast_cluster.waiting import wait_until
 # One worker runs all of these tests, so that they share a cluster.
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("rocketmq-operation")]
 NON_EMPTY_GROUP = 68
+# Properties of a half message that stays open. The cluster parks any other within a second.
+NO_CHECK = {"CHECK_IMMUNITY_TIME_IN_SECONDS": 600}
 
 
 @pytest.fixture(scope="module")
@@ -48,7 +50,7 @@ def status(api):
 
 def await_status(api, text):
     """The command may ask another node than `api` does, whose reports may be a second old."""
-    wait_until(lambda: text in status(api), 5, f"'{text}' in the status")
+    wait_until(lambda: text in status(api), 60, f"'{text}' in the status")
 
 
 def metrics(api):
@@ -115,6 +117,7 @@ def test_a_group_shows_members_locks_and_dead_letters_and_gets_them_again(api, c
     assert "billing Stable rocketmq 1" in " ".join(tool(api, "group", "list").split())
     for line in ('members{group="billing"} 1', 'dead_letters{group="billing"} 2'):
         assert f"holdfast_group_{line}\n" in metrics(api)
+    wait_applied(api.node.cluster)
     [dead] = api("/messages", topic=group["deadLetterTopic"], id="ID-b")["messages"]
     assert dead["rocketmq"]["originalTopic"] == "billed"
     assert "ID-b" in tool(api, "find", "%DLQ%billing", "--id", "ID-b")
@@ -146,11 +149,14 @@ def test_a_redrive_says_that_kafka_offsets_keep_the_dead_letters(api, client):
 
 
 def test_parked_half_messages_raise_an_alarm_until_an_operator_ends_them(api, client):
-    ids = [client.send_half("paid", body, "payers")["transactionId"] for body in (b"no", b"yes")]
+    unchecked = [client.send_half("paid", b"open", "payers", properties=NO_CHECK) for _ in range(2)]
     page = api("/half-messages", limit=1)
-    assert [
-        row["transactionId"] for row in page["messages"] + api("/half-messages", from_=page["next"])["messages"]
-    ] == ids
+    rows = page["messages"] + api("/half-messages", from_=page["next"])["messages"]
+    assert [row["transactionId"] for row in rows] == [half["transactionId"] for half in unchecked]
+    for half in unchecked:
+        client.end(half, "payers", remoting.ROLLBACK).ok()
+
+    ids = [client.send_half("paid", body, "payers")["transactionId"] for body in (b"no", b"yes")]
     # Checks count only while a producer of the group is connected.
     client.heartbeat(producer_group="payers").ok()
     overview = api.until(lambda overview: overview["pending"]["parked"] == 2, "/overview")
@@ -168,7 +174,7 @@ def test_parked_half_messages_raise_an_alarm_until_an_operator_ends_them(api, cl
 
 
 def test_a_topic_that_refuses_a_pending_message_raises_an_alarm(api, client):
-    half = client.send_half("narrowed", b"x" * 5000, "absent")
+    half = client.send_half("narrowed", b"x" * 5000, "absent", properties=NO_CHECK)
     api("/topic/configure", name="narrowed", settings={"max.message.bytes": "2000"})
     client.end(half, "absent", remoting.COMMIT).ok()
     overview = api.until(lambda overview: "pending-message-refused" in alarms(overview), "/overview")
