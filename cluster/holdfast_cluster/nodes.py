@@ -35,6 +35,11 @@ from holdfast_cluster.processes import start_time
 from holdfast_cluster.shape import Shape
 from holdfast_cluster.waiting import wait_until
 
+# Seconds after which a node's admin port counts as not responding: usually, and in a cluster that tolerates stalls
+RESPONSE_SECONDS, TOLERANT_RESPONSE_SECONDS = 2, 30
+# Election timeout of a cluster that tolerates stalls
+TOLERANT_ELECTION_MS = 2000
+
 
 class Node:
     """One node of a cluster. Its process may have been started by this program or by an earlier one."""
@@ -98,6 +103,19 @@ class Node:
             return None
         return int(pid) if start_time(pid) == started else None
 
+    @property
+    def is_paused(self) -> bool:
+        """Whether SIGSTOP has stopped the process."""
+        try:
+            return "\nState:\tT" in Path(f"/proc/{self.pid}/status").read_text()
+        except (FileNotFoundError, ProcessLookupError):
+            return False
+
+    @property
+    def response_seconds(self) -> float:
+        """Default timeout of a request to the admin port."""
+        return TOLERANT_RESPONSE_SECONDS if self.cluster.tolerates_stalls and not self.is_paused else RESPONSE_SECONDS
+
     def serve_command(self) -> list[str]:
         shape = self.cluster.shape
         return [
@@ -119,12 +137,20 @@ class Node:
             *self.rocketmq_options(),
             *self.management_options(),
             *self.storage_options(),
+            *self.election_options(),
             *self.cluster.serve_options,
         ]
 
     def storage_options(self) -> list[str]:
         """The tests set CLUSTER_VOLATILE_DATA, because their folder may be on any file system."""
         return ["--allow-volatile-data=true"] if os.environ.get("CLUSTER_VOLATILE_DATA") else []
+
+    def election_options(self) -> list[str]:
+        """A single node keeps the default: no stall can depose it, and it would only start later."""
+        cluster = self.cluster
+        is_given = any(option.startswith("--election-ms") for option in cluster.serve_options)
+        is_needed = cluster.tolerates_stalls and len(cluster.nodes) > 1 and not is_given
+        return [f"--election-ms={TOLERANT_ELECTION_MS}"] if is_needed else []
 
     def amqp_options(self) -> list[str]:
         return ["--amqp-listen", self.amqp]
@@ -219,13 +245,13 @@ class Node:
         if self.pid is None:
             return False
         self.signal(signal.SIGKILL)
-        self.wait_gone(10)
+        self.wait_gone()
         return True
 
-    def wait_gone(self, seconds: float) -> None:
+    def wait_gone(self, seconds: float = 60) -> None:
         wait_until(lambda: self.pid is None, seconds, f"node {self.number} to exit")
 
-    def stop(self, seconds: float = 20) -> int | None:
+    def stop(self, seconds: float = 60) -> int | None:
         """Stops the node with SIGTERM and returns its exit code, if known. Raises ClusterError if it must be killed.
 
         The node does not wait for its RocketMQ clients to move, because it gets a second signal.
@@ -247,12 +273,12 @@ class Node:
                 ) from None
         return None if self.child is None else self.child.returncode
 
-    def get(self, path: str, seconds: float = 2.0, **headers: str) -> tuple[int, bytes] | None:
+    def get(self, path: str, seconds: float | None = None, **headers: str) -> tuple[int, bytes] | None:
         """Requests `path` from the admin port, with the admin token unless `headers` has another Authorization.
 
         Returns (HTTP status, body), or None if there is no answer.
         """
-        connection = http.client.HTTPConnection(self.host, self.admin_port, timeout=seconds)
+        connection = http.client.HTTPConnection(self.host, self.admin_port, timeout=seconds or self.response_seconds)
         try:
             connection.request("GET", path, headers={"Authorization": "Bearer " + admin_token(self.cluster), **headers})
             response = connection.getresponse()
@@ -315,6 +341,7 @@ class Cluster:
     `node_type` is the class of the nodes. The fault suite has its own, to place nodes in its networks.
     An `ephemeral` cluster belongs to one run of a test or benchmark. Its nodes exit with this process, and variables
     HOLDFAST_… of the environment do not reach them.
+    With `tolerates_stalls`, a busy machine causes no election, and no node counts as down for a late response.
     """
 
     def __init__(
@@ -326,6 +353,7 @@ class Cluster:
         serve_options: Sequence[str] = (),
         format_options: Sequence[str] = (),
         node_type: Callable[[Cluster, int], Node] = Node,
+        tolerates_stalls: bool = False,
     ) -> None:
         self.directory = Path(directory)
         self.shape = shape
@@ -334,6 +362,7 @@ class Cluster:
         self.serve_options = list(serve_options)
         self.format_options = list(format_options)
         self.node_type = node_type
+        self.tolerates_stalls = tolerates_stalls
         self.nodes = [node_type(self, n) for n in shape.members()]
 
     @staticmethod
@@ -405,7 +434,7 @@ class Cluster:
                 kind = PortInUse if f"(errno {errno.EADDRINUSE})" in node.log_tail(1) else ClusterError
                 raise kind(f"node {node.number} exited; its log ({node.log}) ends:\n{node.log_tail()}{advice}")
 
-    def wait_ready(self, seconds: float = 30, nodes: Sequence[Node] | None = None) -> Node:
+    def wait_ready(self, seconds: float = 60, nodes: Sequence[Node] | None = None) -> Node:
         """Waits until `nodes` (by default all) are ready and the cluster has a leader. Returns the leader."""
         nodes = self.nodes if nodes is None else nodes
 
@@ -477,7 +506,7 @@ class Cluster:
     def shrink(self, node: Node) -> None:
         """Removes a node and waits until its process has exited. Its data stays, but no node can use it again."""
         self.change("remove", "--node", node.number, via=[other for other in self.running() if other is not node])
-        node.wait_gone(20)
+        node.wait_gone()
         self.nodes.remove(node)
         self.shape.removed.append(node.number)
         self.save()
@@ -509,9 +538,9 @@ class Cluster:
         for node in running:
             node.signal(signal.SIGKILL)
         for node in running:
-            node.wait_gone(10)
+            node.wait_gone()
 
-    def stop_all(self, seconds: float = 20) -> dict[int, int | None]:
+    def stop_all(self, seconds: float = 60) -> dict[int, int | None]:
         """Sends SIGTERM to all nodes and waits. Returns the exit codes by node number, as `Node.stop` does."""
         running = self.running()
         for node in running:

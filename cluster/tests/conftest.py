@@ -22,14 +22,21 @@ from kafka.protocol.schemas import StructField
 from holdfast_cluster import wire
 from holdfast_cluster.certificates import make_certificates
 from holdfast_cluster.keys import admin_token
-from holdfast_cluster.nodes import Cluster, ephemeral_cluster
+from holdfast_cluster.nodes import Cluster
 from holdfast_cluster.paths import REPOSITORY, default_root, require_binary
 from holdfast_cluster.planted.main import TEST_BUILD, build
 from holdfast_cluster.shards import ephemeral_shards
 from holdfast_cluster.testing.amqp_client import Client
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.buckets import any_bucket, bucket, moto, program, seaweedfs, signed_bucket  # noqa: F401
-from holdfast_cluster.testing.clusters import delete_checked, fail_if_crashed, follower, kafka_ports
+from holdfast_cluster.testing.clusters import (
+    delete_checked,
+    fail_if_crashed,
+    follower,
+    kafka_ports,
+    start_cluster,
+    wait_applied,
+)
 from holdfast_cluster.testing.commands import run
 from holdfast_cluster.testing.port_blocks import SHARD_BROKERS, SHARED_OFFSET, next_offset
 from holdfast_cluster.testing.rocketmq_clients import QUICK_TIMERS, Clients
@@ -142,7 +149,7 @@ def pytest_runtest_makereport(item, call):
 def shared_cluster():
     # The losses of one test must not raise an alarm in the next one.
     options = (*QUICK_MEMBERS, *QUICK_TIMERS, "--amqp-vhosts", "/;odd host", "--loss-alarm-ms", "0")
-    cluster = ephemeral_cluster("test", SHARED_OFFSET, require_binary(), serve_options=options)
+    cluster = start_cluster("test", SHARED_OFFSET, serve_options=options)
     yield cluster
     codes = cluster.stop_all()
     assert all(code == 0 for code in codes.values()), f"a clean stop must exit 0; exit codes: {codes}"
@@ -169,7 +176,7 @@ def new_cluster():
 
     def make(**options):
         name = f"test-own-{len(started) + 1}"
-        cluster = ephemeral_cluster(name, next_offset(), require_binary(), **options)
+        cluster = start_cluster(name, **options)
         started.append(cluster)
         return cluster
 
@@ -266,6 +273,7 @@ def topic(cluster):
     def make(partitions=1):
         name = f"topic-{next(_numbers)}"
         create_topic(kafka_ports(cluster), name, partitions)
+        wait_applied(cluster)
         return name
 
     return make
@@ -319,6 +327,7 @@ def new_shards():
                     sizes,
                     serve_options=QUICK_TIMERS,
                     brokers=SHARD_BROKERS,
+                    tolerates_stalls=True,
                     **options,
                 )
             )

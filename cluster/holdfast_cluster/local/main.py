@@ -25,7 +25,7 @@ from holdfast_cluster.local.launch import (
     up_command,
 )
 from holdfast_cluster.local.options import FOR_ALL_SHARDS, parse
-from holdfast_cluster.local.pausing import active_nodes, is_paused, pause_node, resume_nodes
+from holdfast_cluster.local.pausing import active_nodes, pause_node, resume_nodes
 from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.paths import default_root, name_flag, require_binary
 from holdfast_cluster.ports import SHARD_PERIOD, SHARD_PORTS, Ports, port_is_free
@@ -292,7 +292,7 @@ def status(arguments: argparse.Namespace, directory: Path) -> int:
         print(f"{'node':<6}{'process':<12}{'ready':<8}{'Kafka':<18}{'resident':<10}")
         for node in cluster.nodes:
             pid = node.pid
-            ready = "paused" if is_paused(node) else "yes" if pid and node.ready() else "no"
+            ready = "paused" if node.is_paused else "yes" if pid and node.ready() else "no"
             resident = node.resident_kilobytes()
             print(
                 f"{node.number:<6}{pid or 'not running':<12}{ready:<8}"
@@ -446,7 +446,7 @@ def running_cluster(directory: Path) -> Cluster:
     cluster.binary = current_program(directory)
     if not cluster.running():
         raise ClusterError(f"no node of {directory.name} is running; start them with: {up_command(directory)}")
-    if any(map(is_paused, cluster.nodes)):
+    if any(node.is_paused for node in cluster.nodes):
         raise ClusterError(f"a node is paused; first kill it, or run: cluster/resume{name_flag(directory)}")
     return cluster
 

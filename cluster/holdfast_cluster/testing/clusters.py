@@ -5,11 +5,20 @@ from contextlib import contextmanager
 
 import pytest
 
+from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.paths import require_binary
+from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import NO_ERROR, Connection, batch, leader_port
 
 # Options of a cluster that parks a half message after one check.
 QUICK_PARKING = ("--rocketmq-first-check-ms=100", "--rocketmq-check-interval-ms=100", "--rocketmq-max-checks=1")
+
+
+def start_cluster(name, offset=None, **options):
+    """Starts a cluster for tests, which tolerates a busy machine. `options` are those of `ephemeral_cluster`."""
+    offset = next_offset() if offset is None else offset
+    return ephemeral_cluster(name, offset, require_binary(), tolerates_stalls=True, **options)
 
 
 def fail_if_crashed(cluster):
@@ -55,13 +64,13 @@ def addresses(cluster, offset):
 
 
 def metric(node, name):
-    lines = node.get("/metrics", 30)[1].decode().splitlines()
+    lines = node.get("/metrics")[1].decode().splitlines()
     return next((float(line.split()[1]) for line in lines if line.startswith(name + " ")), None)
 
 
 def total_metric(cluster, name):
     """Sum of a metric over all nodes, because the leader may change."""
-    lines = [line for node in cluster.nodes for line in node.get("/metrics", 30)[1].decode().splitlines()]
+    lines = [line for node in cluster.nodes for line in node.get("/metrics")[1].decode().splitlines()]
     return sum(float(line.split()[1]) for line in lines if line.startswith(name + " "))
 
 

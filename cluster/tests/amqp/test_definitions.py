@@ -13,14 +13,11 @@ from pika.exceptions import AMQPConnectionError, ChannelClosedByBroker
 
 from holdfast_cluster.certificates import SASL
 from holdfast_cluster.keys import admin_token
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.amqp_client import SECONDS, Client, Consumer, bodies, refused
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import delete_checked, follower, metric
+from holdfast_cluster.testing.clusters import delete_checked, follower, metric, start_cluster
 from holdfast_cluster.testing.commands import allow, holdfast, run, tool
 from holdfast_cluster.testing.definitions import application, binding, load, permission, policy, queue, user
-from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 
 PAGE = Path(__file__).parents[3] / "Sources" / "Handbook" / "Guides" / "MigratingFromRabbitMQ.md"
@@ -39,10 +36,8 @@ def secured(tmp_path_factory):
             }
         )
     )
-    cluster = ephemeral_cluster(
+    cluster = start_cluster(
         "test-definitions",
-        next_offset(),
-        require_binary(),
         serve_options=(
             "--authorization=true",
             "--super-users=User:ANONYMOUS",

@@ -9,12 +9,10 @@ import pika
 import pytest
 
 from holdfast_cluster.management import Management, message, permission, take
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.testing.amqp_client import SECONDS, Client, refused
-from holdfast_cluster.testing.clusters import delete_checked, follower
+from holdfast_cluster.testing.clusters import delete_checked, follower, start_cluster
 from holdfast_cluster.testing.commands import holdfast
-from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 
 PATH = r"C:\build\x64\x86"
@@ -32,10 +30,8 @@ def node(tmp_path_factory):
             }
         )
     )
-    cluster = ephemeral_cluster(
+    cluster = start_cluster(
         "test-management",
-        next_offset(),
-        require_binary(),
         serve_options=("--authorization=true", f"--definitions-file={first}"),
     )
     yield follower(cluster)
@@ -172,7 +168,7 @@ def test_only_an_impersonator_publishes_for_others(api, node):
 
 
 def test_a_get_hands_over_its_messages_before_a_quota_makes_it_time_out():
-    cluster = ephemeral_cluster("test-management-quota", next_offset(), require_binary(), nodes=1)
+    cluster = start_cluster("test-management-quota", nodes=1)
     try:
         guest = Management(cluster.leader().management_port)
         guest("PUT queues/%2F/slow", {"durable": True})

@@ -173,7 +173,7 @@ def test_queues_follow_a_policy_and_the_clusters_setting(new_cluster):
     leader = cluster.leader()
 
     def alarms():
-        return [alarm["text"] for alarm in json.loads(leader.get("/api/v1/overview", SECONDS)[1])["alarms"]]
+        return [alarm["text"] for alarm in json.loads(leader.get("/api/v1/overview")[1])["alarms"]]
 
     def is_confirmed(queue):
         with pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", leader.amqp_port)) as connection:

@@ -11,10 +11,7 @@ import pytest
 from confluent_kafka import KafkaException, TopicPartition
 from kafka import errors as kafka_errors
 
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import require_binary
-from holdfast_cluster.testing.clusters import delete_checked, kafka_ports
-from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.testing.clusters import delete_checked, kafka_ports, start_cluster
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import create_topic
 
@@ -352,7 +349,7 @@ def wait_for_progress(pipelines):
 @pytest.fixture(scope="module", params=(4, pytest.param(12, marks=pytest.mark.long)), ids="{} kills".format)
 def after_kills(request):
     """A cluster on which all clients have copied during the kills, and {name of client: (source, copies)}."""
-    cluster = ephemeral_cluster("test-exactly-once", next_offset(), require_binary(), serve_options=QUICK_GROUPS)
+    cluster = start_cluster("test-exactly-once", serve_options=QUICK_GROUPS)
     pipelines, threads = {}, []
     try:
         for name, client in CLIENTS.items():

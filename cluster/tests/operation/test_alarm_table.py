@@ -378,7 +378,7 @@ def unnamed(expected, lines):
 
 
 def raised_series(scene):
-    pages = {node.number: node.get("/metrics", 30)[1].decode() for node in scene.cluster.running()}
+    pages = {node.number: node.get("/metrics")[1].decode() for node in scene.cluster.running()}
     return {
         f"holdfast_alarm{{job='holdfast',instance='{number}',{labels}}}": count
         for number, page in pages.items()

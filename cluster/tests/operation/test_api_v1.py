@@ -191,7 +191,7 @@ def test_the_overview_shows_all_nodes_and_counts_traffic(api, cluster, topic, to
     size = len(batch([b"1", b"2", b"3"]))
     counts = {"messagesIn": 3, "bytesIn": size, "messagesOut": 2, "bytesOut": size}
     api.until(lambda answer: counts.items() <= answer["traffic"].items(), "/topic", name=name)
-    metrics = cluster.leader().get("/metrics", 30)[1].decode()
+    metrics = cluster.leader().get("/metrics")[1].decode()
     for metric, value in (("records", 3), ("bytes", size), ("in_records_total", 3), ("out_records_total", 2)):
         assert f'\nholdfast_topic_{metric}{{topic="{name}"}} {value}\n' in metrics
     for shown, node in zip(tool("status")["nodes"], later["nodes"], strict=True):
@@ -256,7 +256,7 @@ def test_a_group_shows_its_members_and_lag_and_is_reset(api, cluster, topic, too
     [row] = api("/groups", topic=name, sort="lag")["groups"]
     assert {"state": "Empty", "committed": 2, "end": 6, "lag": 4, "topics": [name]}.items() <= row.items()
     assert 600_000 <= row["lagMilliseconds"] < 900_000
-    metrics = cluster.leader().get("/metrics", 30)[1].decode()
+    metrics = cluster.leader().get("/metrics")[1].decode()
     assert f'\nholdfast_group_topic_lag{{group="{group}",topic="{name}"}} 4\n' in metrics
     assert re.search(rf'\nholdfast_group_topic_lag_seconds{{group="{group}",topic="{name}"}} [678]\d\d\n', metrics)
 
@@ -437,7 +437,7 @@ def test_a_guarded_cluster_with_old_segments_loses_one_node_and_then_its_leader(
     assert monitor("/trace", topic="old", offset=0)["index"] > 0
     api("/group/reset-offsets", name="late", topic="old", to="earliest")
     api.until(lambda answer: answer["lagMilliseconds"], "/group", name="late")
-    metrics = cluster.leader().get("/metrics", 30)[1].decode()
+    metrics = cluster.leader().get("/metrics")[1].decode()
     assert re.findall(r'holdfast_topic_bytes{topic="(\w+)"', metrics) == ["old"]
 
     api("/cluster/transfer", 202, node=target.number)

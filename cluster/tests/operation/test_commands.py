@@ -305,7 +305,7 @@ def test_metrics_have_the_format_of_prometheus(cluster, topic):
     with Connection(leader_port(kafka_ports(cluster), name)) as connection:
         connection.produce(name, 0, batch([b"counted"]))
     for node in cluster.nodes:
-        status, body = node.get("/metrics", 30)
+        status, body = node.get("/metrics")
         assert status == 200
         lines = body.decode().splitlines()
         # Format of a line: a comment, or a name, labels and a number.
@@ -314,7 +314,7 @@ def test_metrics_have_the_format_of_prometheus(cluster, topic):
         text = body.decode().lower()
         for word in ("term", "commit", "applied", "fsync", "connections", "bytes", "error", "bucket"):
             assert word in text, f"no metric with '{word}' in its name"
-    leader = cluster.leader().get("/metrics", 30)[1].decode()
+    leader = cluster.leader().get("/metrics")[1].decode()
     produced = re.findall(r'^holdfast_kafka_api_requests_total\{api="Produce"\} (\d+)$', leader, re.MULTILINE)
     assert int(*produced) >= 1
 
@@ -323,6 +323,6 @@ def test_histograms_have_the_same_buckets_on_all_nodes(cluster, topic):
     name = topic()
     with Connection(leader_port(kafka_ports(cluster), name)) as connection:
         connection.produce(name, 0, batch([b"measured"]))
-    pages = [node.get("/metrics", 30)[1].decode() for node in cluster.nodes]
+    pages = [node.get("/metrics")[1].decode() for node in cluster.nodes]
     buckets = [re.findall(r'^(\w+)_bucket\{le="([^"]+)"\}', page, re.MULTILINE) for page in pages]
     assert buckets[0] and all(other == buckets[0] for other in buckets)

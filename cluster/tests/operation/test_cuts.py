@@ -36,7 +36,7 @@ def local(started):
 
 
 def overview(node):
-    return json.loads(node.get("/api/v1/overview", SECONDS)[1])
+    return json.loads(node.get("/api/v1/overview")[1])
 
 
 def broken_links(node):

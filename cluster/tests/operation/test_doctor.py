@@ -16,12 +16,9 @@ from kafka.errors import KafkaError
 from holdfast_cluster import remoting, wire
 from holdfast_cluster.browser import chromium
 from holdfast_cluster.keys import admin_token
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import delete_checked, follower, kafka_ports, metric
+from holdfast_cluster.testing.clusters import delete_checked, follower, kafka_ports, metric, start_cluster
 from holdfast_cluster.testing.commands import allow, holdfast, tool
-from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.testing.rocketmq_clients import NEW
 from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
@@ -33,7 +30,7 @@ SECONDS = 60
 @pytest.fixture(scope="module")
 def cluster():
     options = ("--group-rebalance-delay-ms", "0")
-    cluster = ephemeral_cluster("test-doctor", next_offset(), require_binary(), serve_options=options)
+    cluster = start_cluster("test-doctor", serve_options=options)
     yield cluster
     delete_checked(cluster)
 

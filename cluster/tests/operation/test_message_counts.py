@@ -8,14 +8,18 @@ import pytest
 
 from holdfast_cluster import remoting, wire
 from holdfast_cluster.keys import admin_token
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.amqp_client import Client
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import delete_checked, follower, kafka_ports, start_all, wait_applied
+from holdfast_cluster.testing.clusters import (
+    delete_checked,
+    follower,
+    kafka_ports,
+    start_all,
+    start_cluster,
+    wait_applied,
+)
 from holdfast_cluster.testing.commands import command
 from holdfast_cluster.testing.kafka_requests import delete_before
-from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.testing.topics import fill
 from holdfast_cluster.waiting import wait_until
 
@@ -40,7 +44,7 @@ PARTS = (
 @pytest.fixture(scope="module")
 def cluster():
     options = ("--group-rebalance-delay-ms", "0")
-    cluster = ephemeral_cluster("test-message-counts", next_offset(), require_binary(), serve_options=options)
+    cluster = start_cluster("test-message-counts", serve_options=options)
     yield cluster
     delete_checked(cluster)
 
@@ -64,7 +68,7 @@ def wait_for_alarms(api, expected):
 def series(cluster, name):
     """The value of a series on each node."""
     wait_applied(cluster)
-    pages = (node.get("/metrics", 30)[1].decode().splitlines() for node in cluster.nodes)
+    pages = (node.get("/metrics")[1].decode().splitlines() for node in cluster.nodes)
     return [next(int(line.split()[-1]) for line in page if line.startswith(name + " ")) for page in pages]
 
 

@@ -49,7 +49,7 @@ def series(text):
 
 
 def metrics_of(node):
-    status, body = node.get("/metrics", 30)
+    status, body = node.get("/metrics")
     assert status == 200
     return body.decode()
 

@@ -17,7 +17,7 @@ from holdfast_cluster.wire import create_topic
 
 
 def age(node):
-    return int(re.search(rb"\nholdfast_backup_age_seconds (\S+)", node.get("/metrics", 30)[1])[1])
+    return int(re.search(rb"\nholdfast_backup_age_seconds (\S+)", node.get("/metrics")[1])[1])
 
 
 def await_alarm(api, text):

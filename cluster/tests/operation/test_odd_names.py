@@ -71,7 +71,7 @@ def test_queues_and_exchanges_with_any_bytes(new_cluster):
     status = holdfast(cluster, "status", "--admin", cluster.admin)
     for text in (tool("queue", "list"), tool("exchange", "list"), status):
         assert all(f"\n{shown} " in text for shown in NAMES.values()) and text.replace("\n", "").isprintable(), text
-    series = [line for line in cluster.leader().get("/metrics", 30)[1].decode().splitlines() if "_queue_ready{" in line]
+    series = [line for line in cluster.leader().get("/metrics")[1].decode().splitlines() if "_queue_ready{" in line]
     assert len(set(series)) == len(NAMES) and all(line.endswith('"} 0') for line in series)
     listed = [queue["name"] for queue in api("/queues")["queues"]]
     assert [api("/queue", name=name)["name"] for name in listed] == listed and len(set(listed)) == len(NAMES)

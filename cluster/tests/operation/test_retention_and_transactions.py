@@ -10,11 +10,8 @@ from kafka.admin import AbortTransactionSpec
 
 from holdfast_cluster import remoting
 from holdfast_cluster.browser import chromium
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import require_binary
-from holdfast_cluster.testing.clusters import delete_checked
+from holdfast_cluster.testing.clusters import delete_checked, start_cluster
 from holdfast_cluster.testing.commands import command
-from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.testing.topics import fill
 from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
@@ -27,7 +24,7 @@ KEEP = "holdfast.retention.keep.unread"
 @pytest.fixture(scope="module")
 def cluster():
     options = ("--retention-check-ms", "100", "--transaction-alarm-ms", "1000")
-    cluster = ephemeral_cluster("test-retention", next_offset(), require_binary(), serve_options=options)
+    cluster = start_cluster("test-retention", serve_options=options)
     yield cluster
     delete_checked(cluster)
 
@@ -124,9 +121,7 @@ def test_an_operator_finds_and_aborts_the_transaction_that_blocks_a_group(cluste
     words = command(cluster, "topic", "describe", "invoices").split()
     assert f"invoices {row['number']} User:ANONYMOUS" in " ".join(words)
     wait_until(
-        lambda: re.search(
-            rb"\nholdfast_oldest_open_transaction_seconds [1-9]", cluster.leader().get("/metrics", 30)[1]
-        ),
+        lambda: re.search(rb"\nholdfast_oldest_open_transaction_seconds [1-9]", cluster.leader().get("/metrics")[1]),
         30,
         "the age in the metrics",
     )

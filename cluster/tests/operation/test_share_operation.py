@@ -13,13 +13,11 @@ import pytest
 from holdfast_cluster import remoting, wire
 from holdfast_cluster.browser import chromium
 from holdfast_cluster.keys import keyed_environment
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.share_wire import REJECT, ShareMember
-from holdfast_cluster.testing.clusters import delete_checked, kafka_ports
+from holdfast_cluster.testing.clusters import delete_checked, kafka_ports, start_cluster
 from holdfast_cluster.testing.commands import holdfast
 from holdfast_cluster.testing.kafka_requests import delete_before
-from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.testing.topics import fill
 from holdfast_cluster.testing.web_ui_tab import Tab
 
@@ -29,7 +27,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("share-operation")]
 
 @pytest.fixture(scope="module")
 def cluster():
-    cluster = ephemeral_cluster("test-share-operation", next_offset(), require_binary())
+    cluster = start_cluster("test-share-operation")
     yield cluster
     delete_checked(cluster)
 
@@ -67,7 +65,7 @@ def wait_for_alarm(api, code, is_raised=True):
 
 
 def metrics(cluster):
-    return cluster.leader().get("/metrics", 30)[1].decode().splitlines()
+    return cluster.leader().get("/metrics")[1].decode().splitlines()
 
 
 def test_all_tools_show_the_states_of_messages(cluster, api, client, topic):

@@ -52,7 +52,7 @@ SWEEPS = ("--base-backup-interval-ms=300", "--backup-keep-ms=300")
 def alarms(cluster):
     """Texts of the leader's list of alarms, by code."""
     leader = cluster.leader()
-    status, body = leader and leader.get("/api/v1/overview", 30) or (None, b"")
+    status, body = leader and leader.get("/api/v1/overview") or (None, b"")
     return {one["code"]: one["text"] for one in json.loads(body)["alarms"]} if status == 200 else {"no-leader": ""}
 
 

@@ -16,13 +16,17 @@ from holdfast_cluster import remoting
 from holdfast_cluster.bench.web_ui import POLL_SECONDS, POLLS
 from holdfast_cluster.browser import SECONDS, address, chromium, expect
 from holdfast_cluster.keys import admin_token, key_file
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.amqp_client import Client, bodies
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clients import CODECS, Confluent
-from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower, kafka_ports, wait_applied
-from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.testing.clusters import (
+    QUICK_PARKING,
+    delete_checked,
+    follower,
+    kafka_ports,
+    start_cluster,
+    wait_applied,
+)
 from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import Connection, commit, committed, create_topic, create_topics
@@ -51,7 +55,7 @@ def produce(cluster, topic, *records, **settings):
 
 @pytest.fixture(scope="module")
 def own_cluster():
-    cluster = ephemeral_cluster("test-web-ui", next_offset(), require_binary(), serve_options=QUICK_PARKING)
+    cluster = start_cluster("test-web-ui", serve_options=QUICK_PARKING)
     try:
         create_topic(kafka_ports(cluster), "orders", 1)
         produce(

@@ -7,13 +7,10 @@ import pytest
 
 from holdfast_cluster.browser import chromium
 from holdfast_cluster.keys import admin_token
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.amqp_client import Client, Consumer, bodies
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import delete_checked, follower
+from holdfast_cluster.testing.clusters import delete_checked, follower, start_cluster
 from holdfast_cluster.testing.commands import allow, tool
-from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
 
@@ -34,7 +31,7 @@ def cluster():
         "--admin-open-reads",
         "true",
     )
-    cluster = ephemeral_cluster("test-web-ui-amqp", next_offset(), require_binary(), serve_options=options)
+    cluster = start_cluster("test-web-ui-amqp", serve_options=options)
     try:
         with Client(cluster.leader().amqp_port) as client:
             client.channel.queue_declare("sampled")

@@ -7,13 +7,10 @@ from kafka.protocol.consumer import OffsetDeleteRequest
 
 from holdfast_cluster import remoting, wire
 from holdfast_cluster.keys import admin_token
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower, wait_applied
+from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower, start_cluster, wait_applied
 from holdfast_cluster.testing.commands import holdfast
 from holdfast_cluster.testing.kafka_requests import ask
-from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 
 # One worker runs all of these tests, so that they share a cluster.
@@ -25,7 +22,7 @@ NO_CHECK = {"CHECK_IMMUNITY_TIME_IN_SECONDS": 600}
 
 @pytest.fixture(scope="module")
 def api():
-    cluster = ephemeral_cluster("test-operation", next_offset(), require_binary(), serve_options=QUICK_PARKING)
+    cluster = start_cluster("test-operation", serve_options=QUICK_PARKING)
     try:
         serving = follower(cluster)
         next(node for node in cluster.nodes if node not in (serving, cluster.leader())).kill()
@@ -54,7 +51,7 @@ def await_status(api, text):
 
 
 def metrics(api):
-    return api.node.cluster.leader().get("/metrics", 30)[1].decode()
+    return api.node.cluster.leader().get("/metrics")[1].decode()
 
 
 def alarms(overview):
@@ -94,7 +91,7 @@ def test_traffic_at_a_follower_counts_for_its_topic_and_for_the_cluster(api, cli
     traffic = api.until(lambda topic: counts(topic["traffic"]) == (1, 1), "/topic", name="counted-a")["traffic"]
     assert traffic["nodes"] == sorted([api.node.number, api.node.cluster.leader().number])
     api.until(lambda overview: overview["traffic"]["messagesIn"] >= 3, "/overview")
-    assert 'holdfast_topic_in_records_total{topic="counted-b"} 2\n' in api.node.get("/metrics", 30)[1].decode()
+    assert 'holdfast_topic_in_records_total{topic="counted-b"} 2\n' in api.node.get("/metrics")[1].decode()
 
 
 def test_a_group_shows_members_locks_and_dead_letters_and_gets_them_again(api, client):

@@ -77,7 +77,7 @@ def brokers(node, topic):
 
 
 def alarms(node):
-    return {alarm["code"] for alarm in json.loads(node.get("/api/v1/overview", 30)[1])["alarms"]}
+    return {alarm["code"] for alarm in json.loads(node.get("/api/v1/overview")[1])["alarms"]}
 
 
 def assignment(node, topic, group):
@@ -353,9 +353,7 @@ def test_a_missing_listener_is_an_alarm(new_shards):
             cluster.serve_options += [f"--listeners=rocketmq:outside=127.0.0.1:{cluster.nodes[0].rocketmq_port + 1}"]
 
     first, _ = first_nodes(new_shards(1, 1, prepare=add_listener))
-    wait_until(
-        lambda: b"it has no listener rocketmq:outside" in first.get("/api/v1/overview", 30)[1], SECONDS, "the alarm"
-    )
+    wait_until(lambda: b"it has no listener rocketmq:outside" in first.get("/api/v1/overview")[1], SECONDS, "the alarm")
 
 
 def test_waiting_requests_of_strangers_do_not_keep_a_shard_from_its_status(pair):
@@ -472,7 +470,7 @@ def https_node(authority):
     """Type of a node whose admin port has TLS."""
 
     class HTTPSNode(Node):
-        def get(self, path, seconds=2.0, token=None):
+        def get(self, path, seconds=30, token=None):
             link = http.client.HTTPSConnection(
                 self.host, self.admin_port, timeout=seconds, context=ssl.create_default_context(cafile=authority)
             )

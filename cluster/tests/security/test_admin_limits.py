@@ -22,7 +22,7 @@ def call(stack, node, port, request, source=STRANGER):
 
 
 def metric(node, name):
-    return int(re.search(rf"\n{re.escape(name)} (\d+)", node.get("/metrics", 30)[1].decode())[1])
+    return int(re.search(rf"\n{re.escape(name)} (\d+)", node.get("/metrics")[1].decode())[1])
 
 
 @pytest.mark.slow
@@ -32,7 +32,7 @@ def test_a_stranger_takes_neither_all_sockets_nor_all_requests_nor_the_log(new_c
     with ExitStack() as stack:
         for _ in range(600):
             call(stack, node, node.admin_port, b"GET /health/live HTTP/1.1\r\n\r\n")
-        assert node.get("/health/live", 30) == (200, b"alive\n")
+        assert node.get("/health/live") == (200, b"alive\n")
         assert metric(node, 'holdfast_dropped_connections_total{reason="admin"}') >= 88
     with ExitStack() as stack:
         for _ in range(300):
@@ -70,7 +70,7 @@ def test_large_lists_come_in_pages_and_exclusive_queues_hide_no_metrics(new_clus
             amqp.channel.queue_bind("z", "amq.direct", name, large)
         page, queues = both("/queue/list", "queue", "list")
         assert len(page["queues"]) < 50 and [queue["name"] for queue in queues] == [*names, "z"]
-        assert json.loads(node.get("/api/v1/queue/list?limit=3&from=n10", 30)[1])["next"] == "n13"
+        assert json.loads(node.get("/api/v1/queue/list?limit=3&from=n10")[1])["next"] == "n13"
         page, exchanges = both("/exchanges", "exchange", "list")
         assert len(page["exchanges"]) < 60 and [one["name"] for one in exchanges][-60:] == names
         for kind, name in (("queue", "z"), ("exchange", "amq.direct")):

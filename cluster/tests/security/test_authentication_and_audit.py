@@ -9,13 +9,10 @@ import pytest
 from holdfast_cluster import remoting
 from holdfast_cluster.keys import admin_token
 from holdfast_cluster.management import Management, permission
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.background import load
-from holdfast_cluster.testing.clusters import delete_checked, follower, metric, wait_applied
+from holdfast_cluster.testing.clusters import delete_checked, follower, metric, start_cluster, wait_applied
 from holdfast_cluster.testing.commands import allow, tool
-from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 
 pytestmark = [pytest.mark.slow(seconds=15), pytest.mark.xdist_group("authentication")]
@@ -46,7 +43,7 @@ def cluster():
         "--sasl-port-offset",
         "10",
     )
-    cluster = ephemeral_cluster("test-authentication", next_offset(), require_binary(), serve_options=options)
+    cluster = start_cluster("test-authentication", serve_options=options)
     try:
         for name in ("root", "nobody", "ann", "bob"):
             tool(cluster, "user", "set", name, stdin=PASSWORD + "\n")

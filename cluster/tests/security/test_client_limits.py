@@ -4,6 +4,7 @@ import select
 import socket
 import time
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 from kafka.protocol.sasl import SaslAuthenticateRequest, SaslHandshakeRequest
@@ -34,6 +35,11 @@ def dropped(cluster, reason):
     return total_metric(cluster, f'holdfast_dropped_connections_total{{reason="{reason}"}}')
 
 
+def processor_ticks(folder):
+    """Processor time of the process or thread with this folder in /proc, in clock ticks."""
+    return sum(map(int, (folder / "stat").read_text().rpartition(")")[2].split()[11:13]))
+
+
 @pytest.mark.slow
 def test_compressed_batches_do_not_depose_the_leader(cluster, topic):
     """A client sends 1 MB to a compacted topic. Decompressed, it is 1 GB."""
@@ -52,12 +58,16 @@ def test_compressed_batches_do_not_depose_the_leader(cluster, topic):
     builder.append(timestamp=int(time.time() * 1000), key=b"key", value=bytes((16 << 20) - 100))
     builder.close()
     body = produce_body(name, 0, builder.buffer(), timeout_ms=120_000)
+    process = Path(f"/proc/{cluster.leader().pid}")
+    main_thread = process / "task" / process.name
+    process_before, loop_before = processor_ticks(process), processor_ticks(main_thread)
     with neighbour(cluster, topic()) as port, Connection(port, seconds=120) as connection:
         connection.send(b"".join(connection.frame(PRODUCE, 7, body) for _ in range(count)))
         for offset in range(count):
             connection.correlation = offset + 1
             assert read_produce(connection.receive()) == (NO_ERROR, offset)
-    assert total_metric(cluster, "holdfast_loop_turn_seconds_count") >= count
+    on_loop, in_all = processor_ticks(main_thread) - loop_before, processor_ticks(process) - process_before
+    assert on_loop < in_all / 2, "the event loop has decompressed the batches"
 
 
 @pytest.mark.slow

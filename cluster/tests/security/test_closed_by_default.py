@@ -13,13 +13,11 @@ from holdfast_cluster import remoting
 from holdfast_cluster.certificates import TLSNode, make_certificates, openssl
 from holdfast_cluster.keys import admin_token
 from holdfast_cluster.management import Management
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.testing.amqp_client import Client, Consumer, bodies
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import delete_checked, follower, wait_applied
+from holdfast_cluster.testing.clusters import delete_checked, follower, start_cluster, wait_applied
 from holdfast_cluster.testing.commands import allow, holdfast, run, tool
-from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import Closed, Connection
 
@@ -31,7 +29,7 @@ REPLY_TO = "amq.rabbitmq.reply-to"
 def cluster():
     """Shop may use all topics, and eve nothing. Kafka's plain port is open, and a rule names its anonymous user."""
     options = ("--authorization=true", "--super-users=User:ANONYMOUS")
-    cluster = ephemeral_cluster("test-closed", next_offset(), require_binary(), serve_options=options)
+    cluster = start_cluster("test-closed", serve_options=options)
     try:
         for name in ("shop", "eve"):
             tool(cluster, "user", "set", name, stdin=name + "\n")

@@ -16,13 +16,11 @@ import pytest
 from holdfast_cluster import remoting
 from holdfast_cluster.keys import admin_token
 from holdfast_cluster.management import Management, message, permission, take
-from holdfast_cluster.nodes import ephemeral_cluster
-from holdfast_cluster.paths import REPOSITORY, require_binary
+from holdfast_cluster.paths import REPOSITORY
 from holdfast_cluster.testing.amqp_client import SECONDS, Client
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower, wait_applied
+from holdfast_cluster.testing.clusters import QUICK_PARKING, delete_checked, follower, start_cluster, wait_applied
 from holdfast_cluster.testing.commands import allow
-from holdfast_cluster.testing.port_blocks import next_offset
 
 pytestmark = [pytest.mark.slow(seconds=10), pytest.mark.xdist_group("every-request")]
 PASSWORD = "top-secret"
@@ -280,7 +278,7 @@ def scene():
         "10",
         *QUICK_PARKING,
     )
-    cluster = ephemeral_cluster("test-every-request", next_offset(), require_binary(), serve_options=options)
+    cluster = start_cluster("test-every-request", serve_options=options)
     try:
         node = follower(cluster)
         root = Api(node, admin_token(cluster))
