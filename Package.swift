@@ -97,6 +97,7 @@ let modules: KeyValuePairs<String, [Target]> = [
 let tests: [Target] = [
     .target(name: "TestSupport", dependencies: ["Records"], path: "Tests/TestSupport"),
     .target(name: "TestTiers", path: "Tests/TestTiers"),
+    .target(name: "Lockstep", path: "Tests/Lockstep"),
     .testTarget(name: "BytesTests", dependencies: ["TestSupport"]),
     .testTarget(name: "RaftTests", dependencies: ["Raft", "TestSupport"], exclude: ["Scripts"]),
     .testTarget(name: "RecordsTests", dependencies: ["TestSupport"]),
@@ -118,10 +119,10 @@ let tests: [Target] = [
     .testTarget(name: "RocketMQGatewayTests", dependencies: ["Simulator", "TestSupport"]),
     .testTarget(name: "SystemIOTests", dependencies: ["SystemIO", "TestSupport"]),
     .testTarget(name: "ObjectStorageTests", dependencies: ["ObjectStorage"]),
-    .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "TestSupport"]),
-    .testTarget(name: "CLITests", dependencies: ["CLI"]),
+    .testTarget(name: "HoldfastClientTests", dependencies: ["HoldfastClient", "Lockstep", "TestSupport"]),
+    .testTarget(name: "CLITests", dependencies: ["CLI", "TestSupport"]),
     .testTarget(name: "SimulatorTests", dependencies: ["Simulator", "TestSupport"], exclude: ["Plans"]),
-    .testTarget(name: "SpoolTests", dependencies: ["SpoolSimulator"]),
+    .testTarget(name: "SpoolTests", dependencies: ["SpoolSimulator", "Lockstep"]),
     .testTarget(name: "ServerTests", dependencies: ["Server"]),
     .testTarget(name: "TidyTests"),
 ]

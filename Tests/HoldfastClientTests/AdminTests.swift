@@ -1,11 +1,12 @@
 import HoldfastBytes
 import HoldfastKafkaWire
+import HoldfastLockstep
 import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastClient
 
-struct AdminTests {
+@Suite(.lockstep) struct AdminTests {
     private func admin(
         _ cluster: FakeCluster, _ change: (inout ClientSettings) -> Void = { _ in }
     ) throws -> Admin {

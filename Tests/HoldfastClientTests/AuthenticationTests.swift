@@ -1,11 +1,12 @@
 import HoldfastBytes
 import HoldfastDigests
 import HoldfastKafkaWire
+import HoldfastLockstep
 import Testing
 
 @testable import HoldfastClient
 
-struct AuthenticationTests {
+@Suite(.lockstep) struct AuthenticationTests {
     private let nonce = "rOprNGfwEbeRWgbNEkqO"
     private let challenge = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"
 

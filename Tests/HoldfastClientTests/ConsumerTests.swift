@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastKafkaWire
+import HoldfastLockstep
 import HoldfastRecords
 import HoldfastTestTiers
 import Testing
@@ -7,7 +8,7 @@ import Testing
 @testable import HoldfastClient
 
 /// Tests of `read`.
-@Suite(.timeLimit(.minutes(60))) struct ConsumerTests {
+@Suite(.lockstep, .timeLimit(.minutes(60))) struct ConsumerTests {
     /// Reads topic "t", and checks the offsets, the values, and the words of the error if one is wanted.
     private func read(
         _ harness: ConsumerHarness, from: ReadStart = .earliest, until: ReadEnd = .end, gives: some Sequence<Int64>,

@@ -1,11 +1,12 @@
 import HoldfastBytes
 import HoldfastKafkaWire
+import HoldfastLockstep
 import Testing
 
 @testable import HoldfastClient
 
 /// Failures that the application must learn of: records that nobody waits for, and wrong addresses.
-@Suite(.timeLimit(.minutes(60))) struct FailureReportTests {
+@Suite(.lockstep, .timeLimit(.minutes(60))) struct FailureReportTests {
     private let cluster = FakeCluster()
 
     @Test func aShutdownReportsTheRecordsOfAReleasedProducer() async throws {

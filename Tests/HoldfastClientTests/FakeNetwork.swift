@@ -1,6 +1,7 @@
 import HoldfastBytes
 import HoldfastCPosix
 import HoldfastKafkaWire
+import HoldfastLockstep
 import HoldfastTestSupport
 
 @testable import HoldfastClient
@@ -24,8 +25,9 @@ final class FakeNetwork: ClientDriver, @unchecked Sendable {
 
     init(_ cluster: FakeCluster) throws { (self.cluster, jobs) = (cluster, try JobQueue()) }
 
-    /// Returns a whole client, whose thread runs this network.
+    /// Returns a whole client, whose thread runs this network. The suite needs the trait `.lockstep`.
     func client(_ change: (inout ClientSettings) -> Void = { _ in }) throws -> Holdfast {
+        Lockstep.shared.requireCurrent()
         var settings = ClientSettings(bootstrap: FakeCluster.bootstrap)
         change(&settings)
         let runtime = try ClientRuntime(settings, network: self)
@@ -75,17 +77,35 @@ final class FakeNetwork: ClientDriver, @unchecked Sendable {
     }
 
     func run(_ engine: ClientEngine, until isDone: () -> Bool) {
-        var (hasWaited, pauseMilliseconds) = (false, Int32(1))
-        while case let next = settle(engine), !isDone() {
-            let isWaiting = engine.isShuttingDown || calls.withLock { $0?.count ?? 0 } > 0
-            if let next, isWaiting, hasWaited, isClockRunning.withLock({ $0 }) { (now, pauseMilliseconds) = (next, 0) }
-            // A task can wait for a receipt without posting a job, so the poll has a timeout. The timeout grows,
-            // because other tests can keep the task from running for a minute.
-            var entry = pollfd(fd: jobs.descriptor, events: Int16(POLLIN), revents: 0)
-            let isIdle = poll(&entry, 1, pauseMilliseconds) == 0
-            (hasWaited, pauseMilliseconds) = (isIdle && isWaiting, isIdle ? min(pauseMilliseconds + 1, 200) : 1)
-            jobs.run()
+        var next: Instant?
+        var isFinished = false
+        while !isFinished {
+            let isIdle = Lockstep.shared.whenSuspended {
+                let hasProgressed = takeStep(engine, nextEvent: next)
+                next = settle(engine)
+                isFinished = isDone()
+                return !hasProgressed
+            }
+            // A task can wait for a receipt or start the clock without posting a job, so the wait has a timeout.
+            if isIdle, !isFinished { _ = hasJobs(withinMilliseconds: 5) }
         }
+    }
+
+    /// Runs the posted jobs. Without any, moves the clock if a call waits. Returns false if it has done neither.
+    private func takeStep(_ engine: ClientEngine, nextEvent: Instant?) -> Bool {
+        if hasJobs(withinMilliseconds: 0) {
+            jobs.run()
+            return true
+        }
+        let isWaiting = engine.isShuttingDown || calls.withLock { $0?.count ?? 0 } > 0
+        guard let nextEvent, isWaiting, isClockRunning.withLock({ $0 }) else { return false }
+        now = nextEvent
+        return true
+    }
+
+    private func hasJobs(withinMilliseconds limit: Int32) -> Bool {
+        var entry = pollfd(fd: jobs.descriptor, events: Int16(POLLIN), revents: 0)
+        return poll(&entry, 1, limit) > 0
     }
 
     func close() { for stream in streams { stream.handler.take()?.onFailure(.shutDown) } }

@@ -1,17 +1,18 @@
 import HoldfastKafkaWire
+import HoldfastLockstep
 import Testing
 
 @testable import HoldfastClient
 
 /// Tests of `consume`.
-@Suite(.timeLimit(.minutes(60))) struct GroupTests {
+@Suite(.lockstep, .timeLimit(.minutes(60))) struct GroupTests {
     private static let failure = HoldfastError(.init("test"), "")
 
     @Test(arguments: [("break", 4), ("throw", 4), ("cancel", 4), ("limit", 5), ("shutdown", 5), ("end", 9)])
     func eachExitCommitsTheDoneRecordsAndLeaves(exit: String, done: Int64) async throws {
         let harness = try ConsumerHarness(9) { $0.group.commitFaults = [.staleMemberEpoch, .notCoordinator] }
         let settings = ConsumerSettings { if exit == "limit" { $0.maximumRecords = 5 } }
-        let code = await Task {
+        let code = await Task(executorPreference: Lockstep.shared) {
             await errorCode {
                 try await harness.client.consume(["t"], group: "g", until: .end, settings: settings) { records in
                     for try await record in records where record.offset == 4 {
@@ -40,7 +41,7 @@ import Testing
         }
     }
 
-    @MainActor @Test func aRevokedPartitionIsReleasedAfterItsRecordItsHookAndACommit() async throws {
+    @LockstepActor @Test func aRevokedPartitionIsReleasedAfterItsRecordItsHookAndACommit() async throws {
         let harness = try ConsumerHarness(3, partitions: 2)
         var log: [String] = []
         try await harness.client.consume(
@@ -49,7 +50,7 @@ import Testing
             onRevoked: { log.append("-\($0[0].partition) \(try await harness.committed)") }
         ) { records in
             for try await record in records {
-                MainActor.preconditionIsolated()
+                LockstepActor.preconditionIsolated()
                 log.append("\(record.partition):\(record.offset)")
                 try await harness.cluster { $0.group.target = [1] }
                 expect(try await harness.cluster(after: 3) { $0.group.owned }, record.partition == 0 ? [0, 1] : [1])
@@ -58,14 +59,14 @@ import Testing
         expect(log, ["+0", "0:0", "-0 [:]", "+1", "1:0", "1:1", "1:2", "-1 [0: 1]"])
     }
 
-    @MainActor @Test func theLastHookCanCommitAfterACancellation() async throws {
+    @Test func theLastHookCanCommitAfterACancellation() async throws {
         let harness = try ConsumerHarness(3)
-        let task = Task {
+        @LockstepActor @Sendable func consume() async throws {
             var last: (records: GroupRecords, record: ConsumedRecord)?
             try await harness.client.consume(
                 ["t"], group: "g", commit: .manual,
                 onRevoked: { _ in
-                    MainActor.preconditionIsolated()
+                    LockstepActor.preconditionIsolated()
                     if let last { try await last.records.commit(last.record) }
                 }
             ) { records in
@@ -75,6 +76,7 @@ import Testing
                 }
             }
         }
+        let task = Task(executorPreference: Lockstep.shared) { try await consume() }
         expect(await errorCode { try await task.value }, .cancelled)
         expect(try await harness.committed, [0: 1])
     }

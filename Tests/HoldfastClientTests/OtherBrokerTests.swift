@@ -1,13 +1,14 @@
 import HoldfastAMQPWire
 import HoldfastBytes
 import HoldfastKafkaWire
+import HoldfastLockstep
 import HoldfastRecords
 import Testing
 
 @testable import HoldfastClient
 
 /// Behaviour that Apache Kafka 4.3.1 and RabbitMQ 4.2.5 have shown.
-@Suite(.timeLimit(.minutes(60))) struct OtherBrokerTests {
+@Suite(.lockstep, .timeLimit(.minutes(60))) struct OtherBrokerTests {
     @Test(arguments: [false, true]) func theGroupsOfAllCoordinatorsAreListed(isOneDead: Bool) async throws {
         let harness = try ConsumerHarness(0) { cluster in
             cluster.topics["__consumer_offsets"] = FakeCluster.nodes.map { .init(leader: $0) }

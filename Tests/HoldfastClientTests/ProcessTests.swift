@@ -1,11 +1,12 @@
 import HoldfastBytes
+import HoldfastLockstep
 import HoldfastRecords
 import Testing
 
 @testable import HoldfastClient
 
 /// Tests of `process` for topics.
-@Suite(.timeLimit(.minutes(60))) struct ProcessTests {
+@Suite(.lockstep, .timeLimit(.minutes(60))) struct ProcessTests {
     private static let failure = HoldfastError(.init("test"), "")
 
     /// Returns when the task is cancelled, like a handler that ignores the error of its work.
@@ -17,7 +18,7 @@ import Testing
 
     @Test func aCommitDoesNotPassAHandlerThatReturnsAfterACancellation() async throws {
         let (harness, last) = (try ConsumerHarness(9), AsyncStream.makeStream(of: Void.self))
-        let task = Task {
+        let task = Task(executorPreference: Lockstep.shared) {
             try await harness.client.process(["t"], group: "g", until: .end, concurrency: 2) { record in
                 if record.offset == 8 { last.continuation.finish() }
                 if record.offset == 4 || record.offset == 8 { await Self.waitForCancellation() }

@@ -1,10 +1,11 @@
 import HoldfastKafkaWire
+import HoldfastLockstep
 import Testing
 
 @testable import HoldfastClient
 
 /// Tests of the public producer, with its thread.
-struct SendBufferTests {
+@Suite(.lockstep) struct SendBufferTests {
     private let cluster = FakeCluster()
     private let network: FakeNetwork
     private let client: Holdfast
@@ -28,7 +29,7 @@ struct SendBufferTests {
 
     private func pendingSend(_ value: String, _ producer: Producer) async -> Task<RecordPosition, any Error> {
         let before = producer.buffer.waitingCount
-        let task = Task { try await producer.send(value, to: "t") }
+        let task = Task(executorPreference: Lockstep.shared) { try await producer.send(value, to: "t") }
         while producer.buffer.waitingCount == before { await Task.yield() }
         return task
     }
@@ -84,7 +85,7 @@ struct SendBufferTests {
     @Test func aShutdownDeliversTheBufferAndRefusesMore() async throws {
         let (producer, receipt) = try await fullProducer()
         let waiting = await pendingSend("late", producer)
-        let shutdown = Task { [client] in try await client.shutdown() }
+        let shutdown = Task(executorPreference: Lockstep.shared) { [client] in try await client.shutdown() }
         await #expect(throws: HoldfastError.shutDown) { try await waiting.value }
         release()
         try await shutdown.value

@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastClient
+import HoldfastTestSupport
 import HoldfastTestTiers
 import Synchronization
 import Testing
@@ -8,6 +9,9 @@ import Testing
 @testable import HoldfastSystemIO
 
 @Suite struct BlockingTests {
+    /// Timeout for the steps that must succeed.
+    private static let limitMilliseconds = 60_000
+
     /// Event loop on its own thread, until `stop`.
     private final class BackgroundLoop: Sendable {
         private let thread: WorkerThread
@@ -44,12 +48,6 @@ import Testing
         }
     }
 
-    private final class Port: Sendable {
-        let value = Mutex<UInt16>(0)
-        var number: UInt16 { value.withLock { $0 } }
-        var admin: AdminAddress { AdminAddress(host: "127.0.0.1", port: number, tls: nil) }
-    }
-
     /// Sends back what it gets, except for two requests: it ignores "s", and hangs up after "h".
     private final class Echo: ConnectionHandler {
         func connection(_ connection: Connection, received bytes: ByteSlice) {
@@ -73,11 +71,13 @@ import Testing
         func connectionDrained(_ connection: Connection) {}
     }
 
-    private func serve(_ port: Port, _ make: @escaping @Sendable () -> any ConnectionHandler) throws -> BackgroundLoop {
+    private func serve(
+        _ port: ReservedPort, _ make: @escaping @Sendable () -> any ConnectionHandler
+    ) throws -> BackgroundLoop {
         try BackgroundLoop { loop in
-            let settings = ListenerSettings(host: "127.0.0.1", port: 0, connection: ConnectionSettings(receive: .raw))
+            let settings = ListenerSettings(
+                host: "127.0.0.1", port: port.number, connection: ConnectionSettings(receive: .raw))
             let listener = try Listener(loop: loop, settings: settings) { _ in make() }
-            port.value.withLock { $0 = listener.port }
             return {
                 listener.close()
                 listener.closeConnections("end of the test")
@@ -86,16 +86,25 @@ import Testing
     }
 
     private func echo(
-        _ request: ByteSlice, at port: Port, host: String = "127.0.0.1", milliseconds: Int = 10_000
+        _ request: ByteSlice, at port: ReservedPort, host: String = "127.0.0.1",
+        milliseconds: Int = limitMilliseconds
     ) throws(BlockingError) -> ByteSlice {
         let exchange = BlockingExchange(
-            with: BrokerAddress(host: host, port: port.number), connectMilliseconds: milliseconds,
+            with: BrokerAddress(host: host, port: port.number), connectMilliseconds: Self.limitMilliseconds,
             timeoutMilliseconds: milliseconds, maximum: 4 << 20)
         return try exchange.run([request], tls: nil) { $0.count == request.count }
     }
 
+    private func get(
+        _ path: String, at port: ReservedPort, tls: TLSContext? = nil, maximum: Int = 1 << 20
+    ) throws(BlockingError) -> BlockingHTTP.Response {
+        try BlockingHTTP.get(
+            AdminAddress(host: "127.0.0.1", port: port.number, tls: tls), path: path,
+            connectMilliseconds: Self.limitMilliseconds, timeoutMilliseconds: Self.limitMilliseconds, maximum: maximum)
+    }
+
     @Test(.slow) func exchangesBytes() throws {
-        let port = Port()
+        let port = try ReservedPort()
         let background = try serve(port) { Echo() }
         for size in [3, 100, 3 << 20] {
             let body = ByteSlice((0..<size).map { UInt8($0 % 97) })
@@ -106,7 +115,7 @@ import Testing
 
     /// After a failed request, `wasConnected` tells whether the server may have carried it out.
     @Test(.slow) func silenceAndHangUpsAreErrors() throws {
-        let port = Port()
+        let port = try ReservedPort()
         let background = try serve(port) { Echo() }
         let target = "127.0.0.1:\(port.number)"
         let late = #expect(throws: BlockingError.self) { try echo(ByteSlice(utf8: "s"), at: port, milliseconds: 200) }
@@ -115,6 +124,7 @@ import Testing
         #expect(closed?.description == "\(target) closed the connection")
         #expect(late?.wasConnected == true && closed?.wasConnected == true)
         background.stop()
+        #expect(port.waitUntilClosed())
         let refused = #expect(throws: BlockingError.self) { try echo(ByteSlice(utf8: "s"), at: port) }
         #expect(refused?.description == "connecting to \(target) failed: Connection refused")
         #expect(refused?.wasConnected == false && refused?.isFailedHandshake == false)
@@ -122,47 +132,43 @@ import Testing
 
     /// A node that runs must not count as absent, only because TLS fails.
     @Test func aFailedHandshakeShowsThatAServerRuns() throws {
-        let port = Port()
+        let port = try ReservedPort()
         let background = try serve(port) { Redis() }
         let tls = try TLSContext(authorities: nil, certificate: nil, key: nil, verifiesServer: true)
-        let address = AdminAddress(host: "127.0.0.1", port: port.number, tls: tls)
-        let error = #expect(throws: BlockingError.self) { try BlockingHTTP.get(address, path: "/") }
+        let error = #expect(throws: BlockingError.self) { try get("/", at: port, tls: tls) }
         #expect(error?.isFailedHandshake == true && error?.wasConnected == false)
         background.stop()
     }
 
     @Test func getsPagesOverHTTP() throws {
-        let port = Port()
+        let port = try ReservedPort()
         let page = String(repeating: "holdfast ", count: 50_000)
         let background = try BackgroundLoop { loop in
-            let settings = HTTPServerSettings(host: "127.0.0.1", port: 0)
+            var settings = HTTPServerSettings(host: "127.0.0.1", port: port.number)
+            settings.requestTimeout = .milliseconds(Self.limitMilliseconds)
             let server = try HTTPServer(loop: loop, settings: settings) { (request: HTTPRequest) -> HTTPResponse in
                 if request.method == "POST" { return .json(request.body.text, status: 202) }
                 return request.path == "/metrics" ? .text(page) : .notFound
             }
-            port.value.withLock { $0 = server.port }
             return { server.close() }
         }
-        let found = try BlockingHTTP.get(port.admin, path: "/metrics")
+        let found = try get("/metrics", at: port)
         #expect(found.status == 200)
         #expect(found.body.text == page)
-        #expect(try BlockingHTTP.get(port.admin, path: "/x").status == 404)
+        #expect(try get("/x", at: port).status == 404)
         let posted = try BlockingHTTP.post(
-            port.admin, path: "/x", json: #"{"node":4}"#, token: nil)
+            AdminAddress(host: "127.0.0.1", port: port.number, tls: nil), path: "/x", json: #"{"node":4}"#, token: nil,
+            connectMilliseconds: Self.limitMilliseconds, timeoutMilliseconds: Self.limitMilliseconds)
         #expect(posted.status == 202 && posted.body.text == #"{"node":4}"#)
-        let long = #expect(throws: BlockingError.self) {
-            try BlockingHTTP.get(port.admin, path: "/metrics", maximum: 1000)
-        }
+        let long = #expect(throws: BlockingError.self) { try get("/metrics", at: port, maximum: 1000) }
         #expect(long == .badResponse("response longer than 1000 bytes"))
         background.stop()
     }
 
     @Test func aServerWithoutHTTPIsNamed() throws {
-        let port = Port()
+        let port = try ReservedPort()
         let background = try serve(port) { Redis() }
-        let error = #expect(throws: BlockingError.self) {
-            try BlockingHTTP.get(port.admin, path: "/")
-        }
+        let error = #expect(throws: BlockingError.self) { try get("/", at: port) }
         #expect(error == .badResponse("127.0.0.1:\(port.number) does not speak HTTP"))
         background.stop()
     }

@@ -1,5 +1,6 @@
 import HoldfastBroker
 import HoldfastBytes
+import HoldfastLockstep
 import HoldfastTestTiers
 import Testing
 
@@ -7,7 +8,7 @@ import Testing
 @testable import HoldfastSpoolSimulator
 
 /// The client's queues, against the gateways of simulated nodes.
-@Suite(.timeLimit(.minutes(60))) struct QueueClientTests {
+@Suite(.lockstep, .timeLimit(.minutes(60))) struct QueueClientTests {
     private func code(_ body: () async throws -> Void) async -> HoldfastError.Code? {
         do { try await body() } catch { return (error as? HoldfastError)?.code ?? .malformed }
         return nil
@@ -114,7 +115,7 @@ import Testing
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await client.declareQueue("jobs")
             _ = try await client.publish(all: (0..<9).map { .init("\($0)") }, exchange: "", routingKey: "jobs")
-            let task = Task {
+            let task = Task(executorPreference: Lockstep.shared) {
                 try await jobs.consume(prefetch: 4) { deliveries in
                     try await deliveries.next()?.ack()
                     for try await _ in deliveries {
@@ -135,7 +136,7 @@ import Testing
             let full = try await client.declareQueue("full", arguments: limits)
             let body = Payload([UInt8](repeating: 0, count: 400_000))
             // These messages fill a producer's buffer.
-            for _ in 0..<41 { Task { try await full.send(body) } }
+            for _ in 0..<41 { Task(executorPreference: Lockstep.shared) { try await full.send(body) } }
             while await client.statistics().bufferedBytes < 41 * body.count { await Task.yield() }
             try await jobs.send(body)
             #expect(await client.statistics().recordsFailed == 0)

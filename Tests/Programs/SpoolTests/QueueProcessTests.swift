@@ -1,11 +1,11 @@
 import HoldfastBytes
-import HoldfastTestTiers
+import HoldfastLockstep
 import Testing
 
 @testable import HoldfastClient
 
 /// `Queue.process`, against the gateways of simulated nodes.
-@Suite(.timeLimit(.minutes(60))) struct QueueProcessTests {
+@Suite(.lockstep, .timeLimit(.minutes(60))) struct QueueProcessTests {
     /// Declares the queue "jobs" with the messages "0", "1" and so on. Its dead letters go to the queue "dead".
     private func declareJobs(_ count: Int, deliveryLimit: Int, _ client: Holdfast) async throws -> HoldfastClient.Queue
     {
@@ -22,7 +22,7 @@ import Testing
         _ count: Int, of concurrency: Int, _ jobs: HoldfastClient.Queue
     ) async -> Task<Void, any Error> {
         let started = AsyncStream.makeStream(of: Void.self)
-        let task = Task {
+        let task = Task(executorPreference: Lockstep.shared) {
             try await jobs.process(concurrency: concurrency) { _ in
                 started.continuation.yield()
                 let (stream, continuation) = AsyncStream.makeStream(of: Void.self)
@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    @Test(.slow) func aReturnAfterACancellationSettlesNothing() async throws {
+    @Test func aReturnAfterACancellationSettlesNothing() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await declareJobs(8, deliveryLimit: 0, client)
             let task = await start(8, of: 8, jobs)
@@ -55,7 +55,7 @@ import Testing
     }
 
     /// The outage lasts 150 ms of simulated time. The pauses before a job's last delivery add up to 210 ms.
-    @Test(.slow) func aShortOutageSendsNoJobToTheDeadLetters() async throws {
+    @Test func aShortOutageSendsNoJobToTheDeadLetters() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await declareJobs(10, deliveryLimit: 3, client)
             let (end, ended) = (Locked<Instant?>(nil), AsyncStream.makeStream(of: String.self))
@@ -77,7 +77,7 @@ import Testing
     }
 
     /// Job 0 ends its connection three times, as a crash does.
-    @Test(.slow, arguments: [1, 3]) func aCrashingJobGoesToTheDeadLettersAlone(concurrency: Int) async throws {
+    @Test(arguments: [1, 3]) func aCrashingJobGoesToTheDeadLettersAlone(concurrency: Int) async throws {
         try await SimulatedDriver.withClient { client, driver in
             let jobs = try await declareJobs(4, deliveryLimit: 2, client)
             for life in 0..<3 {
@@ -99,14 +99,14 @@ import Testing
     }
 
     /// Job 0 comes back from another worker, while this one runs job 1 and has free places.
-    @Test(.slow, arguments: [1, 5]) func aBusyWorkerRunsASuspectedJobAlone(deliveryLimit: Int) async throws {
+    @Test(arguments: [1, 5]) func aBusyWorkerRunsASuspectedJobAlone(deliveryLimit: Int) async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await declareJobs(2, deliveryLimit: deliveryLimit, client)
             try await failFirst(deliveryLimit == 1 ? 0 : 1, of: jobs)
             let (events, gate) = (AsyncStream.makeStream(of: String.self), AsyncStream.makeStream(of: Void.self))
             let work = try await jobs.take { deliveries in
                 let held = try await deliveries.next()
-                let work = Task {
+                let work = Task(executorPreference: Lockstep.shared) {
                     try await jobs.process(concurrency: 4) { job in
                         events.continuation.yield("begin \(job.body.text)")
                         if job.body == "1" { for await _ in gate.stream {} }
@@ -127,7 +127,7 @@ import Testing
     }
 
     /// The pause of job 0 outlasts the test.
-    @Test(.slow) func aJobThatAlwaysThrowsHoldsUpNoOther() async throws {
+    @Test func aJobThatAlwaysThrowsHoldsUpNoOther() async throws {
         try await SimulatedDriver.withClient { client, _ in
             let jobs = try await declareJobs(4, deliveryLimit: 5, client)
             try await failFirst(2, of: jobs)

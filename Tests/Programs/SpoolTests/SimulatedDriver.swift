@@ -1,5 +1,6 @@
 import HoldfastBytes
 import HoldfastCPosix
+import HoldfastLockstep
 import HoldfastSimulator
 
 @testable import HoldfastClient
@@ -13,10 +14,11 @@ final class SimulatedDriver: ClientDriver, BlockingClient, @unchecked Sendable {
     private var sockets: [any Socket] = []
     private var serve: (() -> Void)?
 
-    /// Runs `body` with a client of a new cluster.
+    /// Runs `body` with a client of a new cluster. The suite needs the trait `.lockstep`.
     static func withClient(
         _ change: (inout ClientSettings) -> Void = { _ in }, _ body: (Holdfast, SimulatedDriver) async throws -> Void
     ) async throws {
+        Lockstep.shared.requireCurrent()
         let (driver, nodes) = (try SimulatedDriver(), (1...3).map { "node\($0):900\($0)" })
         var settings = ClientSettings(bootstrap: nodes, amqp: nodes)
         change(&settings)
@@ -54,17 +56,26 @@ final class SimulatedDriver: ClientDriver, BlockingClient, @unchecked Sendable {
     func run(_ engine: ClientEngine, until isDone: () -> Bool) {
         withoutActuallyEscaping(isDone) { isDone in
             serve = { [self] in
-                while !isDone(), simulation.violation == nil {
-                    var entry = pollfd(fd: jobs.descriptor, events: Int16(POLLIN), revents: 0)
-                    if poll(&entry, 1, 1) == 0 { _ = simulation.wait(microseconds: 2_000) { false } }
-                    jobs.run()
-                    network.serve()
-                    _ = engine.runTimers()
+                var isFinished = false
+                while !isFinished {
+                    isFinished = Lockstep.shared.whenSuspended {
+                        takeStep(engine)
+                        return isDone() || simulation.violation != nil
+                    }
                 }
             }
             simulation.blockingClient = self
             _ = simulation.run()
         }
+    }
+
+    /// Runs the posted jobs. Without any, lets 2 ms of simulated time pass.
+    private func takeStep(_ engine: ClientEngine) {
+        var entry = pollfd(fd: jobs.descriptor, events: Int16(POLLIN), revents: 0)
+        if poll(&entry, 1, 0) == 0 { _ = simulation.wait(microseconds: 2_000) { false } }
+        jobs.run()
+        network.serve()
+        _ = engine.runTimers()
     }
 
     func prepare() {

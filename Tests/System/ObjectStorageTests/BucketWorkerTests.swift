@@ -10,7 +10,9 @@ import Testing
 @Suite struct BucketWorkerTests {
     /// Listens, and answers only while `loop` runs.
     private func server(_ loop: EventLoop, _ respond: @escaping (HTTPRequest) -> HTTPResponse) throws -> HTTPServer {
-        try HTTPServer(loop: loop, settings: HTTPServerSettings(host: "127.0.0.1", port: 0), respond: respond)
+        var settings = HTTPServerSettings(host: "127.0.0.1", port: 0)
+        settings.requestTimeout = .seconds(60)
+        return try HTTPServer(loop: loop, settings: settings, respond: respond)
     }
 
     private func worker(for server: HTTPServer, stallTime: Duration = .seconds(60)) throws -> BucketWorker {

@@ -20,7 +20,7 @@ import Testing
     }
 
     @Test func echoesFramesSplitAtEveryByte() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try echo(loop, frames())
         defer { server.close() }
         let stream = framed([1]) + framed([2, 3, 4, 5]) + framed(Array(6..<40))
@@ -42,14 +42,17 @@ import Testing
     @Test func inputThatArrivesDuringATurnGetsALaterTime() throws {
         let loop = try EventLoop()
         var clients: [RawClient] = []
+        var connections: [Connection] = []
         var sent: (turnStart: Instant, time: Instant, wall: Int64)?
         var lateFrames = 0
-        let server = try TestServer(loop: loop, frames()) { _, frame in
+        let server = try TestServer(loop: loop, frames()) { connection, frame in
             guard let sent else {
                 // Both sockets are ready in this turn, and the second one has not been read yet.
                 while SystemClock.wallMilliseconds == loop.wallMilliseconds {}
                 sent = (loop.now, SystemClock.now, SystemClock.wallMilliseconds)
                 for client in clients { #expect(client.send(framed([2])[...]) == 5) }
+                let other = connections.first { $0 !== connection }
+                #expect(waitUntil { other?.unreadBytes == 10 })
                 return
             }
             guard frame.array == [2], loop.now == sent.turnStart else { return }
@@ -60,13 +63,11 @@ import Testing
         defer { server.close() }
         clients = try (0..<2).map { _ in try RawClient(port: server.port) }
         #expect(turn(loop) { server.recorders.count == 2 })
-        // The kernel may deliver the bytes after the turn. Then another round is needed.
-        for round in 1...100 where lateFrames == 0 {
-            sent = nil
-            for client in clients { #expect(client.send(framed([1])[...]) == 5) }
-            try #require(turn(loop) { server.recorders.allSatisfy { $0.frames.count == 2 * round } })
-        }
-        #expect(lateFrames > 0)
+        connections = server.recorders.compactMap(\.connection)
+        for client in clients { #expect(client.send(framed([1])[...]) == 5) }
+        #expect(waitUntil { connections.allSatisfy { $0.unreadBytes == 5 } })
+        #expect(turn(loop) { server.recorders.allSatisfy { $0.frames.count == 2 } })
+        #expect(lateFrames == 1)
     }
 
     @Test func clientsWithLongRequestsTakeTurns() throws {
@@ -86,6 +87,7 @@ import Testing
             client.close()
         }
         #expect(turn(loop) { server.recorders.count == 2 })
+        #expect(waitUntil { server.recorders.allSatisfy { $0.connection?.unreadBytes == 15 } })
         for recorder in server.recorders { recorder.connection?.resumeReading() }
         #expect(turn(loop) { server.recorders.allSatisfy { $0.closed != nil } })
         #expect(server.recorders.allSatisfy { $0.frames == [[1], [2], [3]] })
@@ -96,7 +98,7 @@ import Testing
     }
 
     @Test func connectionsUseKeepalive() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try echo(loop, frames())
         defer { server.close() }
         let client = try RawClient(port: server.port)
@@ -110,7 +112,7 @@ import Testing
 
     @Test(arguments: [Int32(-1), 0, 2_147_483_647, -2_147_483_648, 1025])
     func aBadLengthClosesThatConnectionOnly(_ length: Int32) throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try echo(loop, frames(1024))
         defer { server.close() }
         let good = try RawClient(port: server.port)
@@ -132,7 +134,7 @@ import Testing
     }
 
     @Test(.slow) func aLargeFrameGoesThereAndBack() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try echo(loop, frames(32 << 20))
         defer { server.close() }
         let stream = framed(randomBytes(9 << 20, seed: 1)) + framed([1, 2, 3])
@@ -148,7 +150,7 @@ import Testing
     }
 
     @Test func manyRepliesOfATurnLeaveInOrder() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, frames()) { connection, frame in
             for number in 0..<2_000 { connection.send(ByteSlice(framed([UInt8(number & 255), UInt8(number >> 8)]))) }
             #expect(connection.queuedBytes == 12_000)
@@ -167,7 +169,7 @@ import Testing
     }
 
     @Test func aPausedConnectionDeliversNothingAndForgetsNothing() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, frames()) { connection, _ in connection.pauseReading() }
         defer { server.close() }
         let client = try RawClient(port: server.port)
@@ -189,7 +191,7 @@ import Testing
     }
 
     @Test func aResetWhilePausedEndsTheConnection() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, frames()) { connection, _ in connection.pauseReading() }
         defer { server.close() }
         let client = try RawClient(port: server.port)
@@ -203,7 +205,7 @@ import Testing
     }
 
     @Test(.slow, arguments: [true, false]) func requestsOfAPausedClientOutliveItsResetForAWhile(resumes: Bool) throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         var settings = frames()
         settings.yieldsWhenBusy = true
         let server = try TestServer(loop: loop, settings) { if $1[0] == 1 { $0.pauseReading() } }
@@ -222,7 +224,7 @@ import Testing
     }
 
     @Test(.slow) func aSlowReaderBlocksOnlyItself() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, frames()) { connection, frame in
             if frame[0] == 1 { connection.send(ByteSlice([UInt8](repeating: 5, count: 8 << 20))) }
             if frame[0] == 2 { connection.send(frame) }
@@ -254,7 +256,7 @@ import Testing
     @Test(.slow, arguments: [false, true]) func closeAfterFlushDeliversTheLastBytesDespiteUnreadInput(isWanted: Bool)
         throws
     {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let last = randomBytes(3 << 20, seed: 3)
         let server = try TestServer(loop: loop, frames(64)) { connection, _ in
             connection.send(ByteSlice(last))
@@ -275,7 +277,7 @@ import Testing
     }
 
     @Test func aLingeringConnectionDeliversItsInput() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, frames(1 << 20)) { connection, _ in
             connection.pauseReading()
             connection.closeAfterFlush(deliversInput: true)
@@ -290,7 +292,7 @@ import Testing
     }
 
     @Test func aClientGetsExactlyTheTransmittedBytes() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, frames(64)) { connection, _ in
             connection.limitUnsent(to: 16 << 10)
             connection.send(ByteSlice([UInt8](repeating: 7, count: 4 << 20)))
@@ -300,6 +302,8 @@ import Testing
         client.send(framed([1]), loop)
         #expect(turn(loop) { server.recorders.first?.connection?.isBlocked == true })
         let connection = try #require(server.recorders[0].connection)
+        // Until then, the kernel could transmit more bytes between their count and the reset.
+        #expect(turn(loop) { connection.isProbingFullWindow })
         connection.close()
         #expect(
             turn(loop) {
@@ -310,7 +314,7 @@ import Testing
     }
 
     @Test func aClientThatDoesNotReadIsGivenUpInTime() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, frames(64)) { connection, _ in
             connection.send(ByteSlice([UInt8](repeating: 7, count: 32 << 20)))
             connection.closeAfterFlush(within: .milliseconds(1))
@@ -323,7 +327,7 @@ import Testing
 
     /// A producer that wants no acknowledgement sends and disconnects.
     @Test func framesFromBeforeAPauseOutliveTheClient() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, frames(64)) { connection, _ in connection.pauseReading() }
         defer { server.close() }
         let client = try RawClient(port: server.port)
@@ -339,7 +343,7 @@ import Testing
     }
 
     @Test func rawModeHandsOutTheStream() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, ConnectionSettings(receive: .raw))
         defer { server.close() }
         let stream = randomBytes(700_000, seed: 4)
@@ -354,7 +358,7 @@ import Testing
     }
 
     @Test func connectionsBeyondTheLimitAreClosedAtOnce() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, frames(), maximumConnections: 2)
         defer { server.close() }
         let first = try RawClient(port: server.port)
@@ -382,7 +386,7 @@ import Testing
     private func acceptWithoutDescriptors() throws {
         var limit = rlimit(rlim_cur: 100, rlim_max: 100)
         try #require(setrlimit(Int32(RLIMIT_NOFILE.rawValue), &limit) == 0)
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try echo(loop, frames())
         defer { server.close() }
         var failures: [SystemError] = []
@@ -410,7 +414,7 @@ import Testing
     }
 
     @Test func aPortInUseIsNamedInTheError() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, frames())
         defer { server.close() }
         let settings = ListenerSettings(host: "127.0.0.1", port: server.port, connection: frames())
@@ -433,7 +437,7 @@ import Testing
         weak var leftLoop: EventLoop?
         weak var leftConnection: Connection?
         try {
-            let loop = try EventLoop()
+            let loop = try EventLoop.withManualClock()
             leftLoop = loop
             let server = try echo(loop, frames())
             let client = try RawClient(port: server.port)
@@ -448,7 +452,7 @@ import Testing
 
     @Test(arguments: [10, 20_000, 100_000, 300_000])
     func neitherAFrameNorAnIdleConnectionKeepsALargeBuffer(size: Int) throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         var kept: [ByteSlice] = []
         var settings = frames()
         settings.receiveBuffer = 128 << 10

@@ -11,15 +11,16 @@ import Testing
     @Test func timersFireInOrderAndNotAfterCancellation() throws {
         let loop = try EventLoop()
         var fired: [Int] = []
+        // Delays count from the loop's time, which stands still between turns.
+        let start = loop.now
         loop.schedule(after: .milliseconds(3)) { fired.append(3) }
         loop.schedule(after: .milliseconds(1)) { fired.append(1) }
         let cancelled = loop.schedule(after: .milliseconds(2)) { fired.append(2) }
         loop.schedule(after: .milliseconds(1)) { fired.append(11) }
         loop.cancel(cancelled)
-        let start = SystemClock.now
         #expect(turn(loop) { fired.count == 3 })
         #expect(fired == [1, 11, 3])
-        #expect(SystemClock.now - start >= .microseconds(2_900))
+        #expect(SystemClock.now - start >= .milliseconds(3))
         #expect(loop.pendingTimers == 0)
     }
 
@@ -139,12 +140,10 @@ import Testing
                 semaphore.wait()
             }
         }
-        var turnsThatTimedOut = 0
         while seen < rounds {
-            let before = seen
-            loop.turn(maximumWait: .seconds(5))
-            if seen == before { turnsThatTimedOut += 1 }
-            if turnsThatTimedOut > 1000 { break }
+            let start = SystemClock.now
+            loop.turn(maximumWait: waitLimit)
+            try #require(SystemClock.now - start < waitLimit)
         }
         #expect(seen == rounds)
         thread.join()

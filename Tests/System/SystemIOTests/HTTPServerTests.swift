@@ -10,6 +10,8 @@ import Testing
 @Suite struct HTTPServerTests {
     private func settings(_ change: (inout HTTPServerSettings) -> Void = { _ in }) -> HTTPServerSettings {
         var settings = HTTPServerSettings(host: "127.0.0.1", port: 0)
+        settings.requestTimeout = unreachedTimeout
+        settings.idleTimeout = unreachedTimeout
         change(&settings)
         return settings
     }
@@ -24,7 +26,7 @@ import Testing
     private func exchange(
         _ text: String, _ change: (inout HTTPServerSettings) -> Void = { _ in }
     ) throws -> String {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try HTTPServer(loop: loop, settings: settings(change), respond: describe)
         let client = try RawClient(port: server.port)
         client.send(Array(text.utf8), loop)
@@ -64,7 +66,7 @@ import Testing
     }
 
     @Test(.slow) func aClientThatDoesNotReadIsNotServedFurther() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         var served = 0
         let document = HTTPResponse.text(String(repeating: "x", count: 1 << 20))
         let server = try HTTPServer(loop: loop, settings: settings()) { _ in
@@ -73,9 +75,10 @@ import Testing
         }
         let client = try RawClient(port: server.port)
         client.send(Array(String(repeating: "GET / HTTP/1.1\r\n\r\n", count: 60).utf8), loop)
+        #expect(turn(loop) { served > 0 })
         for _ in 0..<200 { loop.turn(maximumWait: .zero) }
         // The kernel buffers less than 20 MiB for a connection on loopback.
-        #expect(served > 0 && served < 20)
+        #expect(served < 20)
         #expect(
             turn(loop) {
                 client.poll()
@@ -86,7 +89,7 @@ import Testing
     }
 
     @Test(.slow) func theOldestUnreadAnswerLosesItsConnectionWhenAllTogetherAreTooLarge() throws {
-        let (loop, size) = (try EventLoop(), 20 << 20)
+        let (loop, size) = (try EventLoop.withManualClock(), 20 << 20)
         var served = 0
         let document = HTTPResponse.text(String(repeating: "x", count: size))
         let server = try HTTPServer(loop: loop, settings: settings { $0.unreadLimit = 2 * size }) { _ in
@@ -100,10 +103,11 @@ import Testing
             return client
         }
         func getsAnswer(_ client: RawClient) -> Bool {
+            let total = document.head(keepsAlive: true).count + size
             #expect(
                 turn(loop) {
                     client.poll()
-                    return client.isAtEnd || client.received.count > size
+                    return client.isAtEnd || client.received.count == total
                 })
             return !client.isAtEnd
         }
@@ -149,7 +153,7 @@ import Testing
     }
 
     @Test func aRequestSplitAtEveryByteIsServed() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try HTTPServer(loop: loop, settings: settings(), respond: describe)
         let text = Array("GET /a HTTP/1.1\r\nHost: x\r\n\r\n".utf8)
         let client = try RawClient(port: server.port)
@@ -166,7 +170,7 @@ import Testing
     }
 
     @Test(.slow) func answersMayComeLaterAndForgottenOnesAreErrors() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         var waiting: [HTTPReply] = []
         let server = try HTTPServer(loop: loop, settings: settings()) { request, reply in
             if request.path == "/later" { waiting.append(reply) }
@@ -197,7 +201,7 @@ import Testing
     }
 
     @Test func aNewConnectionDisplacesTheOneThatWasIdleLongest() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try HTTPServer(loop: loop, settings: settings { $0.maximumConnections = 2 }, respond: describe)
         func isAnswered(_ client: RawClient) -> Bool {
             let known = client.received.count

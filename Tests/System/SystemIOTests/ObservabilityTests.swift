@@ -8,11 +8,11 @@ import Testing
 @testable import HoldfastSystemIO
 
 @Suite struct ObservabilityTests {
-    /// Lines that `body` logs.
+    /// Lines that `body` logs. The clock of the rate limiter stands still.
     private func lines(_ level: LogLevel = .info, node: UInt32? = 1, _ body: (LineLogger) -> Void) throws -> [String] {
         var ends: [Int32] = [0, 0]
         try #require(pipe(&ends) == 0)
-        body(LineLogger(node: node, level: level, descriptor: ends[1]))
+        body(LineLogger(node: node, level: level, descriptor: ends[1], now: { .zero }))
         close(ends[1])
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 4096)

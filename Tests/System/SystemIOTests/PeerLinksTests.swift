@@ -12,11 +12,17 @@ import Testing
     private static let cluster = ByteSlice(Array(1...16))
     private static let key = ClusterKey.random()
     private static let nonce = ByteSlice(Array(1...32))
+    /// Port that refuses connections.
+    private let closedPort: ReservedPort
+
+    init() throws { closedPort = try ReservedPort() }
 
     /// Links of one node, with their events.
     private final class Peer {
         let links: PeerLinks
         let id: NodeID
+        /// Port of the links. Other nodes still dial it after a shutdown, so no other test may get it.
+        let port: ReservedPort
         var events: [String] = []
         var frames: [[UInt8]] = []
         var reports: [PeerReport] = []
@@ -24,14 +30,17 @@ import Testing
         var stopped: Set<NodeID> = []
 
         init(
-            _ loop: EventLoop, _ id: UInt32, cluster: ByteSlice = PeerLinksTests.cluster, port: UInt16 = 0,
+            _ loop: EventLoop, _ id: UInt32, cluster: ByteSlice = PeerLinksTests.cluster, port: ReservedPort? = nil,
             key: ClusterKey? = PeerLinksTests.key, logger: LineLogger? = nil,
             _ change: (inout PeerLinksSettings) -> Void = { _ in }
         ) throws {
             self.id = NodeID(id)
+            self.port = try port ?? ReservedPort()
             var settings = PeerLinksSettings(
                 localID: NodeID(id), clusterID: cluster, keys: key.map { KeyRing($0) }, listenHost: "127.0.0.1",
-                listenPort: port)
+                listenPort: self.port.number)
+            settings.handshakeTimeout = unreachedTimeout
+            settings.unacknowledgedMilliseconds = Int32(unreachedTimeout.wholeMilliseconds)
             settings.minimumBackoff = .milliseconds(2)
             settings.maximumBackoff = .milliseconds(20)
             change(&settings)
@@ -70,11 +79,12 @@ import Testing
 
     private func shutDown(_ loop: EventLoop, _ peers: Peer...) {
         for peer in peers { peer.links.shutDown() }
+        for peer in peers { #expect(peer.port.waitUntilClosed()) }
         for _ in 0..<3 { loop.turn(maximumWait: .zero) }
     }
 
     @Test func aCutDropsFramesOneWayAndItsEndReplacesTheConnection() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         #expect(connected(loop, one, two))
         two.links.setCuts([one.id])
@@ -89,7 +99,7 @@ import Testing
     }
 
     @Test func threeNodesGetOneLinkPerPairAndExchangeFrames() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let peers = try (1...3).map { try Peer(loop, $0) }
         for peer in peers { peer.links.setPeers(peers.map(\.address)) }
         #expect(turn(loop) { peers.allSatisfy { $0.links.connectedPeers.count == 2 } })
@@ -108,7 +118,7 @@ import Testing
     }
 
     @Test(.slow) func largeFramesPassAfterTheHandshake() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         #expect(connected(loop, one, two))
         let body = randomBytes(5 << 20, seed: 31)
@@ -119,7 +129,7 @@ import Testing
     }
 
     @Test func bothEndsOfALinkUseALossBasedCongestionControl() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         #expect(connected(loop, one, two))
         for (peer, other) in [(one, two), (two, one)] {
@@ -134,7 +144,7 @@ import Testing
     }
 
     @Test(.slow) func controlAndOtherLanesPassALargeFrame() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         #expect(connected(loop, one, two))
         let body = randomBytes(5 << 20, seed: 32)
@@ -151,7 +161,7 @@ import Testing
     }
 
     @Test func aPartOfAFrameIsContactAndAWrongFragmentEndsTheLink() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let two = try Peer(loop, 2)
         let client = try RawClient(port: two.links.port)
         let fragment = framed([FragmentAssembler.marker, 1, 0x7f, 0, 0, 0, 9])
@@ -163,7 +173,7 @@ import Testing
     }
 
     @Test func aQueueAboveItsLimitResetsTheLink() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let one = try Peer(loop, 1) { $0.queueLimit = 10_000 }
         let two = try Peer(loop, 2)
         #expect(connected(loop, one, two))
@@ -178,7 +188,7 @@ import Testing
     }
 
     @Test func clientBytesLeaveRoomInTheQueue() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let one = try Peer(loop, 1) { $0.queueLimit = 20_000 }
         let two = try Peer(loop, 2)
         #expect(!one.links.hasCapacity(for: 1, to: two.id))
@@ -190,11 +200,11 @@ import Testing
     }
 
     @Test func linksComeBackAfterTheOtherSideHasGone() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let one = try Peer(loop, 1)
         var two = try Peer(loop, 2)
         #expect(connected(loop, one, two))
-        let port = two.links.port
+        let port = two.port
         for round in 1...3 {
             shutDown(loop, two)
             #expect(turn(loop) { one.events.filter { $0 == "down 2" }.count == round })
@@ -213,9 +223,9 @@ import Testing
     }
 
     @Test(arguments: [true, false]) func eachSideLearnsThatItsPeerHasStopped(hasLowerID: Bool) throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let one = try Peer(loop, 1)
-        let two = try Peer(loop, 2) { ($0.reverseDialDelay, $0.probeDelay) = (.seconds(3_600), .milliseconds(2)) }
+        let two = try Peer(loop, 2) { ($0.reverseDialDelay, $0.probeDelay) = (unreachedTimeout, .milliseconds(2)) }
         #expect(connected(loop, one, two))
         #expect(one.stopped.isEmpty && two.stopped.isEmpty)
         let (running, gone) = hasLowerID ? (one, two) : (two, one)
@@ -225,7 +235,7 @@ import Testing
     }
 
     @Test func aWrongClusterIsRefusedWithAReasonOnBothSides() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let one = try Peer(loop, 1, cluster: ByteSlice(Array(2...17)))
         let two = try Peer(loop, 2)
         one.links.setPeers([two.address])
@@ -239,7 +249,7 @@ import Testing
     }
 
     @Test func aWrongNodeIsRefused() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         // Node 1 has the address of node 2 for node 3.
         one.links.setPeers([PeerAddress(id: NodeID(3), host: "127.0.0.1", port: two.links.port)])
@@ -252,7 +262,7 @@ import Testing
     /// A node that was removed, or not added yet, may call, so that it can be told. It is not dialled after its link
     /// breaks.
     @Test func anOutsiderMayCall() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         one.links.setPeers([two.address])
         #expect(turn(loop) { one.links.connectedPeers == [two.id] && two.links.connectedPeers == [one.id] })
@@ -267,7 +277,7 @@ import Testing
 
     /// An established link stays up for the last messages. It is not established again.
     @Test func aFormerPeerKeepsItsLinkUntilItBreaks() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         #expect(connected(loop, one, two))
         one.links.setPeers([])
@@ -281,7 +291,7 @@ import Testing
 
     /// Peers with lower ids should dial. If they do not, this node dials them.
     @Test func aNodeThatIsNotCalledDialsPeersWithLowerIds() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let one = try Peer(loop, 1)
         let two = try Peer(loop, 2) { $0.reverseDialDelay = .milliseconds(20) }
         two.links.setPeers([one.address])
@@ -290,7 +300,7 @@ import Testing
     }
 
     @Test(.slow) func aCloneIsReportedAndNeverLocksTheMemberOut() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         #expect(connected(loop, one, two))
         let second = try Peer(loop, 2) { $0.reverseDialDelay = .milliseconds(2) }
@@ -311,17 +321,17 @@ import Testing
 
     /// A peer may have moved while this node was down. Its call is then the only way to learn the new address.
     @Test func aPeerThatCannotBeReachedMayCall() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let one = try Peer(loop, 1)
         let two = try Peer(loop, 2) { $0.reverseDialDelay = .milliseconds(20) }
-        one.links.setPeers([PeerAddress(id: two.id, host: "127.0.0.1", port: 1)])
+        one.links.setPeers([PeerAddress(id: two.id, host: "127.0.0.1", port: closedPort.number)])
         two.links.setPeers([one.address])
         #expect(turn(loop) { one.links.connectedPeers == [two.id] && two.links.connectedPeers == [one.id] })
         shutDown(loop, one, two)
     }
 
     @Test func outsidersAreBounded() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let one = try Peer(loop, 1) { $0.maximumNonMembers = 1 }
         let others = try (2...3).map { try Peer(loop, $0) { $0.reverseDialDelay = .milliseconds(2) } }
         for other in others { other.links.setPeers([one.address]) }
@@ -352,9 +362,9 @@ import Testing
     }
 
     @Test func aWrongVersionIsRefusedAndGarbageIsCut() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let two = try Peer(loop, 2)
-        two.links.setPeers([PeerAddress(id: NodeID(1), host: "127.0.0.1", port: 1)])
+        two.links.setPeers([PeerAddress(id: NodeID(1), host: "127.0.0.1", port: closedPort.number)])
         let version = try answer(loop, two, hello(1, 2, version: 7))
         let reason = "builds of Holdfast with the protocol versions 7 and 14 cannot form a cluster"
         #expect(version.handshake == .refusal(reason + "; run the same build on all nodes"))
@@ -403,7 +413,7 @@ import Testing
     }
 
     @Test func aSilentStrangerIsCutOff() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let two = try Peer(loop, 2) { $0.handshakeTimeout = .milliseconds(30) }
         #expect(try answer(loop, two, []).raw.isEmpty)
         #expect(two.refusals == ["handshake timed out"])
@@ -411,7 +421,7 @@ import Testing
     }
 
     @Test func aServerThatSaysNothingIsGivenUpOn() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, ConnectionSettings(receive: .raw))
         let one = try Peer(loop, 1) { $0.handshakeTimeout = .milliseconds(20) }
         one.links.setPeers([PeerAddress(id: NodeID(2), host: "127.0.0.1", port: server.port)])
@@ -422,7 +432,7 @@ import Testing
     }
 
     @Test func anHTTPServerAtThePeerAddressIsNamed() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let server = try TestServer(loop: loop, ConnectionSettings(receive: .raw)) { connection, _ in
             connection.send(ByteSlice(utf8: "HTTP/1.1 400 Bad Request\r\n\r\n"))
         }
@@ -447,7 +457,7 @@ import Testing
     }
 
     @Test func aStrangerNeitherReplacesALinkNorDeliversAFrame() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         #expect(connected(loop, one, two))
         for count: UInt64 in 1...3 {
@@ -462,9 +472,9 @@ import Testing
     }
 
     @Test func silentStrangersAreBoundedAndLockNoPeerOut() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let one = try Peer(loop, 1)
-        let two = try Peer(loop, 2) { ($0.maximumUnauthenticated, $0.handshakeTimeout) = (4, .seconds(600)) }
+        let two = try Peer(loop, 2) { $0.maximumUnauthenticated = 4 }
         var strangers: [RawClient] = []
         for _ in 1...2 {
             strangers += try (1...20).map { _ in try RawClient(port: two.links.port) }
@@ -480,7 +490,7 @@ import Testing
     }
 
     @Test func aNodeWithoutAKeyDialsOnlyLoopback() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let one = try Peer(loop, 1, key: nil)
         one.links.setPeers([PeerAddress(id: NodeID(2), host: "192.0.2.1", port: 1)])
         let reason = "this node has no cluster key, so it does not connect to 192.0.2.1:1"
@@ -489,9 +499,9 @@ import Testing
     }
 
     @Test func aNewerLinkOfTheSamePeerReplacesTheOlder() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let two = try Peer(loop, 2)
-        two.links.setPeers([PeerAddress(id: NodeID(1), host: "127.0.0.1", port: 1)])
+        two.links.setPeers([PeerAddress(id: NodeID(1), host: "127.0.0.1", port: closedPort.number)])
         let older = try RawClient(port: two.links.port)
         older.send(proof(loop, older), loop)
         #expect(turn(loop) { two.events == ["up 1"] })
@@ -511,7 +521,7 @@ import Testing
     }
 
     @Test(.slow) func aSecondProcessIsRefusedUntilTheFirstIsUnreachable() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (second, two) = (try Peer(loop, 1), try Peer(loop, 2))
         let first = try RawClient(port: two.links.port)
         first.send(proof(loop, first), loop)
@@ -524,10 +534,10 @@ import Testing
     }
 
     @Test func aRefusedCloneLeavesAllPeersToTheOriginal() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (one, clone, two, three) = (try Peer(loop, 1), try Peer(loop, 1), try Peer(loop, 2), try Peer(loop, 3))
         #expect(connected(loop, one, two))
-        clone.links.setPeers([PeerAddress(id: two.id, host: "127.0.0.1", port: 1), three.address])
+        clone.links.setPeers([PeerAddress(id: two.id, host: "127.0.0.1", port: closedPort.number), three.address])
         #expect(turn(loop) { clone.links.connectedPeers == [three.id] })
         clone.links.setPeers([two.address, three.address])
         one.links.setPeers([two.address, three.address])
@@ -536,7 +546,7 @@ import Testing
     }
 
     @Test func namesAreResolvedAwayFromTheLoop() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let (one, two) = (try Peer(loop, 1), try Peer(loop, 2))
         two.links.setPeers([one.address])
         one.links.setPeers([
@@ -547,9 +557,9 @@ import Testing
     }
 
     @Test func aPeerPortInUseIsAnError() throws {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let one = try Peer(loop, 1)
-        let error = #expect(throws: SystemError.self) { try Peer(loop, 2, port: one.links.port) }
+        let error = #expect(throws: SystemError.self) { try Peer(loop, 2, port: one.port) }
         #expect(error?.errno == EADDRINUSE)
         shutDown(loop, one)
     }

@@ -15,11 +15,11 @@ import Testing
 
     /// The memory is enough for two of these frames.
     init() throws {
-        (loop, memory, server) = try Self.serve(limit: 70_000, frameTimeout: .seconds(60))
+        (loop, memory, server) = try Self.serve(limit: 70_000, frameTimeout: unreachedTimeout)
     }
 
     private static func serve(limit: Int, frameTimeout: Duration) throws -> (EventLoop, ReceiveMemory, TestServer) {
-        let loop = try EventLoop()
+        let loop = try EventLoop.withManualClock()
         let memory = ReceiveMemory(loop: loop, limit: limit, frameTimeout: frameTimeout)
         var settings = ConnectionSettings(receive: .frames(maximum: 1 << 20))
         settings.receiveBuffer = 4096
@@ -78,7 +78,7 @@ import Testing
     }
 
     @Test func aFrameAboveTheLimitArrivesAlone() throws {
-        let (loop, memory, server) = try Self.serve(limit: 1000, frameTimeout: .seconds(60))
+        let (loop, memory, server) = try Self.serve(limit: 1000, frameTimeout: unreachedTimeout)
         defer { server.close() }
         let first = try begin(server, loop)
         let second = try begin(server, loop)
@@ -147,7 +147,7 @@ import Testing
     }
 
     @Test func aResetWhileWaitingEndsTheConnection() throws {
-        let (loop, memory, server) = try Self.serve(limit: 1000, frameTimeout: .seconds(60))
+        let (loop, memory, server) = try Self.serve(limit: 1000, frameTimeout: unreachedTimeout)
         defer { server.close() }
         _ = try begin(server, loop)
         let waiting = try begin(server, loop)

@@ -2,18 +2,63 @@ import Glibc
 import HoldfastBytes
 import HoldfastCSystem
 import HoldfastPorts
+import HoldfastTestSupport
 import Testing
 
 @testable import HoldfastSystemIO
 
-/// Runs turns of the loop until `condition` holds; false if it does not within the time limit.
-func turn(_ loop: EventLoop, seconds: UInt64 = 20, until condition: () -> Bool) -> Bool {
-    let limit = SystemClock.now + .seconds(seconds)
+/// Real time after which a test gives up waiting for a condition.
+let waitLimit = Duration.seconds(60)
+
+/// Timeout for the code under test that ends no wait of a test.
+let unreachedTimeout = Duration.hours(1)
+
+extension EventLoop {
+    /// Returns a loop whose clock moves only in `turn(_:until:)`, by at most 2 ms in each turn.
+    ///
+    /// A timeout therefore takes many turns, and cannot expire because the test's thread was descheduled.
+    static func withManualClock() throws -> EventLoop {
+        let loop = try EventLoop()
+        loop.manualTime = loop.now
+        return loop
+    }
+}
+
+/// Runs turns of the loop until `condition` holds; false if it does not within `waitLimit`.
+func turn(_ loop: EventLoop, until condition: () -> Bool) -> Bool {
+    let (limit, step) = (SystemClock.now + waitLimit, Duration.milliseconds(2))
     while !condition() {
-        if SystemClock.now > limit { return false }
-        loop.turn(maximumWait: .milliseconds(2))
+        let start = SystemClock.now
+        if start > limit { return false }
+        loop.turn(maximumWait: step)
+        loop.manualTime? += min(SystemClock.now - start, step)
     }
     return true
+}
+
+/// Waits for a condition that needs no turn of the test's loop; false if it does not hold within `waitLimit`.
+func waitUntil(_ condition: () -> Bool) -> Bool {
+    let limit = SystemClock.now + waitLimit
+    while !condition() {
+        if SystemClock.now > limit { return false }
+        sched_yield()
+    }
+    return true
+}
+
+extension Connection {
+    /// Whether the kernel has begun to probe the other side's full window. It sends nothing more until that side reads.
+    var isProbingFullWindow: Bool {
+        var (info, size) = (tcp_info(), socklen_t(MemoryLayout<tcp_info>.size))
+        getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &size)
+        return info.tcpi_backoff > 0 && info.tcpi_unacked == 0
+    }
+
+    /// Number of bytes that have arrived in the socket and are not read yet, up to 64.
+    var unreadBytes: Int {
+        var bytes = [UInt8](repeating: 0, count: 64)
+        return max(recv(descriptor, &bytes, bytes.count, Int32(MSG_PEEK)), 0)
+    }
 }
 
 /// Temporary directory that is removed with this object.
@@ -106,17 +151,14 @@ final class TestServer {
     }
 }
 
-/// Plain non-blocking client socket. The test decides when and how much it reads.
+/// Plain client socket that never blocks after connecting. The test decides when and how much it reads.
 final class RawClient {
     private(set) var descriptor: Int32
     private(set) var received: [UInt8] = []
     private(set) var isAtEnd = false
 
     init(port: UInt16, receiveBuffer: Int32 = 0) throws {
-        var address = try SocketAddress(host: "127.0.0.1", port: port).raw
-        descriptor = holdfast_connect_start(&address)
-        try #require(descriptor >= 0)
-        if receiveBuffer > 0 { #expect(holdfast_set_buffers(descriptor, 0, receiveBuffer) == 0) }
+        descriptor = try connectOnLoopback(port: port, receiveBuffer: receiveBuffer)
         _ = holdfast_set_nodelay(descriptor)
     }
 
@@ -157,27 +199,5 @@ final class RawClient {
                 rest -= count
             }
         }
-    }
-}
-
-/// Logger that writes into a pipe, for tests that read the log.
-final class LogCapture {
-    let logger: LineLogger
-    private let ends: [Int32]
-
-    init(_ level: LogLevel) throws {
-        var ends: [Int32] = [-1, -1]
-        try #require(pipe(&ends) == 0)
-        self.ends = ends
-        logger = LineLogger(level: level, descriptor: ends[1])
-    }
-
-    deinit { for end in ends { Glibc.close(end) } }
-
-    /// Lines logged since the last call; waits if there are none.
-    func lines() -> [String] {
-        var bytes = [UInt8](repeating: 0, count: 64 * 1024)
-        let count = read(ends[0], &bytes, bytes.count)
-        return String(decoding: bytes.prefix(max(count, 0)), as: UTF8.self).split(separator: "\n").map(String.init)
     }
 }

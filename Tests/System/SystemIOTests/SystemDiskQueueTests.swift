@@ -19,7 +19,7 @@ import Testing
         var completions: [DiskCompletion] = []
 
         init(_ root: String, exclusive: Bool = true) throws {
-            loop = try EventLoop()
+            loop = try EventLoop.withManualClock()
             disk = try SystemDisk(root: root, exclusive: exclusive)
             queue = try SystemDiskQueue(loop: loop, disk: disk)
             queue.deliver = { [unowned self] in completions.append($0) }

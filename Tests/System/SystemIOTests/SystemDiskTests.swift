@@ -19,7 +19,7 @@ import Testing
         let missing = #expect(throws: DiskError.self) { try SystemDisk(root: root, creating: false) }
         #expect(missing?.errno == ENOENT && missing?.path == root)
         #expect(access(root, F_OK) == -1)
-        #expect(try SystemDisk(root: root).list("").isEmpty)
+        #expect(try SystemDisk(root: root, exclusive: false).list("").isEmpty)
         #expect(try SystemDisk(root: root, creating: false).list("").isEmpty)
     }
 
@@ -133,7 +133,11 @@ import Testing
         #expect(try SystemDisk(root: path, exclusive: false).list("") == [])
         #expect(try first?.list("") == [])
         first = nil
-        #expect(try SystemDisk(root: path).list("") == [])
+        // When a parallel test starts a process, that process briefly has a copy of the lock's descriptor.
+        #expect(
+            waitUntil {
+                do { return try SystemDisk(root: path).list("") == [] } catch { return false }
+            })
     }
 
     @Test func aMissingParentIsNamed() {

@@ -6,7 +6,7 @@ import Testing
 
 @testable import HoldfastSystemIO
 
-@Suite(.timeLimit(.minutes(1))) struct SystemDraftDiskTests {
+@Suite(.timeLimit(.minutes(60))) struct SystemDraftDiskTests {
     /// Records the calls. The sync of the directory "slow" waits for `release`, and that of "bad" fails.
     private final class Recorder: DraftDisk {
         let base: any Disk

@@ -28,17 +28,12 @@ import Testing
     /// Sends more than the client's window takes. Returns when the kernel has begun to probe the full window.
     private func fillWindow(of connection: Connection) throws {
         connection.send(ByteSlice([UInt8](repeating: 7, count: 1 << 20)))
-        try #require(
-            turn(loop) {
-                var (info, size) = (tcp_info(), socklen_t(MemoryLayout<tcp_info>.size))
-                getsockopt(connection.descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &size)
-                return info.tcpi_backoff > 0 || !connection.isOpen
-            })
+        try #require(turn(loop) { !connection.isOpen || connection.isProbingFullWindow })
     }
 
     /// Waits until the connection is closed, and returns the reason.
     private func closeReason(of recorder: Recorder) -> String {
-        turn(loop, seconds: 60) { recorder.closed != nil } ? recorder.closed?.description ?? "" : "still open"
+        turn(loop) { recorder.closed != nil } ? recorder.closed?.description ?? "" : "still open"
     }
 
     @Test(.slow) func anUnreachableClientIsClosedAndOneThatDoesNotReadIsKept() throws {
@@ -64,9 +59,8 @@ import Testing
         try makeUnreachable(socket: gone.client.descriptor)
         // A connection that is not read must notice it, too.
         gone.connection.pauseReading()
-        // If the client has dropped bytes that were sent already, the kernel counts no probes, and closes by itself.
         let reason = closeReason(of: gone.recorder)
-        #expect(reason.contains("has not responded") || reason.contains("timed out"))
+        #expect(reason.contains("has not responded"))
     }
 
     @Test func theKernelClosesAnIdleConnectionAfterTheSameTime() throws {

@@ -41,7 +41,7 @@ final class BlockingExchange: StreamHandler {
     init(with address: BrokerAddress, connectMilliseconds: Int, timeoutMilliseconds: Int, maximum: Int) {
         self.address = address
         self.maximum = maximum
-        connectTimeout = .milliseconds(max(min(connectMilliseconds, timeoutMilliseconds), 0))
+        connectTimeout = .milliseconds(max(connectMilliseconds, 0))
         timeout = .milliseconds(max(timeoutMilliseconds, 0))
     }
 

@@ -53,8 +53,8 @@ package enum BlockingHTTP {
         maximum: Int
     ) throws(BlockingError) -> Response {
         let exchange = BlockingExchange(
-            with: address.endpoint, connectMilliseconds: connectMilliseconds, timeoutMilliseconds: timeoutMilliseconds,
-            maximum: maximum)
+            with: address.endpoint, connectMilliseconds: min(connectMilliseconds, timeoutMilliseconds),
+            timeoutMilliseconds: timeoutMilliseconds, maximum: maximum)
         return try parse(try exchange.run(request, tls: address.tls), address.endpoint.description)
     }
 

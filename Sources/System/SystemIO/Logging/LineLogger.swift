@@ -14,6 +14,7 @@ package final class LineLogger: Sendable {
     package let level: LogLevel
     private let descriptor: Int32
     private let prefix: String
+    private let now: @Sendable () -> Instant
     private let budget = Mutex(LogRateLimiter())
     private let lost = Atomic<UInt64>(0)
     /// Whether the last line was dropped because the pipe was full. Threads hold this lock while they write a line.
@@ -27,10 +28,15 @@ package final class LineLogger: Sendable {
     /// Maximum size of a value, in bytes; longer ones are truncated.
     static let maximumValue = 1024
 
-    /// Creates a logger that adds `node` to every line. The default descriptor is standard error.
-    package init(node: UInt32? = nil, level: LogLevel = .info, descriptor: Int32 = 2) {
+    /// Creates a logger that adds `node` to every line. The default descriptor is standard error. `now` reads a
+    /// monotonic clock for the rate limiter.
+    package init(
+        node: UInt32? = nil, level: LogLevel = .info, descriptor: Int32 = 2,
+        now: @escaping @Sendable () -> Instant = { SystemClock.now }
+    ) {
         self.level = level
         self.descriptor = descriptor
+        self.now = now
         prefix = node.map { "node=\($0) " } ?? ""
     }
 
@@ -56,15 +62,17 @@ package final class LineLogger: Sendable {
         if level <= .info { write(.info, event, list.map { ($0.key, $0.value as any CustomStringConvertible) }) }
     }
 
-    /// Logs how many lines were suppressed, if the rate limiter's period has ended at `now`. Call it regularly.
-    package func reportSuppressed(now: Instant = SystemClock.now) {
-        for (event, count) in budget.withLock({ $0.advance(to: now) }) {
+    /// Logs how many lines were suppressed, if the rate limiter's period has ended. Call it regularly.
+    package func reportSuppressed() { reportSuppressed(at: now()) }
+
+    /// Logs how many lines were suppressed so far. Call it before the process exits.
+    package func finish() { reportSuppressed(at: now() + LogRateLimiter.period) }
+
+    private func reportSuppressed(at time: Instant) {
+        for (event, count) in budget.withLock({ $0.advance(to: time) }) {
             write(max(level, .warning), "lines were omitted", ["of": event, "count": count] as LogFields)
         }
     }
-
-    /// Logs how many lines were suppressed so far. Call it before the process exits.
-    package func finish() { reportSuppressed(now: SystemClock.now + LogRateLimiter.period) }
 
     private func write(
         _ level: LogLevel, _ event: String, _ fields: some Sequence<(key: String, value: any CustomStringConvertible)>

@@ -16,6 +16,8 @@ package final class EventLoop: Clock {
     package private(set) var turns: UInt64 = 0
     /// Durations of the turns, without the wait for events.
     package let turnTimes = LogLinearHistogram()
+    /// Monotonic time that a test sets by hand; nil if the loop reads the system's clock.
+    var manualTime: Instant?
 
     let waker: Waker
     private let epoll: Int32
@@ -100,14 +102,16 @@ extension EventLoop {
         runDeferredWork()
         for hook in turnEndHooks { hook() }
         flushConnections()
-        turnTimes.record(SystemClock.now - now)
+        turnTimes.record(currentTime - now)
     }
+
+    private var currentTime: Instant { manualTime ?? SystemClock.now }
 
     private func wait(_ maximumWait: Duration?) -> Int {
         var limit = maximumWait.map { max($0, .zero).wholeNanoseconds } ?? -1
         if let deadline = timers.nextDeadline() {
             // Read the clock again: `now` may be old, and the wait would then be too long.
-            let untilTimer = max(deadline - SystemClock.now, .zero).wholeNanoseconds
+            let untilTimer = max(deadline - currentTime, .zero).wholeNanoseconds
             limit = limit < 0 ? untilTimer : min(limit, untilTimer)
         }
         if !deferredWork.isEmpty || !flushables.isEmpty || !postponed.isEmpty || stopRequested { limit = 0 }
@@ -122,7 +126,7 @@ extension EventLoop {
     /// Call this after each read from a socket. The bytes may have been sent after the turn began, and a message with
     /// an older timestamp would end its delay early. `now` stays, so that no timeout ends while other input is unread.
     func updateInputTime() {
-        inputTime = SystemClock.now
+        inputTime = currentTime
         wallMilliseconds = holdfast_wall_milliseconds()
     }
 
@@ -170,7 +174,7 @@ extension EventLoop {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
         let coarse = Instant(sinceStart: .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec))
-        return coarse > now + Self.dispatchLimit
+        return (manualTime ?? coarse) > now + Self.dispatchLimit
     }
 
     /// Whether a client with new input must wait: other clients are queued, or this turn has no time left.
