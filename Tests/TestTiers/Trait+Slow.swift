@@ -1,7 +1,8 @@
 import Testing
 
 extension Trait where Self == ConditionTrait {
-    /// Leaves a test out of the fast tier. Use it for a test that takes over about 0.2 s in a debug build.
+    /// Leaves a test out of the fast tier. Use it for a test that takes over about 0.2 s in a debug build, unless it is
+    /// a main case that guards an acknowledged message, consensus or a permission.
     ///
     /// The test still runs in a release build, and whenever `--filter` selects it.
     package static var slow: Self {

@@ -1,7 +1,6 @@
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -152,7 +151,7 @@ struct ExactlyOnceTests {
         }
     }
 
-    @Test(.slow) func lostMessagesAndLeadersLoseAndDuplicateNoRecord() throws {
+    @Test func lostMessagesAndLeadersLoseAndDuplicateNoRecord() throws {
         var duplicates = 0
         var refusals = 0
         for seed in UInt64(30)..<38 {

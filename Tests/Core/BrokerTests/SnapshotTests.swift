@@ -11,7 +11,7 @@ struct SnapshotTests {
     }
 
     /// A restored broker must give the same answers and digests as the original, after every prefix of a log.
-    @Test(.slow) func aRestoredBrokerContinuesIdentically() throws {
+    @Test func aRestoredBrokerContinuesIdentically() throws {
         for seed in UInt64(10)..<14 {
             let entries = try RandomLog(seed: seed, steps: 100).entries
             var broker = Broker()

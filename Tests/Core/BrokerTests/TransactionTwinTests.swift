@@ -1,7 +1,6 @@
 import HoldfastBytes
 import HoldfastRecords
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBroker
@@ -80,7 +79,7 @@ struct TransactionTwinTests {
         }
     }
 
-    @Test(.slow) func consumersSeeExactlyTheCommittedRecords() throws {
+    @Test func consumersSeeExactlyTheCommittedRecords() throws {
         for seed in UInt64(1)...6 {
             var stage = try Stage(seed: seed, partitions: 3)
             for step in 0..<600 {

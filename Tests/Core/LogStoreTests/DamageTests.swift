@@ -1,7 +1,6 @@
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastSimulatedIO
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastLogStore
@@ -145,8 +144,7 @@ import Testing
         return bytes.filter { $0 < count }
     }
 
-    @Test(.slow, arguments: [0, 2], [true, false]) func flippedBytesInASegmentAreFound(segment: Int, mark: Bool) throws
-    {
+    @Test(arguments: [0, 2], [true, false]) func flippedBytesInASegmentAreFound(segment: Int, mark: Bool) throws {
         let (fixture, truth) = try build(mark: mark, indexed: false)
         let places = try places(fixture, segment: segment)
         let path = fixture.path(FileNames.segment(places[0].index))
@@ -170,7 +168,7 @@ import Testing
         }
     }
 
-    @Test(.slow) func flippedBytesInASegmentIndexLoseNothing() throws {
+    @Test func flippedBytesInASegmentIndexLoseNothing() throws {
         let (fixture, truth) = try build(mark: true, indexed: true)
         let path = fixture.path(FileNames.segmentIndex(1))
         let count = try #require(fixture.disk.contents(path)?.count)
@@ -182,7 +180,7 @@ import Testing
         }
     }
 
-    @Test(.slow) func flippedBytesInOneStateSlotLoseNothing() throws {
+    @Test func flippedBytesInOneStateSlotLoseNothing() throws {
         let (fixture, truth) = try build(mark: true, indexed: false)
         for slot in LogState.slotOffsets {
             for byte in stride(from: 0, to: LogState.slotSize, by: 3) {

@@ -1,7 +1,6 @@
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastSimulatedIO
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastLogStore
@@ -144,7 +143,7 @@ import Testing
     }
 
     /// Recycled files become segments again. Their old entries must not come back, even if the new ones are torn.
-    @Test(.slow) func recycledBytesAreNeverEntries() throws {
+    @Test func recycledBytesAreNeverEntries() throws {
         for seed in UInt64(0)..<20 {
             let fixture = Fixture(seed: seed)
             let store = try fixture.created()
@@ -305,7 +304,7 @@ import Testing
     /// 1. The process exits after writing the new log start, but before syncing it.
     /// 2. The next process reads the log start from the page cache, and deletes files because of it.
     /// 3. The power fails. The log start on the disk must not be older than the files.
-    @Test(.slow) func filesAreDeletedOnlyAfterTheStateIsDurable() throws {
+    @Test func filesAreDeletedOnlyAfterTheStateIsDurable() throws {
         for calls in 1..<16 {
             for seed in UInt64(0)..<3 {
                 let fixture = Fixture(seed: seed)
@@ -328,7 +327,7 @@ import Testing
     }
 
     /// Old entries of the same file lie behind the truncation. A torn write over them is a torn tail, not damage.
-    @Test(.slow) func truncatedEntriesAreNeitherReadNorProof() throws {
+    @Test func truncatedEntriesAreNeitherReadNorProof() throws {
         for calls in 1..<14 {
             for seed in UInt64(0)..<4 {
                 let fixture = Fixture(seed: seed)

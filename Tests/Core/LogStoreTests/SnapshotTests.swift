@@ -1,7 +1,6 @@
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastSimulatedIO
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastLogStore
@@ -156,7 +155,7 @@ import Testing
 
     /// The power fails at each disk call of installing and resetting. The old or the new log remains, with term and
     /// vote.
-    @Test(.slow) func aResetUnderPowerLossLeavesOneWholeLog() throws {
+    @Test func aResetUnderPowerLossLeavesOneWholeLog() throws {
         let point = LogPoint(index: 100, term: 7, chain: 1234)
         let bytes = try snapshotBytes(point, state: [1, 2, 3])
         var outcomes: Set<UInt64> = []
@@ -190,7 +189,7 @@ import Testing
 
     /// The log is made to begin behind damage, with a snapshot that ends inside the log or above it. The power fails at
     /// different disk calls. Either the old log remains, with its damage, or the new one with all later entries.
-    @Test(.slow, arguments: [UInt64(9), 100]) func theLogCanBeginBehindDamage(_ index: UInt64) throws {
+    @Test(arguments: [UInt64(9), 100]) func theLogCanBeginBehindDamage(_ index: UInt64) throws {
         var starts: Set<UInt64> = []
         for seed in UInt64(0)..<48 {
             let fixture = Fixture(seed: seed)
@@ -218,7 +217,7 @@ import Testing
 
     /// The segment with the damage also holds needed entries, so the log begins inside it, even after restarts. The
     /// power fails at different disk calls.
-    @Test(.slow, arguments: [UInt64(9), 100]) func theLogCanBeginInsideASegment(_ index: UInt64) throws {
+    @Test(arguments: [UInt64(9), 100]) func theLogCanBeginInsideASegment(_ index: UInt64) throws {
         var starts: Set<UInt64> = []
         for seed in UInt64(0)..<24 {
             let fixture = Fixture(seed: seed)

@@ -1,7 +1,6 @@
 import HoldfastBytes
 import HoldfastPorts
 import HoldfastSimulatedIO
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastLogStore
@@ -327,7 +326,7 @@ func snapshotBytes(_ point: LogPoint, state: [UInt8]) throws -> ByteSlice {
 }
 
 @Suite struct TwinTests {
-    @Test(.slow, arguments: 0..<16) func randomOperationsWithCrashesAgreeWithTheTwin(seed: UInt64) throws {
+    @Test(arguments: 0..<16) func randomOperationsWithCrashesAgreeWithTheTwin(seed: UInt64) throws {
         let run = try TwinRun(seed: seed)
         for _ in 0..<250 { try run.step() }
         run.finishAll()

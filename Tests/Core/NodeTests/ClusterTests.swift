@@ -6,7 +6,6 @@ import HoldfastPorts
 import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 /// Whole nodes over simulated disks and links.
@@ -51,7 +50,7 @@ import Testing
         #expect(writer.unknown == 1, "its waiting producer gets the outcome unknown")
     }
 
-    @Test(.slow) func aNewLeaderHasEverythingAcknowledged() throws {
+    @Test func aNewLeaderHasEverythingAcknowledged() throws {
         let cluster = try SimulatedCluster(count: 3, seed: 4, settings: settings())
         let writer = try Writer(cluster)
         for round in 0..<6 {
@@ -68,7 +67,7 @@ import Testing
     }
 
     /// A killed process breaks its links, so its followers need not wait for the election timeout.
-    @Test(.slow, arguments: 0..<10) func aKilledLeaderIsReplacedSoon(_ seed: UInt64) throws {
+    @Test(arguments: 0..<10) func aKilledLeaderIsReplacedSoon(_ seed: UInt64) throws {
         let cluster = try SimulatedCluster(count: 3, seed: 100 + seed, settings: settings())
         let writer = try Writer(cluster)
         cluster.run(milliseconds: 100)
@@ -113,7 +112,7 @@ import Testing
     }
 
     /// A restarted follower applies old entries from its disk while new ones arrive.
-    @Test(.slow, arguments: 0..<20) func aRestartedFollowerCatchesUpUnderLoad(_ seed: UInt64) throws {
+    @Test(arguments: 0..<20) func aRestartedFollowerCatchesUpUnderLoad(_ seed: UInt64) throws {
         let cluster = try SimulatedCluster(count: 3, seed: 200 + seed, settings: settings())
         let writer = try Writer(cluster)
         for number in 0..<40 { try writer.produce("before \(number)") }
@@ -131,7 +130,7 @@ import Testing
 
     /// The follower was down while the leader deleted the segments of a deleted topic. It gets the state and the live
     /// entries.
-    @Test(.slow) func aFollowerBehindTheLogsBeginningGetsASnapshot() throws {
+    @Test func aFollowerBehindTheLogsBeginningGetsASnapshot() throws {
         let cluster = try SimulatedCluster(count: 3, seed: 7, settings: settings(snapshotEntries: 20))
         let writer = try Writer(cluster)
         let leader = try #require(cluster.leader)
@@ -163,7 +162,7 @@ import Testing
     }
 
     /// The last entry has no later header that says it was durable. The mark that an idle log saves says it.
-    @Test(.slow) func damageToTheLastEntryOfAnIdleLogIsNoTornTail() throws {
+    @Test func damageToTheLastEntryOfAnIdleLogIsNoTornTail() throws {
         let cluster = try SimulatedCluster(count: 3, seed: 9, settings: settings())
         let writer = try Writer(cluster)
         // The leader has confirmed its clock by then, which is an entry, too.

@@ -5,7 +5,6 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBackup
@@ -17,7 +16,7 @@ import Testing
     private typealias Scene = FreeingSpaceTests.Scene
     private static let segmentBytes = FreeingSpaceTests.segmentBytes
 
-    @Test(.slow) func recoveryNamesTheRecordsThatAFollowerHasDeletedEarly() throws {
+    @Test func recoveryNamesTheRecordsThatAFollowerHasDeletedEarly() throws {
         let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
         let cluster = scene.cluster
         let member = try #require(cluster.members.first { $0 !== cluster.leader })
@@ -44,7 +43,7 @@ import Testing
     enum CopyTime: CaseIterable { case inDeletedSegments, beforeDeletion, afterDeletion }
 
     /// The third node returns from a copy of its disk.
-    @Test(.slow, arguments: CopyTime.allCases) func aFollowerStopsIfItsEarlyDeletionIsLost(time: CopyTime) throws {
+    @Test(arguments: CopyTime.allCases) func aFollowerStopsIfItsEarlyDeletionIsLost(time: CopyTime) throws {
         let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
         let (cluster, leader) = (scene.cluster, try #require(scene.cluster.leader))
         let others = cluster.members.filter { $0 !== leader }
@@ -73,7 +72,7 @@ import Testing
     enum Stored: CaseIterable { case nothing, deletion, deletionAndCommit, deletionOfEarlierTerm }
 
     /// The former leader returns from a copy that needs a snapshot. The awaited entry is lost in each case.
-    @Test(.slow, arguments: Stored.allCases, [false, true])
+    @Test(arguments: Stored.allCases, [false, true])
     func aLeaderOffersASnapshotOnlyIfItsLogHasTheDeletion(stored: Stored, isThirdUp: Bool) throws {
         let scene = try Scene {
             ($0.minimumFreeBytes, $0.maximumHeldBytes) = (3 * Self.segmentBytes, 0)
@@ -132,7 +131,7 @@ import Testing
     }
 
     /// The leader's snapshot is older than its deletion, so it refers to records that the follower never gets.
-    @Test(.slow) func aFollowerStopsIfTheDeletionAfterItsSnapshotIsLost() throws {
+    @Test func aFollowerStopsIfTheDeletionAfterItsSnapshotIsLost() throws {
         let scene = try Scene { ($0.maximumHeldBytes, $0.minimumFreeBytes) = (0, 3 * Self.segmentBytes) }
         let (cluster, leader, behind) = (scene.cluster, try scene.leader, try scene.stopFollower())
         let third = try #require(cluster.members.first { $0 !== cluster.leader && $0 !== behind })
@@ -160,7 +159,7 @@ import Testing
     }
 
     /// The damaged follower reaches only the third node. That loses its last commit, with or without the deletion.
-    @Test(.slow, arguments: [false, true]) func aRepairAwaitsTheDeletionOfItsPeer(isDeletionLost: Bool) throws {
+    @Test(arguments: [false, true]) func aRepairAwaitsTheDeletionOfItsPeer(isDeletionLost: Bool) throws {
         let scene = try Scene { $0.maximumHeldBytes = 0 }
         let (cluster, leader) = (scene.cluster, try #require(scene.cluster.leader))
         let others = cluster.members.filter { $0 !== leader }
@@ -190,7 +189,7 @@ import Testing
     }
 
     /// Two followers lack the deletion. If the other nodes lose it, only the damaged follower still has the records.
-    @Test(.slow) func aRepairDoesNotFollowAnEarlyDeletion() throws {
+    @Test func aRepairDoesNotFollowAnEarlyDeletion() throws {
         let scene = try Scene(nodes: 5) { ($0.maximumHeldBytes, $0.minimumFreeBytes) = (0, 3 * Self.segmentBytes) }
         let cluster = scene.cluster
         let others = cluster.members.filter { $0 !== cluster.leader }
@@ -212,7 +211,7 @@ import Testing
     }
 
     /// Only the damaged follower has the deletion, so only it can lead. After its restart, it has not applied that yet.
-    @Test(.slow) func aRepairFollowsAnEarlyDeletionThatItsOwnLogHas() throws {
+    @Test func aRepairFollowsAnEarlyDeletionThatItsOwnLogHas() throws {
         let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
         let (cluster, leader) = (scene.cluster, try #require(scene.cluster.leader))
         let others = cluster.members.filter { $0 !== leader }
@@ -240,7 +239,7 @@ import Testing
         #expect(full.fault == nil && damaged.fault == nil)
     }
 
-    @Test(.slow) func aRestartedNodeKnowsTheEntryThatFreedItsSegments() throws {
+    @Test func aRestartedNodeKnowsTheEntryThatFreedItsSegments() throws {
         let scene = try Scene()
         let member = try #require(scene.cluster.members.first { $0 !== scene.cluster.leader })
         let follower = try #require(member.node?.replica)

@@ -4,7 +4,6 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -65,7 +64,7 @@ import Testing
     // MARK: Stalls
 
     /// The two healthy nodes take over, whichever disk thread hangs, even if the log is idle.
-    @Test(.slow, arguments: [[0], [1], [0, 1, 2]], [false, true])
+    @Test(arguments: [[0], [1], [0, 1, 2]], [false, true])
     func aLeaderWhoseDiskHangsIsReplaced(threads: [Int], isFollowerBehind: Bool) throws {
         let rig = try Rig()
         if isFollowerBehind { rig.cluster.crash(rig.followers[0], losesPower: false) }
@@ -86,7 +85,7 @@ import Testing
         #expect(rig.replica.diskProblems.isEmpty && rig.leader.node?.status.isReady == true)
     }
 
-    @Test(.slow) func aLeaderWhoseReadsHangVotesForTheOnlyOtherNode() throws {
+    @Test func aLeaderWhoseReadsHangVotesForTheOnlyOtherNode() throws {
         let rig = try Rig()
         rig.cluster.crash(rig.followers[0], losesPower: false)
         rig.hung[rig.leader.id] = [.reader]
@@ -95,7 +94,7 @@ import Testing
     }
 
     /// The disks of a majority hang. An election would not help, so the leader reports how long its commit has waited.
-    @Test(.slow, arguments: [(1, 0), (3, 1), (3, 2)])
+    @Test(arguments: [(1, 0), (3, 1), (3, 2)])
     func aLeaderThatNobodyCanReplaceStaysAndReportsTheWait(count: Int, hungFollowers: Int) throws {
         let rig = try Rig(count: count)
         let term = rig.replica.term
@@ -111,7 +110,7 @@ import Testing
     // MARK: Deleted files
 
     /// Another program deletes open files. All acknowledged records must survive the next power failure.
-    @Test(.slow, arguments: ["01.log", ".log", ".spare", ".snapshot", "term-and-vote", "identity", ""], [false, true])
+    @Test(arguments: ["01.log", ".log", ".spare", ".snapshot", "term-and-vote", "identity", ""], [false, true])
     func filesThatAreDeletedOnAllNodesAreRewritten(suffix: String, isBusy: Bool) throws {
         let rig = try Rig()
         try rig.fill()
@@ -130,7 +129,7 @@ import Testing
         }
     }
 
-    @Test(.slow) func aNodeIsNoCopyUntilItHasRewrittenItsFiles() throws {
+    @Test func aNodeIsNoCopyUntilItHasRewrittenItsFiles() throws {
         let rig = try Rig()
         let disk = rig.followers[1].disk
         rig.cluster.crash(rig.followers[0], losesPower: false)
@@ -147,7 +146,7 @@ import Testing
     // MARK: Background jobs
 
     /// The disk has free space but no inodes, so the node cannot create log files.
-    @Test(.slow) func aJobThatKeepsFailingIsAProblemUntilItSucceeds() throws {
+    @Test func aJobThatKeepsFailingIsAProblemUntilItSucceeds() throws {
         let rig = try Rig(count: 1)
         rig.leader.disk.faults = Array(repeating: .init(operation: "create", errno: 28), count: 1_000)
         try rig.fill()
@@ -160,7 +159,7 @@ import Testing
         #expect(rig.replica.diskProblems.isEmpty)
     }
 
-    @Test(.slow) func aJobThatNeverEndsIsAProblem() throws {
+    @Test func aJobThatNeverEndsIsAProblem() throws {
         let rig = try Rig(count: 1)
         rig.hung[rig.leader.id] = [.jobs]
         rig.run(seconds: 32)

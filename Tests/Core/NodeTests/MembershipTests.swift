@@ -42,7 +42,7 @@ import Testing
         #expect(cluster.member(1).node?.replica.membership.copiesBeyondMajority(minimum) == counted)
     }
 
-    @Test(.slow) func aClusterGrowsAndThenLivesWithoutTwo() throws {
+    @Test func aClusterGrowsAndThenLivesWithoutTwo() throws {
         let story = try Story(seed: 2)
         let cluster = story.cluster
         try story.produce(30)
@@ -111,7 +111,7 @@ import Testing
     }
 
     /// The leader serves until its removal is committed. Its successor is elected without an election timeout.
-    @Test(.slow, arguments: 0..<5) func aRemovedLeaderIsReplacedSoon(_ seed: UInt64) throws {
+    @Test(arguments: 0..<5) func aRemovedLeaderIsReplacedSoon(_ seed: UInt64) throws {
         let story = try Story(seed: 50 + seed)
         let cluster = story.cluster
         try story.produce(10)
@@ -246,7 +246,7 @@ import Testing
 
     /// Simulator seed 91372: a node learns of a removal by a snapshot, while the link to the removed machine still
     /// seems to be up. It must not take that machine for the next one with the same id.
-    @Test(.slow) func aSnapshotWithARemovalMakesTheDirectoryForgotten() throws {
+    @Test func aSnapshotWithARemovalMakesTheDirectoryForgotten() throws {
         let story = try Story(count: 5, seed: 16, settings: Story.settings(snapshotEntries: 20))
         let cluster = story.cluster
         try story.produce(40)
@@ -324,7 +324,7 @@ import Testing
     }
 
     /// A member with a lost disk is removed, and added again under its old id. It gets a snapshot and the live entries.
-    @Test(.slow, arguments: [true, false]) func aLostDiskIsSeededAgain(_ isUpWhenAdded: Bool) throws {
+    @Test(arguments: [true, false]) func aLostDiskIsSeededAgain(_ isUpWhenAdded: Bool) throws {
         let story = try Story(seed: 10, settings: Story.settings(snapshotEntries: 20))
         let cluster = story.cluster
         try story.produce(40)
@@ -412,7 +412,7 @@ import Testing
 
     /// The cluster began as one node. Another machine gets that node's id and the beginning of its log, by which it is
     /// the only voter. It must not elect itself.
-    @Test(.slow) func theNextMachineWithTheFirstNodesIDDoesNotLeadAlone() throws {
+    @Test func theNextMachineWithTheFirstNodesIDDoesNotLeadAlone() throws {
         var settings = Story.settings()
         settings.raft.maximumAppendBytes = 100
         settings.raft.maximumInflightAppends = 1

@@ -2,7 +2,6 @@ import HoldfastLogStore
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -45,7 +44,7 @@ import Testing
         return largest
     }
 
-    @Test(.slow) func aLeaderWithAStalledDiskStopsReadingAndHandsOver() throws {
+    @Test func aLeaderWithAStalledDiskStopsReadingAndHandsOver() throws {
         let largest = try load(ticks: 150, stalled: leader)
         #expect(largest > Self.limit && largest < 2 * Self.limit)
         #expect(cluster.leader != nil && cluster.leader !== leader)
@@ -54,12 +53,12 @@ import Testing
         #expect(leader.node?.replica.unflushedBytes == 0)
     }
 
-    @Test(.slow) func aFollowerWithAStalledDiskGetsNoMoreEntries() throws {
+    @Test func aFollowerWithAStalledDiskGetsNoMoreEntries() throws {
         #expect(try load(ticks: 100, stalled: follower) < Self.limit)
         #expect(cluster.leader === leader && writer.acknowledged == 100)
     }
 
-    @Test(.slow) func aFollowerThatCannotApplyDropsFlushedEntries() throws {
+    @Test func aFollowerThatCannotApplyDropsFlushedEntries() throws {
         let replica = try #require(follower.node?.replica)
         replica.replication.applier.state = .rechecking
         _ = try load(ticks: 150, stalled: nil)

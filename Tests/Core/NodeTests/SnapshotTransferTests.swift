@@ -5,7 +5,6 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -123,7 +122,7 @@ import Testing
     }
 
     /// The power fails in each disk call after the start, and soon a second time.
-    @Test(.slow) func powerLossAtEveryDiskCall() throws {
+    @Test func powerLossAtEveryDiskCall() throws {
         let beginning = try Beginning(count: 3, away: 1)
         var calls = 1
         var isDone = false
@@ -152,7 +151,7 @@ import Testing
         #expect(calls > 30)
     }
 
-    @Test(.slow) func theLeaderReportsTheProgressOfTheSnapshot() throws {
+    @Test func theLeaderReportsTheProgressOfTheSnapshot() throws {
         let run = try Run(try Beginning(count: 3, away: 1), seed: 1)
         let away = run.away[0]
         try run.cluster.start(away)
@@ -166,7 +165,7 @@ import Testing
     }
 
     /// The leader dies or hands over leadership in the middle of the transfer.
-    @Test(.slow, arguments: [false, true]) func aLeaderChangeInTheMiddle(_ handsOver: Bool) throws {
+    @Test(arguments: [false, true]) func aLeaderChangeInTheMiddle(_ handsOver: Bool) throws {
         let beginning = try Beginning(count: 3, away: 1)
         var fetching = 0
         var installing = 0
@@ -199,7 +198,7 @@ import Testing
     }
 
     /// The leader takes newer snapshots, and deletes more of its log, while the first snapshot is being fetched.
-    @Test(.slow) func aSnapshotReplacedInTheMiddle() throws {
+    @Test func aSnapshotReplacedInTheMiddle() throws {
         let beginning = try Beginning(count: 3, away: 1)
         for steps in 0..<12 {
             let run = try Run(beginning, seed: 2000 + UInt64(steps))
@@ -219,7 +218,7 @@ import Testing
     }
 
     /// Simulator seed 558: snapshots are due faster than one can be fetched.
-    @Test(.slow) func aSnapshotIsKeptWhileItIsFetched() throws {
+    @Test func aSnapshotIsKeptWhileItIsFetched() throws {
         let run = try Run(try Beginning(count: 3, away: 1, interval: 2, piece: 8), seed: 4000)
         let away = run.away[0]
         try run.cluster.start(away)
@@ -235,7 +234,7 @@ import Testing
     /// Simulator seed 120405: the log is begun anew while entries of the old one are still being read, to apply them.
     /// By the received state, nothing in the new log's first segments is live. They stay until the read has ended, as
     /// Raft does not know before that they are applied.
-    @Test(.slow) func segmentsStayUntilRaftKnowsThatTheyAreApplied() throws {
+    @Test func segmentsStayUntilRaftKnowsThatTheyAreApplied() throws {
         let run = try Run(try Beginning(count: 3, away: 1), seed: 5000, segmentBytes: 1 << 20)
         let (cluster, away) = (run.cluster, run.away[0])
         try run.produce(60)
@@ -261,7 +260,7 @@ import Testing
         try run.verifyAway("the read has ended")
     }
 
-    @Test(.slow) func twoFollowersFetchAtOnce() throws {
+    @Test func twoFollowersFetchAtOnce() throws {
         let beginning = try Beginning(count: 5, away: 2)
         for seed in 0..<4 {
             let run = try Run(beginning, seed: 3000 + UInt64(seed))
@@ -278,7 +277,7 @@ import Testing
     }
 
     /// The leader stops answering, while its link stays up.
-    @Test(.slow) func aTransferWithoutAnswersIsGivenUp() throws {
+    @Test func aTransferWithoutAnswersIsGivenUp() throws {
         let run = try Run(try Beginning(count: 3, away: 1), seed: 1)
         let (cluster, away) = (run.cluster, run.away[0])
         let leader = try #require(cluster.leader)

@@ -66,7 +66,7 @@ import Testing
     }
 
     /// A rolling restart waits for readiness before it stops the next node.
-    @Test(.slow) func aFollowerIsReadyOnlyWhenItHasCaughtUp() throws {
+    @Test func aFollowerIsReadyOnlyWhenItHasCaughtUp() throws {
         let nodes = try AilingCluster(count: 3)
         let late = try #require(nodes.followers[0].node)
         nodes.set(nodes.followers[0], .cutOff)
@@ -92,7 +92,7 @@ import Testing
     }
 
     /// The fault begins together with the command, so the leader has seen no sign of it.
-    @Test(.slow, arguments: [true, false], [true, false])
+    @Test(arguments: [true, false], [true, false])
     func aRemovalBesideANodeThatHasJustHungIsRefused(isDisk: Bool, removesLeader: Bool) throws {
         let nodes = try AilingCluster(count: 3)
         let hung = nodes.followers[0]
@@ -105,7 +105,7 @@ import Testing
         #expect(pause < 400)
     }
 
-    @Test(.slow) func aFollowerWhoseDiskHangsBesideAnIdleLogIsNotReady() throws {
+    @Test func aFollowerWhoseDiskHangsBesideAnIdleLogIsNotReady() throws {
         let nodes = try AilingCluster(count: 3)
         let hung = nodes.followers[0]
         nodes.isProducing = false
@@ -142,7 +142,7 @@ import Testing
     }
 
     /// The new node becomes a voter only after it has copied the log, so commits never wait for it.
-    @Test(.slow) func aDeadNodeIsReplacedWithoutAPause() throws {
+    @Test func aDeadNodeIsReplacedWithoutAPause() throws {
         let nodes = try AilingCluster(count: 3)
         try nodes.writeBacklog()
         nodes.set(nodes.followers[0], .dead)
@@ -173,7 +173,7 @@ import Testing
     }
 
     /// The target hangs before the transfer begins, or when TimeoutNow is already on its way.
-    @Test(.slow, arguments: [true, false]) func aFailedTransferDoesNotHappenLater(hangsAtOnce: Bool) throws {
+    @Test(arguments: [true, false]) func aFailedTransferDoesNotHappenLater(hangsAtOnce: Bool) throws {
         let nodes = try AilingCluster(count: 3)
         let (replica, target) = (try #require(nodes.leader.node?.replica), nodes.followers[0])
         nodes.isProducing = false

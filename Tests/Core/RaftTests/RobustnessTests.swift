@@ -1,6 +1,5 @@
 import HoldfastRaft
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 /// No message from a peer and no late call from a shell may trap. Nonsense must change nothing.
@@ -72,7 +71,7 @@ import Testing
     }
 
     /// `Raft` checks its invariants after every step.
-    @Test(.slow) func arbitraryMessagesNeverTrap() {
+    @Test func arbitraryMessagesNeverTrap() {
         var dice = SplitMix64(seed: 11)
         var passed = 0
         for _ in 0..<1_500 {

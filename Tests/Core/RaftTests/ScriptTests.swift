@@ -1,5 +1,4 @@
 import Foundation
-import HoldfastTestTiers
 import Testing
 
 /// Scripts with commands and the exact trace that they must give. `HOLDFAST_REWRITE=1` writes today's trace into the
@@ -15,7 +14,7 @@ import Testing
         #expect(try Self.names().count >= 25)
     }
 
-    @Test(.slow, arguments: try names()) func scriptGivesItsTrace(_ name: String) throws {
+    @Test(arguments: try names()) func scriptGivesItsTrace(_ name: String) throws {
         let file = Self.directory.appendingPathComponent(name)
         let text = try String(contentsOf: file, encoding: .utf8)
         let played = Script.play(text)

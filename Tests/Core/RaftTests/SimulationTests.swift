@@ -1,6 +1,5 @@
 import Foundation
 import HoldfastRaft
-import HoldfastTestTiers
 import Testing
 
 /// Random schedules with loss, duplicates, reordering, cuts, crashes, slow disks, snapshots and transfers. A failing
@@ -20,18 +19,18 @@ import Testing
         return total
     }
 
-    @Test(.slow) func threeMembersStaySafeAndRecover() {
+    @Test func threeMembersStaySafeAndRecover() {
         let fired = run(160, from: 1, Simulation.Options(voters: 3))
         for event in ["truncate", "install", "read ready", "read failed", "transfer", "crash", "power loss", "leader"] {
             #expect(fired[event, default: 0] > 20, "\(event): \(fired)")
         }
     }
 
-    @Test(.slow) func fiveMembersStaySafeAndRecover() {
+    @Test func fiveMembersStaySafeAndRecover() {
         _ = run(120, from: 1_000_000, Simulation.Options(voters: 5))
     }
 
-    @Test(.slow) func membershipChangesStaySafeAndRecover() {
+    @Test func membershipChangesStaySafeAndRecover() {
         let fired = run(100, from: 2_000_000, Simulation.Options(voters: 3, learners: 2, changesMembership: true))
         let expected = [
             "addLearner accepted", "promote accepted", "remove accepted", "restate accepted", "notReady refused",

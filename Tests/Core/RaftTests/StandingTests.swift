@@ -1,5 +1,4 @@
 import HoldfastRaft
-import HoldfastTestTiers
 import Testing
 
 /// "Answers", "has caught up" and "is in sync". Member 1 leads, and `recentTicks` is 20.
@@ -56,7 +55,7 @@ struct StandingTests {
         #expect(standing == "caught up")
     }
 
-    @Test(.slow) func anOldLagIsAtMostAnEighthTooHigh() throws {
+    @Test func anOldLagIsAtMostAnEighthTooHigh() throws {
         pass(ticks: 100, proposing: true)
         play("isolate 3")
         pass(ticks: 400, proposing: true)

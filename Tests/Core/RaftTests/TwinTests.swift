@@ -1,6 +1,5 @@
 import HoldfastRaft
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 /// Comparisons with naive second implementations, in random cases.
@@ -10,7 +9,7 @@ import Testing
         values.isEmpty ? 0 : values.sorted(by: >)[values.count / 2]
     }
 
-    @Test(.slow) func quorumsAgreeWithSorting() {
+    @Test func quorumsAgreeWithSorting() {
         var dice = SplitMix64(seed: 1)
         for _ in 0..<50_000 {
             let values = (0..<dice.below(10)).map { _ in UInt64(dice.below(8)) }
@@ -19,7 +18,7 @@ import Testing
         }
     }
 
-    @Test(.slow) func talliesAgreeWithCounting() {
+    @Test func talliesAgreeWithCounting() {
         var dice = SplitMix64(seed: 2)
         for _ in 0..<50_000 {
             let voters = (0..<dice.below(8)).map { MemberID($0 + 1) }
@@ -40,7 +39,7 @@ import Testing
     }
 
     /// The progress of a follower against a plain list of everything that was sent and acknowledged.
-    @Test(.slow) func progressAgreesWithAList() {
+    @Test func progressAgreesWithAList() {
         var dice = SplitMix64(seed: 3)
         for seed in 0..<2_500 {
             var twin = ProgressTwin(next: LogIndex(1 + dice.below(20)))
@@ -61,7 +60,7 @@ import Testing
     }
 
     /// The table of runs against an array with one term per entry.
-    @Test(.slow) func logViewAgreesWithAnArray() {
+    @Test func logViewAgreesWithAnArray() {
         var dice = SplitMix64(seed: 4)
         for seed in 0..<5_000 {
             let (view, terms) = randomLog(&dice, base: LogIndex(dice.below(4)))
@@ -125,7 +124,7 @@ import Testing
         #expect(view.firstDifference(from: start, through: other.last, other.runs) == expected, "\(view) \(other)")
     }
 
-    @Test(.slow) func cursorsOutOfOrderAreRecognised() {
+    @Test func cursorsOutOfOrderAreRecognised() {
         let good = Cursors(accepted: 9, submitted: 8, written: 8, flushed: 7, committed: 8, applying: 6, applied: 5)
         #expect(good.violation(snapshot: 4) == nil)
         var dice = SplitMix64(seed: 5)

@@ -1,7 +1,6 @@
 import HoldfastBytes
 import HoldfastLogStore
 import HoldfastReplication
-import HoldfastTestTiers
 import Testing
 
 /// A state machine whose commands are numbers, which it adds up.
@@ -40,7 +39,7 @@ final class Counter: StateMachine {
     func term(at index: UInt64) -> UInt64? { nil }
 }
 
-@Test(.slow) func aCounterSurvivesFailoverSnapshotAndRepair() throws {
+@Test func aCounterSurvivesFailoverSnapshotAndRepair() throws {
     var settings = ReplicationSettings()
     settings.log.segmentBytes = 16 << 10
     settings.snapshotIntervalEntries = 50

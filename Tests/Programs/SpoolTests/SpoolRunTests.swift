@@ -1,12 +1,11 @@
 import HoldfastBytes
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastSpoolSimulator
 
 @Suite struct SpoolRunTests {
-    @Test(.slow) func noConfirmedMessageIsLostThroughCrashesAndBrokenConnections() {
+    @Test func noConfirmedMessageIsLostThroughCrashesAndBrokenConnections() {
         var (confirmed, crashes, breaks) = (0, 0, 0)
         for seed in UInt64(1)...4 {
             let run = SpoolRun(plan: SimulationPlan(seed: seed, fixing: "features = spool; workloads ="))

@@ -18,7 +18,7 @@ struct ProxyTests {
     enum Fault: CaseIterable { case kill, isolate, transfer, breakLink, loseFrames }
 
     /// Schedules 1 and 3: the fault strikes after every number of steps, while several batches are under way.
-    @Test(.slow, arguments: Fault.allCases) func appendsAreStoredOnceAndInOrder(_ fault: Fault) throws {
+    @Test(arguments: Fault.allCases) func appendsAreStoredOnceAndInOrder(_ fault: Fault) throws {
         let nodes = try ProxyCluster()
         var sent: [String] = []
         for steps in 0..<14 {

@@ -154,6 +154,7 @@ def test_a_disk_that_is_full_at_the_start_is_refused(small_disk, single):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_a_leader_with_a_full_disk_is_replaced(small_disk, new_cluster):
     """Without a watermark, the leader's write fails. The node exits and names the file and the error; another leads.
 
@@ -264,6 +265,7 @@ def repaired(node):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("damage", [flip, zero, cut], ids=["bit flipped", "block zeroed", "cut short"])
+@pytest.mark.essential
 def test_a_damaged_segment_is_repaired(new_cluster, damage):
     """`verify` and the node itself name the damaged file. The other nodes keep serving and send the lost entries."""
     cluster = new_cluster()

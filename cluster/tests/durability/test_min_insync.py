@@ -46,6 +46,7 @@ def send(cluster, topic, value, **options):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_three_replicas_need_three_nodes(new_cluster):
     cluster = new_cluster()
     create(cluster, "three", 3)

@@ -25,6 +25,7 @@ def marker(data):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("how", ["replaced", "overwritten", "image"])
+@pytest.mark.essential
 def test_an_old_copy_waits_for_the_node_with_the_records(new_cluster, how):
     cluster = new_cluster(format_options=SMALL, serve_options=(*SMALL, "--max-request-bytes", str(4 << 20)))
     behind, restored, keeper = cluster.nodes
@@ -53,6 +54,7 @@ def test_an_old_copy_waits_for_the_node_with_the_records(new_cluster, how):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_a_node_with_a_damaged_tail_waits_until_the_loss_is_accepted(new_cluster, tmp_path):
     cluster = new_cluster(format_options=SMALL, serve_options=(*SMALL, "--max-request-bytes", str(4 << 20)))
     create_topic(kafka_ports(cluster), "t", 1)

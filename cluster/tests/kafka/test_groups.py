@@ -340,6 +340,7 @@ def next_record(consumer):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_committed_offsets_survive_a_failover(new_cluster):
     cluster = new_cluster()
     CLIENTS[1].write(cluster.bootstrap, "kept", records(1000))

@@ -52,6 +52,7 @@ def three(new_cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_a_restored_cluster_has_everything_and_goes_on(single, new_cluster, scratch):
     values = write(single, 60, 50_000)
     create_topic(kafka_ports(single), "paid", 1)

@@ -138,6 +138,7 @@ def test_a_node_without_its_data_runs_only_after_reseeding(growing):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_a_reseeded_node_gets_a_snapshot_for_deleted_entries(new_cluster):
     """The other nodes have deleted the beginning of their logs together with a topic."""
     segments = ("--segment-bytes", str(2 << 20))

@@ -16,17 +16,11 @@ from holdfast_cluster import remoting
 from holdfast_cluster.bench.web_ui import POLL_SECONDS, POLLS
 from holdfast_cluster.browser import SECONDS, address, chromium, expect
 from holdfast_cluster.keys import admin_token, key_file
+from holdfast_cluster.testing import clusters
 from holdfast_cluster.testing.amqp_client import Client, bodies
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clients import CODECS, Confluent
-from holdfast_cluster.testing.clusters import (
-    QUICK_PARKING,
-    delete_checked,
-    follower,
-    kafka_ports,
-    start_cluster,
-    wait_applied,
-)
+from holdfast_cluster.testing.clusters import follower, kafka_ports, wait_applied
 from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import Connection, commit, committed, create_topic, create_topics
@@ -55,7 +49,7 @@ def produce(cluster, topic, *records, **settings):
 
 @pytest.fixture(scope="module")
 def own_cluster():
-    cluster = start_cluster("test-web-ui", serve_options=QUICK_PARKING)
+    cluster = clusters.start_cluster("test-web-ui", serve_options=clusters.QUICK_PARKING)
     try:
         create_topic(kafka_ports(cluster), "orders", 1)
         produce(
@@ -68,7 +62,7 @@ def own_cluster():
         )
         yield cluster
     finally:
-        delete_checked(cluster)
+        clusters.delete_checked(cluster)
 
 
 @pytest.fixture

@@ -32,6 +32,7 @@ def start_secured(new_cluster, *options, **details):
     return cluster
 
 
+@pytest.mark.essential
 def test_both_packages_sign_their_requests(new_cluster, rocketmq):
     node = follower(start_secured(new_cluster))
     consumers = [

@@ -10,6 +10,7 @@ from holdfast_cluster.waiting import wait_until
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.essential
 def test_clients_of_other_nodes_get_no_error_and_no_duplicate_when_the_leader_is_killed(new_cluster, rocketmq):
     cluster = new_cluster()
     leader, first, second = leader_and_followers(cluster)

@@ -75,6 +75,7 @@ def read(settings, topic, count, group="readers"):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_clients_log_in_by_every_mechanism(secure, certificates):
     allow(secure, "--user", "alice", "--operation", "all", "--topic", "*")
     allow(secure, "--user", "alice", "--operation", "read", "--group", "*")
@@ -200,6 +201,7 @@ def assert_login_is_refused(settings):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_wrong_passwords_and_unknown_users_are_refused(secure, certificates):
     for mechanism in MECHANISMS:
         for user, password in (("alice", "wrong"), ("nobody", "nobody-secret")):
@@ -216,6 +218,7 @@ def test_wrong_passwords_and_unknown_users_are_refused(secure, certificates):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_acls_decide_what_users_may_do(secure, certificates):
     alice, bob = (login(secure, certificates, user) for user in ("alice", "bob"))
     refused = confluent_kafka.KafkaError.TOPIC_AUTHORIZATION_FAILED
@@ -259,6 +262,7 @@ def test_a_name_with_the_prefix_of_principals_is_refused(secure):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_clients_are_known_by_their_certificates(secure, certificates):
     settings = {"bootstrap.servers": addresses(secure, SSL), "security.protocol": "SSL", "log_level": 0}
     known = settings | client_certificate(certificates)

@@ -138,6 +138,7 @@ def test_each_port_logs_refusals_and_changes_but_no_secrets(cluster):
     assert PASSWORD not in logs(cluster) and "\nforged" not in logs(cluster)
 
 
+@pytest.mark.essential
 def test_every_route_refuses_a_user_without_permissions(cluster):
     for node in (cluster.leader(), follower(cluster)):
         api = login(node, "nobody")
@@ -208,6 +209,7 @@ def test_a_page_of_queues_skips_many_hidden_ones(cluster):
     assert [one["name"] for one in page["queues"]] == ["bob-1"] and page["next"] == "bob-2"
 
 
+@pytest.mark.essential
 def test_a_user_cannot_reach_beyond_its_permissions(cluster):
     node = follower(cluster)
     for user in ("ann", "bob"):

@@ -107,6 +107,7 @@ def test_no_list_has_a_reply_key(cluster):
         assert bodies(caller.wait(1)) == [b"no"]
 
 
+@pytest.mark.essential
 def test_a_first_user_closes_every_port(new_cluster, scratch):
     (scratch / "user").write_text("ann:secret")
     (node,) = new_cluster(nodes=1, serve_options=(f"--first-user-file={scratch}/user",)).nodes

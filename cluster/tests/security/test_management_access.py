@@ -92,6 +92,7 @@ def test_no_message_is_removed_by_surprise(cluster, amqp):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_authentication_tags_and_permissions(new_cluster, scratch):
     make_certificates(scratch)
     cluster = new_cluster(

@@ -76,6 +76,7 @@ def test_a_web_page_or_a_request_without_the_token_changes_nothing(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_a_stranger_at_the_address_of_a_member_gets_no_log(new_cluster):
     cluster = new_cluster(nodes=1)
     with socket.create_server(("127.0.0.1", 0)) as listener:
@@ -179,6 +180,7 @@ def encrypted(new_cluster, scratch):
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_nodes_with_tls_replicate_and_accept_only_the_certificate_of_each_node(encrypted, scratch):
     cluster, node = encrypted, encrypted.node(3)
     make_node_certificates(scratch / "foreign", 1)

@@ -44,6 +44,7 @@ def spool():
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_every_record_arrives_once_and_in_order_though_spool_and_leader_are_killed(new_cluster, spool):
     cluster = new_cluster()
     create_topic([node.kafka_port for node in cluster.nodes], "orders", 6)
@@ -462,6 +463,7 @@ def test_messages_stay_in_the_spool_until_their_queue_has_its_copies(new_cluster
 
 
 @pytest.mark.slow
+@pytest.mark.essential
 def test_amqp_messages_are_routed_by_the_cluster(cluster, amqp, spool):
     exchange = amqp.exchange("topic")
     red, hidden, own = amqp.bound_queue(exchange, "red.*"), amqp.bound_queue(exchange, "hidden"), amqp.name()

@@ -13,7 +13,7 @@ import Testing
 @testable import HoldfastReplication
 
 @Suite struct ContinuousBackupTests {
-    @Test(.slow) func anIdleClusterIsRestorableAndUploadsNothing() throws {
+    @Test func anIdleClusterIsRestorableAndUploadsNothing() throws {
         let rig = try BucketRig(baseBackupInterval: .seconds(1))
         try rig.produce(12)
         rig.cluster.run(milliseconds: 6_000)
@@ -29,7 +29,7 @@ import Testing
         #expect(rig.replicas.map { $0.continuousBackup?.age } == [.zero, .zero, .zero])
     }
 
-    @Test(.slow) func lateRequestsOfDeposedLeadersDoNoHarm() throws {
+    @Test func lateRequestsOfDeposedLeadersDoNoHarm() throws {
         let rig = try BucketRig(baseBackupInterval: .seconds(1))
         let id = try rig.timeline().id
         var firstPuts: [String: SimulatedBucket.Request] = [:]
@@ -82,6 +82,20 @@ import Testing
         #expect(uploaded >= index)
     }
 
+    /// Under constant load, the bucket has every record that was acknowledged three upload intervals ago.
+    @Test func theBucketKeepsUpWithConstantWrites() throws {
+        let rig = try BucketRig()
+        var acknowledged: [Int] = []
+        for _ in 0..<10 {
+            try rig.produce(1, bytes: 10)
+            acknowledged.append(rig.writer.acknowledged)
+            rig.cluster.run(milliseconds: 75)
+            guard let due = acknowledged.dropLast(3).last else { continue }
+            #expect(try #require(try rig.restoredOffsets().first) >= due)
+        }
+        #expect(acknowledged.last == 10)
+    }
+
     @Test func theMarkWaitsForAMissingPart() throws {
         let rig = try BucketRig()
         let mark = try rig.timeline().mark
@@ -106,7 +120,7 @@ import Testing
         #expect(try rig.restoredOffsets() == [3])
     }
 
-    @Test(.slow) func allNodesKeepTheLogDuringAnOutage() throws {
+    @Test func allNodesKeepTheLogDuringAnOutage() throws {
         let rig = try BucketRig()
         let mark = try rig.timeline().mark
         rig.bucket.faults.isSilent = true
@@ -137,7 +151,7 @@ import Testing
         #expect(removals.map(\.name) == ["t"] && removals.map(\.kind) == [.topicDeleted])
     }
 
-    @Test(.slow) func aSnapshotBringsTheEntriesAfterTheMark() throws {
+    @Test func aSnapshotBringsTheEntriesAfterTheMark() throws {
         let rig = try BucketRig(followerLag: 20)
         let late = try #require(rig.cluster.members.first { $0.id != rig.cluster.leader?.id })
         rig.cluster.crash(late, losesPower: false)
@@ -316,7 +330,7 @@ import Testing
         #expect(try rig.restoredOffsets() == [25])
     }
 
-    @Test(.slow) func theBucketStopsGrowingAndNoDeletionBreaksARestore() throws {
+    @Test func theBucketStopsGrowingAndNoDeletionBreaksARestore() throws {
         let rig = try BucketRig(baseBackupInterval: .seconds(1))
         let id = try rig.timeline().id
         var deletions = 0

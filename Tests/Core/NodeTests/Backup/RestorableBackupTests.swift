@@ -3,7 +3,6 @@ import HoldfastBytes
 import HoldfastPorts
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBackup
@@ -29,7 +28,7 @@ import Testing
         _ = try rig.leader()
     }
 
-    @Test(.slow) func aLaggingListIsNoDamage() throws {
+    @Test func aLaggingListIsNoDamage() throws {
         let id = try rig.timeline().id
         rig.bucket.listLag = .milliseconds(250)
         try work(records: 20)
@@ -38,7 +37,7 @@ import Testing
         #expect(rig.replicas.allSatisfy { $0.continuousBackup?.lastingFailure == nil })
     }
 
-    @Test(.slow, arguments: [false, true]) func aFullBucketIsSweptAndTakesUploadsAgain(restarts: Bool) throws {
+    @Test(arguments: [false, true]) func aFullBucketIsSweptAndTakesUploadsAgain(restarts: Bool) throws {
         try rig.produce(40)
         try rig.writer.recreateTopic()
         try work(records: 12)
@@ -52,7 +51,7 @@ import Testing
         #expect(try rig.timeline().lastBreak == nil && rig.restoredOffsets() == [13])
     }
 
-    @Test(.slow) func aBackupThatCannotBeReadIsAnAlarm() throws {
+    @Test func aBackupThatCannotBeReadIsAnAlarm() throws {
         let backup = try #require(try rig.leader().continuousBackup)
         rig.bucket.aim = { $0.operation == .get ? .failed : nil }
         try work(records: 20)
@@ -63,7 +62,7 @@ import Testing
         #expect(try #require(backup.verificationAge) < .seconds(1) && backup.lastingFailure == nil)
     }
 
-    @Test(.slow, arguments: [("/parts/", true), ("/parts/", false), ("/state-", false), ("/manifest", false)])
+    @Test(arguments: [("/parts/", true), ("/parts/", false), ("/state-", false), ("/manifest", false)])
     func aDamagedObjectCausesANewCopy(kind: String, isEmptied: Bool) throws {
         try work(records: 3)
         rig.cluster.run(milliseconds: 1_500)
@@ -87,7 +86,7 @@ import Testing
         #expect(reader.problems == ["damaged: the object \(name)"])
     }
 
-    @Test(.slow) func aMergedPartIsReadBeforeItsSourcesAreDeleted() throws {
+    @Test func aMergedPartIsReadBeforeItsSourcesAreDeleted() throws {
         var merged: [PartName] = []
         var read: Set<PartName> = []
         var deletions = 0
@@ -108,7 +107,7 @@ import Testing
         #expect(deletions >= 12)
     }
 
-    @Test(.slow) func aNewLeaderIsAwaitedUntilItHasUploaded() throws {
+    @Test func aNewLeaderIsAwaitedUntilItHasUploaded() throws {
         rig.bucket.faults.outage = .unreachable
         try restart(rig.cluster.members)
         try work(records: 1)
@@ -118,7 +117,7 @@ import Testing
         #expect(try rig.restoredOffsets() == [1])
     }
 
-    @Test(.slow) func theSettingsOfOneNodeDoNotShortenTheBackup() throws {
+    @Test func theSettingsOfOneNodeDoNotShortenTheBackup() throws {
         let first = try rig.timeline().baseBackups.first
         rig.cluster.settings.backup.keepTime = .hours(1)
         for member in rig.cluster.members where member !== rig.cluster.leader { try restart([member]) }
@@ -134,7 +133,7 @@ import Testing
         #expect(follower.node?.replica.membership.hasPeerWithBucket == true)
     }
 
-    @Test(.slow, arguments: [false, true]) func anOrderlyStopUploadsTheLastEntries(isDeposed: Bool) throws {
+    @Test(arguments: [false, true]) func anOrderlyStopUploadsTheLastEntries(isDeposed: Bool) throws {
         let (member, id) = (try #require(rig.cluster.leader), try rig.timeline().id)
         let upload = try #require(member.node?.replica.continuousBackup?.finalUpload)
         rig.bucket.faults.outage = .unreachable

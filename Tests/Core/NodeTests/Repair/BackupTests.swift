@@ -5,7 +5,6 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBackup
@@ -29,7 +28,7 @@ import Testing
         #expect(cluster.run(until: { replica.log.firstIndex > manifest.first }), "copied entries are not kept")
     }
 
-    @Test(.slow, arguments: [false, true]) func anAbandonedBackupOrALowDiskReleasesSegments(isLow: Bool) throws {
+    @Test(arguments: [false, true]) func anAbandonedBackupOrALowDiskReleasesSegments(isLow: Bool) throws {
         let first = try rig.begin().first
         try writer.recreateTopic()
         if isLow { cluster.member(1).disk.capacity = 1 << 20 }
@@ -127,7 +126,7 @@ import Testing
     }
 
     /// The damaged byte is in the header of an entry, in its table, or in its record. Nil: the part is missing.
-    @Test(.slow, arguments: [10, 60, 1_000, nil]) func aDamagedBackupLosesOnlyTheNamedRecord(byte: Int?) throws {
+    @Test(arguments: [10, 60, 1_000, nil]) func aDamagedBackupLosesOnlyTheNamedRecord(byte: Int?) throws {
         let index = try rig.backUp().last.index - 2
         let name = try rig.name(ofPart: index)
         if let byte { try rig.flip(name, byte: byte) } else { rig.bucket.remove(name) }
@@ -153,7 +152,7 @@ import Testing
         }
     }
 
-    @Test(.slow, arguments: [false, true]) func aLossOfPowerAtAnyStepOfARecoveryLosesNothing(syncsLate: Bool) throws {
+    @Test(arguments: [false, true]) func aLossOfPowerAtAnyStepOfARecoveryLosesNothing(syncsLate: Bool) throws {
         var outcomes: Set<String> = []
         for calls in 1... {
             let copy = SimulatedCluster(copying: cluster, seed: UInt64(calls))

@@ -4,7 +4,6 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -140,7 +139,7 @@ import Testing
 
     /// A follower has not applied the damaged entry: it takes the leader's state. It keeps all entries behind the
     /// damage, and forms a majority with the leader when the third node is down.
-    @Test(.slow, arguments: [0, 1, 20]) func aFollowerThatCannotApplyDamageTakesTheLeadersState(_ more: Int) throws {
+    @Test(arguments: [0, 1, 20]) func aFollowerThatCannotApplyDamageTakesTheLeadersState(_ more: Int) throws {
         var scene = try begin(seed: 90)
         let cluster = scene.cluster
         let leader = try #require(cluster.leader)
@@ -170,7 +169,7 @@ import Testing
 
     /// Simulator seed 742237: the snapshot's last entry is damaged here, too. A later entry proves that this log has
     /// led to the snapshot.
-    @Test(.slow) func aLaterEntryProvesTheHistoryIfTheSnapshotsLastEntryIsDamaged() throws {
+    @Test func aLaterEntryProvesTheHistoryIfTheSnapshotsLastEntryIsDamaged() throws {
         var scene = try begin(seed: 90)
         let cluster = scene.cluster
         let leader = try #require(cluster.leader?.node?.replica)
@@ -194,7 +193,7 @@ import Testing
 
     /// Simulator seed 1018998: in the leader's snapshot the damaged entry is live, but it was deleted since. The
     /// follower keeps its log until the next snapshot.
-    @Test(.slow, arguments: [false, true]) func aSnapshotFromBeforeTheDeletionIsNotEnough(_ isNextLate: Bool) throws {
+    @Test(arguments: [false, true]) func aSnapshotFromBeforeTheDeletionIsNotEnough(_ isNextLate: Bool) throws {
         var scene = try begin(seed: 90, isStateOld: true)
         let cluster = scene.cluster
         let leader = try #require(cluster.leader?.node?.replica)
@@ -218,7 +217,7 @@ import Testing
     }
 
     /// No newer snapshot comes, so the follower adopts a state that refers to entries before its new log.
-    @Test(.slow) func aReplacedLogAwaitsTheDeletionAfterItsSnapshot() throws {
+    @Test func aReplacedLogAwaitsTheDeletionAfterItsSnapshot() throws {
         let scene = try begin(seed: 90, isStateOld: true)
         let cluster = scene.cluster
         let leader = try #require(cluster.leader?.node?.replica)
@@ -239,7 +238,7 @@ import Testing
     /// 1. Node A leads; B and C follow. C is cut off, and misses what A and B acknowledge next.
     /// 2. A dies for good. B has damage, and cannot lead. C lacks acknowledged entries, and cannot be elected.
     /// 3. B takes the state of C, which follows too. If C has only an old snapshot, it takes a new one.
-    @Test(.slow, arguments: [false, true]) func theStateOfAFollowerWillDoWhileNobodyLeads(isStateOld: Bool) throws {
+    @Test(arguments: [false, true]) func theStateOfAFollowerWillDoWhileNobodyLeads(isStateOld: Bool) throws {
         var scene = try begin(seed: 90, isStateOld: isStateOld)
         let cluster = scene.cluster
         let leader = try #require(cluster.leader)
@@ -268,7 +267,7 @@ import Testing
 
     /// Simulator seed 837: entries are committed while the log is made to begin behind the damage. The next entry to
     /// apply is gone already, which must not stop the node.
-    @Test(.slow) func nothingIsAppliedWhileTheLogIsMadeToBeginBehindTheDamage() throws {
+    @Test func nothingIsAppliedWhileTheLogIsMadeToBeginBehindTheDamage() throws {
         var scene = try begin(seed: 90)
         let cluster = scene.cluster
         let member = try #require(cluster.members.first { $0.id != cluster.leader?.id })
@@ -290,7 +289,7 @@ import Testing
     }
 
     /// A node that had applied the entry before it was damaged deletes its segment, as the others did.
-    @Test(.slow, arguments: [true, false]) func aDeadSegmentIsDeletedWithItsDamage(_ leads: Bool) throws {
+    @Test(arguments: [true, false]) func aDeadSegmentIsDeletedWithItsDamage(_ leads: Bool) throws {
         var scene = try begin(seed: 91, scrubs: true)
         let cluster = scene.cluster
         let member = try #require(cluster.members.first { ($0.id == cluster.leader?.id) == leads })
@@ -310,7 +309,7 @@ import Testing
 
     /// The damaged segment also holds live entries, and is still written to. The log begins behind the damage or, if
     /// the damaged entry was applied, where the leader's log begins. The next start finds the same beginning.
-    @Test(.slow, arguments: [false, true]) func theLogBeginsAmidASegmentWithLiveEntries(_ isApplied: Bool) throws {
+    @Test(arguments: [false, true]) func theLogBeginsAmidASegmentWithLiveEntries(_ isApplied: Bool) throws {
         var scene = try begin(seed: 95, scrubs: isApplied, wide: 2)
         let cluster = scene.cluster
         let member = cluster.members[2]
@@ -345,7 +344,7 @@ import Testing
 
     /// Simulator seed 700770: the node's own state knows only that something in the sealed segment is live. Its log
     /// begins where the leader's does, even if the entry before that is damaged, too.
-    @Test(.slow, arguments: [false, true]) func theLogBeginsAmidASealedSegment(_ isBeginningDamaged: Bool) throws {
+    @Test(arguments: [false, true]) func theLogBeginsAmidASealedSegment(_ isBeginningDamaged: Bool) throws {
         var scene = try begin(seed: 95, scrubs: true, wide: 2, wideBytes: 64 << 10)
         let cluster = scene.cluster
         let member = cluster.members[2]
@@ -370,7 +369,7 @@ import Testing
 
     /// Simulator seed 454694: the others have deleted only some of the damaged entries. The first entry that they have
     /// is damaged here, or lies right behind the damage. No copies can fill the gap, so the log is begun anew.
-    @Test(.slow, arguments: [0, 1]) func theLogIsBegunAnewIfLiveEntriesAreDamagedToo(_ live: UInt64) throws {
+    @Test(arguments: [0, 1]) func theLogIsBegunAnewIfLiveEntriesAreDamagedToo(_ live: UInt64) throws {
         var scene = try begin(seed: 95, wide: 2)
         let cluster = scene.cluster
         let member = cluster.members[2]
@@ -397,7 +396,7 @@ import Testing
 
     /// A node is elected, and then finds damage that it cannot apply. It hands over leadership, and takes the state of
     /// the next leader. Simulator seed 36333: it does not wait for one of five nodes that is down and may have a copy.
-    @Test(.slow, arguments: [(false, 3), (true, 3), (false, 5)])
+    @Test(arguments: [(false, 3), (true, 3), (false, 5)])
     func aLeaderThatCannotApplyItHandsOver(_ isActive: Bool, of count: Int) throws {
         var scene = try begin(seed: 94, count: count, wide: isActive ? 2 : nil)
         let cluster = scene.cluster
@@ -440,7 +439,7 @@ import Testing
 
     /// Simulator seed 3114: a follower needs entries that are damaged at the leader and deleted elsewhere. It gets a
     /// snapshot, although it is near enough to be given entries otherwise.
-    @Test(.slow, arguments: [5, 1_000]) func aFollowerThatNeedsDamagedEntriesGetsASnapshot(reach: UInt64) throws {
+    @Test(arguments: [5, 1_000]) func aFollowerThatNeedsDamagedEntriesGetsASnapshot(reach: UInt64) throws {
         var settings = NodeSettings()
         settings.log.segmentBytes = 16 * 1024
         settings.cacheBytes = 2 * 1024

@@ -4,7 +4,6 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -51,7 +50,7 @@ import Testing
 
     /// The node takes the state of any member, also while nobody leads: with one more node down, the cluster needs its
     /// vote. Its own log stays.
-    @Test(.slow, arguments: [true, false]) func aNodeWithoutStateTakesThatOfAnyMember(leaderIsUp: Bool) throws {
+    @Test(arguments: [true, false]) func aNodeWithoutStateTakesThatOfAnyMember(leaderIsUp: Bool) throws {
         let (cluster, writer, kept) = try shortened()
         let leader = try #require(cluster.leader)
         let member = try #require(cluster.members.first { $0.id != leader.id })
@@ -80,7 +79,7 @@ import Testing
     }
 
     /// The entries that the state covers count as committed here from then on. An earlier leader must not replace them.
-    @Test(.slow) func aFetchedStateBringsItsSendersTerm() throws {
+    @Test func aFetchedStateBringsItsSendersTerm() throws {
         let (cluster, writer, kept) = try shortened()
         let former = try #require(cluster.leader)
         let others = cluster.members.filter { $0.id != former.id }
@@ -105,7 +104,7 @@ import Testing
 
     /// Simulator seed 212610: the damaged snapshot had the list of members, so the node does not know whom to ask. It
     /// waits until a node with a copy of its damaged entry connects.
-    @Test(.slow) func aNodeThatKnowsNoMembersWaitsForCopies() throws {
+    @Test func aNodeThatKnowsNoMembersWaitsForCopies() throws {
         let (cluster, writer, kept) = try shortened(withLearner: true)
         let member = cluster.members[3]
         let log = try #require(member.node?.replica.log)

@@ -5,7 +5,6 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -49,7 +48,7 @@ import Testing
     enum Evidence: CaseIterable { case newFiles, laterStart, renewedStart }
 
     /// Many starts of the copy must not hide the number that the peer remembers.
-    @Test(.slow, arguments: Evidence.allCases, [0, 40])
+    @Test(arguments: Evidence.allCases, [0, 40])
     func aCopyAndANodeThatIsBehindElectNobody(_ evidence: Evidence, restarts: Int) throws {
         // The log is idle long before the copy is made.
         cluster.run(milliseconds: 11_000)
@@ -136,7 +135,7 @@ import Testing
         #expect(single.run(until: { single.leader != nil }))
     }
 
-    @Test(.slow) func aSoleVoterLeadsOnlyWhenItsPeersHaveAnswered() throws {
+    @Test func aSoleVoterLeadsOnlyWhenItsPeersHaveAnswered() throws {
         var settings = cluster.settings
         settings.peers = [1, 2, 3]
         let single = try SimulatedCluster(count: 1, seed: 1, settings: settings)
@@ -176,7 +175,7 @@ import Testing
             }))
     }
 
-    @Test(.slow) func aSoleVoterThatHasLedAloneStopsWhenItMeetsItsCluster() throws {
+    @Test func aSoleVoterThatHasLedAloneStopsWhenItMeetsItsCluster() throws {
         let grown = try SimulatedCluster(count: 1, seed: 1, settings: cluster.settings)
         let first = grown.member(1)
         try #require(grown.run(until: { first.node?.status.isReady == true }))
@@ -194,7 +193,7 @@ import Testing
         #expect(first.fault?.description.contains("is committed here") == true && second.fault == nil)
     }
 
-    @Test(.slow) func aLossIsNotAcceptedIfIntactEntriesFollowIt() throws {
+    @Test func aLossIsNotAcceptedIfIntactEntriesFollowIt() throws {
         cluster.crash(third, losesPower: false)
         try writer.produce(["a"])
         let place = try #require(restored.node.flatMap { $0.replica.log.location(of: $0.replica.log.lastIndex) })
@@ -212,7 +211,7 @@ import Testing
         try expectEverywhere(["a", "b"])
     }
 
-    @Test(.slow, arguments: [(false, false), (true, false), (false, true)])
+    @Test(arguments: [(false, false), (true, false), (false, true)])
     func aNodeKeepsTheEntriesWhoseLossWasAccepted(isLate: Bool, hasRepairableDamage: Bool) throws {
         cluster.settings.maximumFollowerLagEntries = 1
         let (path, common) = try leader.place(of: try #require(leader.node?.replica.log.lastIndex))
@@ -245,7 +244,7 @@ import Testing
     enum ReturnTime: CaseIterable { case atOnce, afterDeletion, withoutLeader, beforeElection, afterHang }
 
     /// No peer can repair the first of the lost entries. The intact ones after it are the last copy.
-    @Test(.slow, arguments: ReturnTime.allCases, [false, true])
+    @Test(arguments: ReturnTime.allCases, [false, true])
     func aNodeKeepsTheLastCopyBehindDamage(time: ReturnTime, isHeaderDamaged: Bool) throws {
         cluster.settings.maximumFollowerLagEntries = 1
         let copy = restored.disk.duplicate(seed: 1)
@@ -284,7 +283,7 @@ import Testing
 
     /// The first leader's last entries were never committed. It leads again after an accepted loss, and sends them to
     /// a node that has lost committed entries of a later term. That node must not take them for the lost ones.
-    @Test(.slow) func entriesThatReplaceLostOnesDoNotCountAsCommitted() throws {
+    @Test func entriesThatReplaceLostOnesDoNotCountAsCommitted() throws {
         var settings = cluster.settings
         (settings.raft.maximumAppendBytes, settings.raft.maximumInflightAppends) = (1 << 10, 1)
         let five = try SimulatedCluster(count: 5, seed: 1, settings: settings)
@@ -333,7 +332,7 @@ import Testing
         try cluster.start(third)
     }
 
-    @Test(.slow) func aStartingNodeAsksAllVotersBeforeItVotes() throws {
+    @Test func aStartingNodeAsksAllVotersBeforeItVotes() throws {
         cluster.settings.startupWait = .seconds(2)
         try rollBackUnnoticed()
         cluster.run(milliseconds: 1_500)
@@ -345,7 +344,7 @@ import Testing
         try expectEverywhere(["a", "b"])
     }
 
-    @Test(.slow) func noSnapshotErasesTheLastCopyAfterAnUnnoticedRollback() throws {
+    @Test func noSnapshotErasesTheLastCopyAfterAnUnnoticedRollback() throws {
         cluster.settings.maximumFollowerLagEntries = 1
         try rollBackUnnoticed()
         cluster.crash(leader, losesPower: false)
@@ -356,7 +355,7 @@ import Testing
         #expect(cluster.run(until: { leader.fault?.description.contains("is committed here") == true }))
     }
 
-    @Test(.slow, arguments: [1, 2]) func aSingleNodeGivesUpOnlyItsLastEntryByItself(lost: UInt64) throws {
+    @Test(arguments: [1, 2]) func aSingleNodeGivesUpOnlyItsLastEntryByItself(lost: UInt64) throws {
         let single = try SimulatedCluster(count: 1, seed: 1, settings: cluster.settings)
         let machine = single.member(1)
         try Writer(single).produce(["a", "b", "c"])
@@ -374,7 +373,7 @@ import Testing
         #expect(single.run(until: { single.leader != nil }) && machine.node?.replica.log.resumeTerm != 0)
     }
 
-    @Test(.slow) func anAcceptedLossFencesProducersOnce() throws {
+    @Test func anAcceptedLossFencesProducersOnce() throws {
         let begin = Command.transactions(.initialize(name: "shop", timeoutMilliseconds: 60_000, expected: nil))
         let epoch = { third.node?.replica.broker.transaction(named: "shop")?.producer.epoch }
         try writer.propose(begin)
@@ -397,7 +396,7 @@ import Testing
         try expectEverywhere(["a"])
     }
 
-    @Test(.slow) func manyStartsThatAPeerHasMissedAreNoEvidence() throws {
+    @Test func manyStartsThatAPeerHasMissedAreNoEvidence() throws {
         cluster.crash(third, losesPower: true)
         for _ in 0..<40 {
             try cluster.restart(restored)

@@ -5,7 +5,6 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastNode
@@ -99,7 +98,7 @@ import Testing
 
     /// Without index files, the start reads the segments and finds the damage. With them, the background check finds
     /// it.
-    @Test(.slow, arguments: [true, false]) func damageToAStoppedFollowerIsRepaired(_ hasIndexes: Bool) throws {
+    @Test(arguments: [true, false]) func damageToAStoppedFollowerIsRepaired(_ hasIndexes: Bool) throws {
         for (number, kind) in Damage.allCases.enumerated() {
             let (cluster, writer) = try begin(seed: 20 + UInt64(number))
             let leader = try #require(cluster.leader)
@@ -125,7 +124,7 @@ import Testing
 
     /// Simulator seed 25418: only the payload of a configuration entry is damaged. Its place and term are known at the
     /// start, but not the members in it.
-    @Test(.slow, arguments: [true, false]) func aRepairedConfigurationCountsAfterARestart(_ hasIndexes: Bool) throws {
+    @Test(arguments: [true, false]) func aRepairedConfigurationCountsAfterARestart(_ hasIndexes: Bool) throws {
         let (cluster, writer) = try begin(seed: 47)
         let follower = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         let known = try #require(follower.node?.replica.membership.configurations)
@@ -141,7 +140,7 @@ import Testing
         try converge(cluster, writer, "configuration")
     }
 
-    @Test(.slow) func damageToRunningNodesIsRepaired() throws {
+    @Test func damageToRunningNodesIsRepaired() throws {
         for (number, kind) in Damage.allCases.enumerated() {
             let (cluster, writer) = try begin(seed: 40 + UInt64(number))
             // The leader and a follower are damaged, in different places.
@@ -157,7 +156,7 @@ import Testing
     }
 
     /// Simulator seed 79953: the disk returns an entry again that it could not read before. No other node is needed.
-    @Test(.slow) func anEntryThatCanBeReadAgainIsNotDamagedAnyMore() throws {
+    @Test func anEntryThatCanBeReadAgainIsNotDamagedAnyMore() throws {
         let (cluster, _) = try begin(seed: 21)
         let alone = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         let replica = try #require(alone.node?.replica)
@@ -176,7 +175,7 @@ import Testing
     }
 
     /// No node has a whole log, so none can lead, but each entry is whole on some node.
-    @Test(.slow) func allNodesDamagedInDifferentPlacesRecover() throws {
+    @Test func allNodesDamagedInDifferentPlacesRecover() throws {
         for (number, kind) in Damage.allCases.enumerated() where kind != .end {
             let (cluster, writer) = try begin(seed: 60 + UInt64(number))
             for (offset, member) in cluster.members.enumerated() {
@@ -192,7 +191,7 @@ import Testing
         }
     }
 
-    @Test(.slow) func aNodeStopsWithTheNumberOfAnEntryThatIsLostEverywhere() throws {
+    @Test func aNodeStopsWithTheNumberOfAnEntryThatIsLostEverywhere() throws {
         let (cluster, _) = try begin(seed: 80)
         for member in cluster.members { try damage(.payload, from: 33, member) }
         for member in cluster.members {
@@ -214,7 +213,7 @@ import Testing
     }
 
     /// One of three nodes is down and one is damaged. They have a leader once the third one has sent copies.
-    @Test(.slow) func twoNodesRepairAndServeWithoutTheThird() throws {
+    @Test func twoNodesRepairAndServeWithoutTheThird() throws {
         let (cluster, writer) = try begin(seed: 81)
         let leader = try #require(cluster.leader)
         let others = cluster.members.filter { $0.id != leader.id }
@@ -233,7 +232,7 @@ import Testing
     }
 
     /// More entries are lost than one answer may have.
-    @Test(.slow) func copiesComeInSeveralAnswers() throws {
+    @Test func copiesComeInSeveralAnswers() throws {
         var settings = settings()
         settings.maximumRepairBytes = 1_000
         let (cluster, writer) = try begin(seed: 90, settings: settings)
@@ -252,7 +251,7 @@ import Testing
 
     /// An entry that only a former leader has is damaged, and the next leader replaces it. The node cannot know whether
     /// that entry was committed, so its vote counts for less until it has everything committed again.
-    @Test(.slow) func aNodeWhoseLogIsCutWithDamageInItRejoins() throws {
+    @Test func aNodeWhoseLogIsCutWithDamageInItRejoins() throws {
         let (cluster, writer) = try begin(seed: 91)
         let member = try #require(cluster.leader)
         let others = cluster.members.filter { $0.id != member.id }
@@ -275,7 +274,7 @@ import Testing
     /// Simulator seed 343135: a misdirected write has left a copy of the last entry behind the log's end, and the
     /// headers before the entry are lost. The copies do not fill the gap up to the misplaced entry, so the segment is
     /// written anew.
-    @Test(.slow) func copiesThatDoNotFitTakeANewFile() throws {
+    @Test func copiesThatDoNotFitTakeANewFile() throws {
         let (cluster, writer) = try begin(seed: 89)
         let member = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         let last = try #require(member.node?.replica.log.lastIndex)
@@ -297,7 +296,7 @@ import Testing
     }
 
     /// Simulator seed 39180: two neighbouring entries are lost, and the other nodes have them in two segments.
-    @Test(.slow) func copiesComeFromSeveralSegments() throws {
+    @Test func copiesComeFromSeveralSegments() throws {
         let cluster = try SimulatedCluster(count: 3, seed: 88, settings: settings())
         let member = cluster.members[2]
         cluster.crash(member, losesPower: true)
@@ -319,7 +318,7 @@ import Testing
     }
 
     /// The entry may be the awaited one, so a guessed term must not prove that the cluster has lost it.
-    @Test(.slow) func anEntryWithAGuessedTermIsNotMissing() throws {
+    @Test func anEntryWithAGuessedTermIsNotMissing() throws {
         let (cluster, _) = try begin(seed: 88)
         let member = cluster.members[2]
         let places = try [11, 12, 13].map { try member.place(of: $0) }
@@ -336,7 +335,7 @@ import Testing
     }
 
     /// The job that makes an index of a segment finds the damage, before the background check does.
-    @Test(.slow, arguments: [".idx", ".rows"]) func damageThatPreventsAnIndexIsRepairedAtOnce(_ suffix: String) throws {
+    @Test(arguments: [".idx", ".rows"]) func damageThatPreventsAnIndexIsRepairedAtOnce(_ suffix: String) throws {
         var settings = settings()
         settings.scrubInterval = .milliseconds(1 << 30)
         // Entries that a snapshot covers are not applied, and so not read, after the restart.
@@ -366,7 +365,7 @@ import Testing
     }
 
     /// The background check begins again at the log's beginning, although the log grows faster than it is checked.
-    @Test(.slow) func damageIsFoundWhileTheLogGrows() throws {
+    @Test func damageIsFoundWhileTheLogGrows() throws {
         var settings = settings()
         settings.scrubBytes = 1
         settings.scrubInterval = .milliseconds(10)
@@ -380,7 +379,7 @@ import Testing
         #expect(cluster.members[0].node?.replica.metrics.repairedEntries == 1)
     }
 
-    @Test(.slow) func damagedStateFilesAndSnapshotsAreWrittenAgain() throws {
+    @Test func damagedStateFilesAndSnapshotsAreWrittenAgain() throws {
         let (cluster, writer) = try begin(seed: 82)
         var events: [String] = []
         let member = cluster.members[1]
@@ -400,7 +399,7 @@ import Testing
     }
 
     /// The background check also finds damaged index files.
-    @Test(.slow) func damagedIndexFilesAreMadeAgain() throws {
+    @Test func damagedIndexFilesAreMadeAgain() throws {
         let (cluster, writer) = try begin(seed: 87)
         let member = cluster.members[1]
         let replica = try #require(member.node?.replica)
@@ -432,7 +431,7 @@ import Testing
 
     /// Simulator seed 709877: the last entry of a segment is lost, and so is the next segment's header with its chain
     /// checksum. A copy of the entry behind it is the proof instead.
-    @Test(.slow) func theNextEntryProvesACopyIfTheSegmentHeaderIsLost() throws {
+    @Test func theNextEntryProvesACopyIfTheSegmentHeaderIsLost() throws {
         let (cluster, writer) = try begin(seed: 24)
         let member = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         let log = try #require(member.node?.replica.log)
@@ -449,7 +448,7 @@ import Testing
     }
 
     /// The last entry has the right index, term and checksum, but another content.
-    @Test(.slow) func aReplicaWithAnotherHistoryStops() throws {
+    @Test func aReplicaWithAnotherHistoryStops() throws {
         let (cluster, writer) = try begin(seed: 84)
         let member = try #require(cluster.members.first { $0.id != cluster.leader?.id })
         cluster.crash(member, losesPower: false)
@@ -476,7 +475,7 @@ import Testing
     }
 
     /// A node that differs from a majority stops. A node that differs from one other does not.
-    @Test(.slow) func aNodeThatDiffersFromTheMajorityStops() throws {
+    @Test func aNodeThatDiffersFromTheMajorityStops() throws {
         let (cluster, _) = try begin(seed: 83)
         let member = cluster.members[0]
         let replica = try #require(member.node?.replica)
@@ -496,7 +495,7 @@ import Testing
     }
 
     /// Simulator seed 134547: only the leader can be reached, and the entry that makes it a member is not in this log.
-    @Test(.slow) func aLeaderIsAskedForCopiesEvenIfThisLogDoesNotNameIt() throws {
+    @Test func aLeaderIsAskedForCopiesEvenIfThisLogDoesNotNameIt() throws {
         let (cluster, writer) = try begin(seed: 21)
         let leader = try #require(cluster.leader)
         let away = try #require(cluster.members.first { $0.id != leader.id })
@@ -517,7 +516,7 @@ import Testing
     }
 
     /// A leader finds damage when it reads entries for a follower. It is repaired before the background check finds it.
-    @Test(.slow) func damageFoundWhileReadingForAFollowerIsRepaired() throws {
+    @Test func damageFoundWhileReadingForAFollowerIsRepaired() throws {
         var slow = settings()
         slow.scrubInterval = .milliseconds(1 << 30)
         let (cluster, writer) = try begin(seed: 23, 5, settings: slow)
@@ -533,7 +532,7 @@ import Testing
 
     /// An only voter has no peer with copies, whoever bootstrapped the cluster with it. It does not start without its
     /// entries.
-    @Test(.slow, arguments: [true, false]) func theEndOfALogIsGivenUpOnlyWithPeers(_ isAlone: Bool) throws {
+    @Test(arguments: [true, false]) func theEndOfALogIsGivenUpOnlyWithPeers(_ isAlone: Bool) throws {
         let (cluster, writer) = try begin(seed: 22)
         let member = try #require(cluster.leader)
         for other in cluster.members where isAlone && other.id != member.id {

@@ -8,7 +8,6 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBackup
@@ -79,7 +78,7 @@ import Testing
 
     private func read() throws -> [String] { try writer.readAll(at: cluster.member(1), cluster) }
 
-    @Test(.slow, arguments: Place.allCases, [0, 7, 24, 25, 33])
+    @Test(arguments: Place.allCases, [0, 7, 24, 25, 33])
     func onlyTheDamagedRecordIsLost(_ place: Place, _ lost: Int) throws {
         try flip(place, of: indexes[lost])
         let damage = try recover()
@@ -91,7 +90,7 @@ import Testing
         #expect(writer.endOffset(at: cluster.member(1)) == 41)
     }
 
-    @Test(.slow, arguments: [Place.value, .table], [true, false])
+    @Test(arguments: [Place.value, .table], [true, false])
     func aLostRecordIsNoOriginal(_ place: Place, isInSnapshot: Bool) throws {
         let change = ConfigChange(name: DedupSettings.windowName, value: "60000")
         let index = propose(.topics(.configure(topic: 0, changes: [change], replacesAll: false)))
@@ -109,7 +108,7 @@ import Testing
         #expect(try read() == values + ["kept", "lost"])
     }
 
-    @Test(.slow, arguments: [(Place.value, 3), (.table, 3), (.table, 24), (.value, 27)])
+    @Test(arguments: [(Place.value, 3), (.table, 3), (.table, 24), (.value, 27)])
     func damageInDeletedRecordsIsHarmless(_ place: Place, _ lost: Int) throws {
         _ = propose(.records(.delete(key, before: 30)))
         try flip(place, of: indexes[lost])
@@ -118,7 +117,7 @@ import Testing
         #expect(try read() == Array(values[30...]))
     }
 
-    @Test(.slow, arguments: [2, 3], [0, 1, 2, 3]) func aLostBlockCostsOnlyItsRecords(block: Int, segment: Int) throws {
+    @Test(arguments: [2, 3], [0, 1, 2, 3]) func aLostBlockCostsOnlyItsRecords(block: Int, segment: Int) throws {
         let path = try cluster.member(1).place(of: indexes[segment * 8]).path
         cluster.member(1).disk.damage(path) { bytes in for place in 0..<4096 { bytes[block * 4096 + place] = 0 } }
         let damage = try recover()
@@ -129,7 +128,7 @@ import Testing
     }
 
     /// `copytruncate` empties a file. If the node then appends to it, zeros take the place of the earlier entries.
-    @Test(.slow, arguments: [10, 30, 38], [false, true])
+    @Test(arguments: [10, 30, 38], [false, true])
     func aSegmentWithoutAHeaderCostsOnlyItsLostEntries(last: Int, isEmpty: Bool) throws {
         let member = cluster.member(1)
         let (path, location) = try member.place(of: indexes[last])
@@ -291,7 +290,7 @@ import Testing
     }
 
     /// Only the remote segment of a lost `addRemoteSegment` needs the bucket.
-    @Test(.slow, arguments: 0..<6) func aLostEntryCostsNoRemoteSegment(lost: Int) throws {
+    @Test(arguments: 0..<6) func aLostEntryCostsNoRemoteSegment(lost: Int) throws {
         let bucket = SimulatedBucket(seed: 1, clock: cluster.clock)
         let image = try image(losing: writeRemoteSegments(to: bucket)[lost], bucket: lost < 3 ? nil : bucket)
         #expect(!image.damage.unknown.isEmpty && image.damage.losses == [] && !image.damage.needsBucket)
@@ -371,7 +370,7 @@ import Testing
         #expect(try rig.drain("jobs") == ["body held", "body last"])
     }
 
-    @Test(.slow, arguments: [false, true]) func aDamagedSharedBatchIsLostInEachOfItsQueues(isMoved: Bool) throws {
+    @Test(arguments: [false, true]) func aDamagedSharedBatchIsLostInEachOfItsQueues(isMoved: Bool) throws {
         try rig.declare("copy")
         for queue in ["jobs", "copy"] as [ByteString] { try rig.bind(queue, to: "amq.fanout") }
         let (first, second) = ("first" + String(repeating: "-", count: 500), String(repeating: "=", count: 500))

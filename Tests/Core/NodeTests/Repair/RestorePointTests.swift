@@ -5,7 +5,6 @@ import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBackup
@@ -88,7 +87,7 @@ import Testing
         #expect(try rig.point(.entry(late - 1)).shortfall == nil)
     }
 
-    @Test(.slow) func aLargeObjectIsDownloadedWholeOnlyWhenItIsNeeded() throws {
+    @Test func aLargeObjectIsDownloadedWholeOnlyWhenItIsNeeded() throws {
         let limit = Downloads.windowObjectBytes
         let large = ByteSlice([UInt8](repeating: 1, count: limit + 1))
         for name in ["a", "b", "c"] { rig.bucket.write(name, large) }
@@ -109,7 +108,7 @@ import Testing
         #expect(backups.names(in: timeline).sorted() == own.sorted())
     }
 
-    @Test(.slow, arguments: 0...4) func eachEntryAndEachTimeIsRestored(step: Int) throws {
+    @Test(arguments: 0...4) func eachEntryAndEachTimeIsRestored(step: Int) throws {
         let index = early + UInt64(step)
         #expect(try rig.restoreAndRead(try rig.point(.entry(index))) == Array(all.prefix(12 + step)))
         let part = try rig.parts().first { $0.last == index }

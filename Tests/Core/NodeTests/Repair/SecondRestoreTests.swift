@@ -2,7 +2,6 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastSimulatedIO
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastBackup
@@ -47,7 +46,7 @@ private struct Story {
 }
 
 @Suite struct SecondRestoreTests {
-    @Test(.slow, arguments: [false, true]) func theLeftNodeStopsAndTheMajorityGoesOn(isThereFirst: Bool) throws {
+    @Test(arguments: [false, true]) func theLeftNodeStopsAndTheMajorityGoesOn(isThereFirst: Bool) throws {
         let story = try Story()
         try story.start(isThereFirst ? [3, 1, 2] : [1, 2])
         try story.writer.produce(["real"])
@@ -59,7 +58,7 @@ private struct Story {
         }
     }
 
-    @Test(.slow) func theLeftNodeFormsNoMajorityWithANewOne() throws {
+    @Test func theLeftNodeFormsNoMajorityWithANewOne() throws {
         let story = try Story()
         let cluster = story.cluster
         for id: UInt32 in [3, 1] { try cluster.start(cluster.member(id)) }
@@ -70,7 +69,7 @@ private struct Story {
     }
 
     /// Node 3 knows no other directory for node 1, so only node 2 shows that it is foreign.
-    @Test(.slow, arguments: [[3, 1, 2], [2, 1, 3]] as [[UInt32]]) func aNodeThatMissedTheDrillStaysWithTheNewOnes(
+    @Test(arguments: [[3, 1, 2], [2, 1, 3]] as [[UInt32]]) func aNodeThatMissedTheDrillStaysWithTheNewOnes(
         order: [UInt32]
     ) throws {
         let story = try Story(drilled: [2, 3])

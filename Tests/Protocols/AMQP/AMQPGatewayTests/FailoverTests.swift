@@ -9,7 +9,6 @@ import HoldfastQueueSessions
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 /// The schedules are those of the module's page.
@@ -50,7 +49,7 @@ struct FailoverTests {
     private static let steps = [0, 1, 2, 3, 4, 5, 6, 8, 10, 13, 16]
 
     /// Schedules 1 to 4.
-    @Test(.slow, arguments: Fault.allCases, steps) func publishesKeepTheirOutcomes(_ fault: Fault, steps: Int) throws {
+    @Test(arguments: Fault.allCases, steps) func publishesKeepTheirOutcomes(_ fault: Fault, steps: Int) throws {
         let rig = try Rig()
         try rig.client.declare("one", [], ["x-max-length": .int32(1), "x-overflow": .text("reject-publish")])
         try rig.client.call(.methods(.confirmSelect(noWait: false)))
@@ -73,7 +72,7 @@ struct FailoverTests {
     }
 
     /// Schedules 5 to 7.
-    @Test(.slow, arguments: Fault.allCases, steps) func heldMessagesAndTransactionsSurvive(_ fault: Fault, steps: Int)
+    @Test(arguments: Fault.allCases, steps) func heldMessagesAndTransactionsSurvive(_ fault: Fault, steps: Int)
         throws
     {
         let rig = try Rig()
@@ -87,7 +86,7 @@ struct FailoverTests {
     }
 
     /// The leader ignores an ack behind a failed publish. Until the node knows that, it claims the message.
-    @Test(.slow, arguments: steps) func aClaimedMessageStaysWithItsFailedChannel(steps: Int) throws {
+    @Test(arguments: steps) func aClaimedMessageStaysWithItsFailedChannel(steps: Int) throws {
         let rig = try Rig()
         let nodes = rig.cluster.nodes
         try rig.client.call(.publish("m"), .get)
@@ -104,7 +103,7 @@ struct FailoverTests {
     }
 
     /// The log says that the queue has had a consumer, but the node has no response and so reports none.
-    @Test(.slow, arguments: steps) func anAutoDeleteQueueWaitsForARepeatedConsume(steps: Int) throws {
+    @Test(arguments: steps) func anAutoDeleteQueueWaitsForARepeatedConsume(steps: Int) throws {
         let rig = try Rig()
         let nodes = rig.cluster.nodes
         try rig.client.declare("own", [.exclusive, .autoDelete])
@@ -118,7 +117,7 @@ struct FailoverTests {
     }
 
     /// Schedules 8, 11 and 12.
-    @Test(.slow, arguments: Fault.allCases, steps) func temporaryQueuesGetEachMessageOnce(_ fault: Fault, steps: Int)
+    @Test(arguments: Fault.allCases, steps) func temporaryQueuesGetEachMessageOnce(_ fault: Fault, steps: Int)
         throws
     {
         let rig = try Rig()
@@ -135,7 +134,7 @@ struct FailoverTests {
     }
 
     /// Schedules 9 and 10.
-    @Test(.slow) func aCutOffNodeLosesItsMessagesAndThenItsSessions() throws {
+    @Test func aCutOffNodeLosesItsMessagesAndThenItsSessions() throws {
         let rig = try Rig()
         try rig.client.declare("own", .exclusive)
         try rig.client.call(.publish("held"), .get)
@@ -153,7 +152,7 @@ struct FailoverTests {
         #expect(try rig.client.ending() == "connection 320")
     }
 
-    @Test(.slow, arguments: [false, true]) func aNodeWithoutALeaderNacksBlocksAndCloses(isHealed: Bool) throws {
+    @Test(arguments: [false, true]) func aNodeWithoutALeaderNacksBlocksAndCloses(isHealed: Bool) throws {
         let rig = try Rig()
         try rig.client.call(.methods(.confirmSelect(noWait: false)), .methods(.channelOpen, on: 2))
         rig.cluster.setLinks(of: rig.node, up: false)
@@ -177,7 +176,7 @@ struct FailoverTests {
     }
 
     /// Schedule 13.
-    @Test(.slow, arguments: Fault.allCases, [false, true]) func theActiveConsumerStays(_ fault: Fault, isFirst: Bool)
+    @Test(arguments: Fault.allCases, [false, true]) func theActiveConsumerStays(_ fault: Fault, isFirst: Bool)
         throws
     {
         let rig = try Rig()
@@ -190,7 +189,7 @@ struct FailoverTests {
     }
 
     /// Schedule 14.
-    @Test(.slow, arguments: [false, true]) func aRemovalIsNotRetried(isPurge: Bool) throws {
+    @Test(arguments: [false, true]) func aRemovalIsNotRetried(isPurge: Bool) throws {
         let rig = try Rig()
         try rig.client.call(.publish("old"))
         let delete = AMQPMethod.queueDelete(name: "q", ifUnused: false, ifEmpty: false, noWait: false)
@@ -207,7 +206,7 @@ struct FailoverTests {
         #expect(try rig.other.drain() == ["new"])
     }
 
-    @Test(.slow) func pendingMessagesAreBounded() throws {
+    @Test func pendingMessagesAreBounded() throws {
         let rig = try Rig()
         rig.cluster.setLinks(of: rig.node, up: false)
         let message = ByteSlice.publish(String(repeating: "x", count: 1 << 20))
@@ -215,7 +214,7 @@ struct FailoverTests {
         #expect(!rig.client.socket.isReading && rig.node.gateways?.proxy.queues.pendingBytes ?? .max < 10 << 20)
     }
 
-    @Test(.slow) func noAckOvertakesAPublishThatWaitsForALeader() throws {
+    @Test func noAckOvertakesAPublishThatWaitsForALeader() throws {
         let rig = try Rig()
         try rig.client.call(.publish("job"), .get)
         for member in rig.cluster.nodes.members { rig.cluster.setLinks(of: member, up: false) }

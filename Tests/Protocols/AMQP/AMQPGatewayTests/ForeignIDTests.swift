@@ -5,7 +5,6 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastRecords
-import HoldfastTestTiers
 import Testing
 
 /// Each method with another user's ids. The switch has a case for each method, so a new method needs an entry.
@@ -106,7 +105,7 @@ struct ForeignIDTests {
 
     /// With `hasAllNames`, the attacker has permissions on the victim's names, too. Only the ids protect the victim
     /// then.
-    @Test(.slow, arguments: [false, true]) func noMethodReachesAnotherUserByItsIDs(hasAllNames: Bool) throws {
+    @Test(arguments: [false, true]) func noMethodReachesAnotherUserByItsIDs(hasAllNames: Bool) throws {
         if hasAllNames { Self.allow("eve", AclResource(type: .topic, name: "*"), in: cluster) }
         var count = 0
         for method in PermissionTests.allMethods {

@@ -6,7 +6,6 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastRecords
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 struct PermissionTests {
@@ -86,7 +85,7 @@ struct PermissionTests {
         cluster.apply(.rateQuotas(.set(RateQuotaEntity(user: .named("ann"), client: nil), changes: [change])))
     }
 
-    @Test(.slow, arguments: ["", "e"]) func aNewDenialStopsAThrottledPublish(exchange: String) throws {
+    @Test(arguments: ["", "e"]) func aNewDenialStopsAThrottledPublish(exchange: String) throws {
         limit(.producerByteRate)
         let (client, large) = (try cluster.connect(user: "ann"), String(repeating: "x", count: 12_000))
         try client.call(.publish(large, "late", by: ByteString(exchange)))
@@ -165,7 +164,7 @@ struct PermissionTests {
     }
 
     /// With `isDenied`, the client first has all permissions, and a deny rule arrives while its connection is open.
-    @Test(.slow, arguments: [false, true]) func everyMethodIsRefusedWithoutAPermission(isDenied: Bool) throws {
+    @Test(arguments: [false, true]) func everyMethodIsRefusedWithoutAPermission(isDenied: Bool) throws {
         let requests = Self.allMethods.compactMap { method in Self.request(like: method).map { (method, $0) } }
         #expect(requests.count >= 12)
         let clients = try requests.map { _ in try cluster.connect(user: isDenied ? "ann" : "eve") }

@@ -11,7 +11,6 @@ import HoldfastQueueSessions
 import HoldfastRecords
 import HoldfastSimulator
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 /// Publishes without confirms, and deliveries without acks.
@@ -54,7 +53,7 @@ struct UnconfirmedTests {
     }
 
     /// With `isStored`, the leader commits the first message, but the client's node does not learn that.
-    @Test(.slow, arguments: [(false, true), (true, false), (true, true)])
+    @Test(arguments: [(false, true), (true, false), (true, true)])
     func aCutOffNodeStoresEachMessageOnce(isStored: Bool, expires: Bool) throws {
         let rig = try Rig(expires: expires)
         rig.client.send(.publish("sent"))
@@ -72,7 +71,7 @@ struct UnconfirmedTests {
         #expect(try rig.heal() == ["sent", "blocked", "crossing"] && rig.hub.metrics.discardedUnconfirmed == 0)
     }
 
-    @Test(.slow) func aLostSessionDropsWhatItsClientRetries() throws {
+    @Test func aLostSessionDropsWhatItsClientRetries() throws {
         let rig = try Rig()
         try rig.client.call(.methods(.channelOpen, .txSelect, on: 2))
         rig.cluster.setLinks(of: rig.node, up: false)
@@ -116,7 +115,7 @@ struct UnconfirmedTests {
         #expect(try cluster.connect().drain().isEmpty && link.hub.metrics.discardedUnconfirmed == 3)
     }
 
-    @Test(.slow) func aClosingConnectionReadsWhatWaitsInItsSocket() throws {
+    @Test func aClosingConnectionReadsWhatWaitsInItsSocket() throws {
         let rig = try Rig(memory: 100_000)
         rig.cut()
         for _ in 0..<30 { rig.client.send(.publish(String(repeating: "x", count: 70_000))) }
@@ -126,7 +125,7 @@ struct UnconfirmedTests {
         #expect(try rig.heal().count + Int(rig.hub.metrics.discardedUnconfirmed) == 30)
     }
 
-    @Test(.slow) func aFloodEndsAClosingConnection() throws {
+    @Test func aFloodEndsAClosingConnection() throws {
         let rig = try Rig(memory: 100_000)
         let link = try #require(rig.client.socket.link)
         rig.cut()

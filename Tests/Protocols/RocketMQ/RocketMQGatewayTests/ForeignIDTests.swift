@@ -1,7 +1,6 @@
 import HoldfastBytes
 import HoldfastRocketMQWire
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 /// Each request and each call of the user "eve", with the ids of the user "shop". The switches have a case for each, so
@@ -120,7 +119,7 @@ struct ForeignIDTests {
         #expect(try shop.remoting.take { $0.requestCode == .checkTransactionState }.count > 1)
     }
 
-    @Test(.slow) func noRequestReachesAnotherUserByItsIDs() throws {
+    @Test func noRequestReachesAnotherUserByItsIDs() throws {
         let before = try shop.state()
         var clients: [RocketMQClient] = []
         for code in RequestCode.allCases {
@@ -139,7 +138,7 @@ struct ForeignIDTests {
         try shop.goOn()
     }
 
-    @Test(.slow) func noCallReachesAnotherUserByItsIDs() throws {
+    @Test func noCallReachesAnotherUserByItsIDs() throws {
         let before = try shop.state()
         var clients: [RocketMQClient] = []
         for method in GRPCMethod.allCases {

@@ -235,7 +235,7 @@ struct GroupPositionTests {
         try #require(isMet)
     }
 
-    @Test(.slow) func aFailoverDuplicatesNoRedrivenMessage() throws {
+    @Test func aFailoverDuplicatesNoRedrivenMessage() throws {
         try beginRedrive()
         let (hub, retries) = (try cluster.hub, try cluster.key(".RETRY.g").topic)
         try step { hub.broker.size(ofTopic: retries).records == 1 }

@@ -24,7 +24,7 @@ extension RocketMQClient {
 }
 
 struct LockTests {
-    @Test(.slow) func schedule11ALockOutlivesItsLeaderAndEndsWithoutRenewals() throws {
+    @Test func schedule11ALockOutlivesItsLeaderAndEndsWithoutRenewals() throws {
         let cluster = try RocketMQCluster(rocketMQ: { $0.consumers.lockLifetime = .seconds(2) })
         let (a, b) = (try cluster.connect(), try cluster.connect(to: cluster.followers[1]))
         #expect(try a.lock("a", [0, 7]) == [0])

@@ -8,7 +8,6 @@ import HoldfastPorts
 import HoldfastRocketMQWire
 import HoldfastSimulator
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -64,7 +63,7 @@ struct LostPermissionTests {
         #expect(try cluster.committedOffset == nil && cluster.hub.broker.lockCount == 0)
     }
 
-    @Test(.slow) func aLostPermissionOnOneTopicFailsOnlyItsOffsets() throws {
+    @Test func aLostPermissionOnOneTopicFailsOnlyItsOffsets() throws {
         let codes = try codes(of: [commit(1, in: "other"), commit(1, in: "t")], despite: denial(.topic, "other"))
         #expect(codes == [.noPermission, .success])
         #expect(try cluster.hub.broker.offsets(ofGroup: "g").map(\.key) == [cluster.key()])
@@ -79,7 +78,7 @@ struct LostPermissionTests {
         #expect(try cluster.hub.broker.offsets(ofGroup: "g").count == 2)
     }
 
-    @Test(.slow) func aPendingPopUsesUpNoDelivery() throws {
+    @Test func aPendingPopUsesUpNoDelivery() throws {
         let waiting = ann.post(pop(wait: 15_000))
         cluster.run(milliseconds: 500)
         try cluster.apply(.access(.add([denial(.topic, "other")])))
@@ -90,7 +89,7 @@ struct LostPermissionTests {
     }
 
     /// The leader has no producer id yet. The append waits for one, and the log has the rule before that.
-    @Test(.slow) func anAppendIsCheckedAgainBeforeItLeavesItsNode() throws {
+    @Test func anAppendIsCheckedAgainBeforeItLeavesItsNode() throws {
         let (hub, key) = (try cluster.hub, try cluster.key("other"))
         let grant = try #require(try cluster.permissions(of: "ann").grant(.write, .topic, "other"))
         var error: OperationError?

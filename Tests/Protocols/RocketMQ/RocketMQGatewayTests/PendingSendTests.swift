@@ -77,7 +77,7 @@ struct PendingSendTests {
         #expect(try client.call(.pull(from: 0)).pulled.compactMap { $0.properties["DELAY"]?.text } == ["1", "99"])
     }
 
-    @Test(.slow) func theFirstEndOfAHalfMessageWins() throws {
+    @Test func theFirstEndOfAHalfMessageWins() throws {
         let cluster = try Self.cluster()
         let (client, other) = (try cluster.connect(), try cluster.connect(to: cluster.followers[1]))
         let (kept, dropped) = (try prepare("kept", client), try prepare("dropped", client))
@@ -301,7 +301,7 @@ struct PendingSendTests {
     }
 
     /// The greedy client has more sends on their way than there is room for, and they share batches with the others.
-    @Test(.slow) func noUserTakesAllPlacesForHalfMessages() throws {
+    @Test func noUserTakesAllPlacesForHalfMessages() throws {
         let cluster = try RocketMQCluster(node: { $0.limits[.halfMessages] = 16 })
         try cluster.createTopic("u")
         let greedy = try cluster.connect(user: "greedy")

@@ -4,7 +4,6 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastRocketMQWire
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -134,7 +133,7 @@ struct PermissionTests {
         return client
     }
 
-    @Test(.slow, arguments: [false, true]) func everyCallIsRefusedWithoutAPermission(isDenied: Bool) throws {
+    @Test(arguments: [false, true]) func everyCallIsRefusedWithoutAPermission(isDenied: Bool) throws {
         let client = try connectGRPC()
         if isDenied {
             try addRules(isDenial: false)
@@ -156,7 +155,6 @@ struct PermissionTests {
     }
 
     @Test(
-        .slow,
         arguments: [RequestCode.pullMessage, .popMessage, .viewMessageByID, .queryMessage, .consumerSendMessageBack])
     func messagesCountTowardsTheQuotaOfAllConnections(code: RequestCode) throws {
         try addRules(isDenial: false)

@@ -5,7 +5,6 @@ import HoldfastDigests
 import HoldfastGatewayCore
 import HoldfastRocketMQWire
 import HoldfastSimulator
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastRocketMQGateway
@@ -49,7 +48,7 @@ struct SignatureTests {
         #expect(Set(log.split(separator: " ")).isSuperset(of: ["User:bob", "'write'", "signed"]))
     }
 
-    @Test(.slow) func eachRequestRunsAsTheUserWhoHasSignedIt() throws {
+    @Test func eachRequestRunsAsTheUserWhoHasSignedIt() throws {
         let client = try connect()
         #expect(try client.code(.send("a").signed()) == .success)
         #expect(try client.code(.send("b").signed("bob")) == .noPermission)

@@ -8,7 +8,6 @@ import HoldfastOperations
 import HoldfastRaft
 import HoldfastRecords
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastKafkaGateway
@@ -356,7 +355,7 @@ struct AccessTests {
         #expect(answer.records.isEmpty == !mayReadSource)
     }
 
-    @Test(.slow) func aNewDenialReachesAWaitingJoin() throws {
+    @Test func aNewDenialReachesAWaitingJoin() throws {
         let cluster = try Self.cluster()
         let (root, alice) = (try cluster.connect(user: "root"), try cluster.connect(user: "alice"))
         try add(Self.acl("alice", .read, .group, "g"), by: root)

@@ -3,7 +3,6 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastDigests
 import HoldfastKafkaWire
-import HoldfastTestTiers
 import Testing
 
 @testable import HoldfastGatewayCore
@@ -98,7 +97,7 @@ struct AuthenticationTests {
         return answer.errorCode
     }
 
-    @Test(.slow) func aLoginNeedsTheRightNameAndPassword() throws {
+    @Test func aLoginNeedsTheRightNameAndPassword() throws {
         let cluster = try TestCluster.ready(nodes: 3)
         let leader = try cluster.elect()
         #expect(try setPassword(try cluster.connect(), "alice", "secret") == .none)
@@ -189,7 +188,7 @@ struct AuthenticationTests {
         #expect((clients + [certified, admin]).map(\.connection.closeReason) == [deleted, deleted, changed, nil, nil])
     }
 
-    @Test(.slow, arguments: 0..<3) func aUserWhoChangesItsOwnPasswordGetsTheAnswer(node: Int) throws {
+    @Test(arguments: 0..<3) func aUserWhoChangesItsOwnPasswordGetsTheAnswer(node: Int) throws {
         let cluster = try TestCluster.ready(nodes: 3)
         #expect(try setPassword(try cluster.connect(), "alice", "secret") == .none)
         cluster.run(milliseconds: 200)
@@ -210,7 +209,7 @@ struct AuthenticationTests {
         #expect(client.connection.closeReason == "the client has already chosen a SASL mechanism")
     }
 
-    @Test(.slow) func aClientWithoutALoginIsDisconnected() throws {
+    @Test func aClientWithoutALoginIsDisconnected() throws {
         let cluster = try TestCluster.ready()
         let hasty = try cluster.connect(by: Self.door)
         try hasty.send(MetadataRequest(topics: nil), isAnswered: false)

@@ -2,7 +2,6 @@ import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 /// Each request with another user's ids. The switch has a case for each request, so a new request needs an entry.
@@ -51,7 +50,7 @@ struct ForeignIDTests {
         }
     }
 
-    @Test(.slow, arguments: ApiKey.allCases) func noRequestReachesAnotherUserByItsIDs(_ key: ApiKey) throws {
+    @Test(arguments: ApiKey.allCases) func noRequestReachesAnotherUserByItsIDs(_ key: ApiKey) throws {
         guard case .attack(let attack) = entry(key) else { return }
         let attacks = try Attacks(for: key)
         let before = try attacks.shop.state()

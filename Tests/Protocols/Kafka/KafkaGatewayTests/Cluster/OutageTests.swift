@@ -1,7 +1,6 @@
 import HoldfastBytes
 import HoldfastKafkaWire
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 /// Administration while a node is down, and at a follower.
@@ -30,14 +29,14 @@ struct OutageTests {
     }
 
     /// librdkafka waits for ever for a group coordinator that leaves the metadata right after a failover.
-    @Test(.slow) func aDeadNodeIsOutOfSyncAtOnceButStaysInTheMetadataForSomeSeconds() throws {
+    @Test func aDeadNodeIsOutOfSyncAtOnceButStaysInTheMetadataForSomeSeconds() throws {
         for position in [leader, follower] {
             let answer = try metadata(at: position)
             #expect(answer.brokers.count == 3 && answer.topics[0].partitions[0].isrNodes == alive)
         }
     }
 
-    @Test(.slow) func everyNodeGivesTheLeadersViewOfTheBrokers() throws {
+    @Test func everyNodeGivesTheLeadersViewOfTheBrokers() throws {
         cluster.run(milliseconds: 9_000)
         for position in [leader, follower] {
             let answer = try metadata(at: position)
@@ -60,7 +59,7 @@ struct OutageTests {
     }
 
     /// Clients combine the lists of all nodes. Empty lists without an error would say that there is nothing.
-    @Test(.slow) func aNodeWithoutALeaderListsNothingAndSaysSo() throws {
+    @Test func aNodeWithoutALeaderListsNothingAndSaysSo() throws {
         cluster.run(milliseconds: 2_000)
         for (position, code) in [(follower, KafkaErrorCode.none), (dead, .coordinatorLoadInProgress)] {
             let client = try cluster.connect(to: position)
@@ -78,7 +77,7 @@ struct OutageTests {
         #expect(answers[0] == answers[1] && isGood(answers[1]), "\(request)")
     }
 
-    @Test(.slow) func aFollowerAnswersAsTheLeaderDoes() throws {
+    @Test func aFollowerAnswersAsTheLeaderDoes() throws {
         try expectSame(DescribeProducersRequest.with { $0.topics = [.init(name: "t", partitions: [0])] }) {
             (answer: DescribeProducersResponse) in answer.topics[0].partitions[0].activeProducers.count == 1
         }
@@ -103,7 +102,7 @@ struct OutageTests {
         }
     }
 
-    @Test(.slow, arguments: [nil, ""]) func aTopicIsFoundByItsID(name: ByteString?) throws {
+    @Test(arguments: [nil, ""]) func aTopicIsFoundByItsID(name: ByteString?) throws {
         let client = try cluster.connect(to: follower)
         let ids = [try client.topicID("t"), KafkaUUID(high: 5, low: 5)]
         let request = MetadataRequest(topics: ids.map { .init(topicId: $0, name: name) })

@@ -5,7 +5,6 @@ import HoldfastNode
 import HoldfastRaft
 import HoldfastSimulator
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 /// Responses in a cluster of three nodes: from followers, without a majority, and after a loss of leadership.
@@ -58,7 +57,7 @@ struct QuorumTests {
         }
     }
 
-    @Test(.slow) func theLeaderReportsWhichReplicasAreInSync() throws {
+    @Test func theLeaderReportsWhichReplicasAreInSync() throws {
         let (cluster, leader, client) = try begin()
         let lost = followers(of: leader)[0]
         cluster.isolate(lost)
@@ -97,7 +96,7 @@ struct QuorumTests {
 
     /// Found by the fault suite: a new node reported a consumer's topic as missing. librdkafka then stopped looking for
     /// the leader.
-    @Test(.slow) func metadataReportsATopicAsMissingOnlyIfTheLeaderDoes() throws {
+    @Test func metadataReportsATopicAsMissingOnlyIfTheLeaderDoes() throws {
         let named = MetadataRequest(topics: [.init(name: "new"), .init(name: "none")], allowAutoTopicCreation: false)
         let (created, client) = try expectNoDenialWhileCutOff(named) { (response: MetadataResponse) in
             response.topics.map(\.errorCode)
@@ -108,7 +107,7 @@ struct QuorumTests {
         #expect(try client.call(byID, as: MetadataResponse.self).topics.map(\.errorCode) == [.none, .unknownTopicId])
     }
 
-    @Test(.slow) func describeTopicPartitionsReportsATopicAsMissingOnlyIfTheLeaderDoes() throws {
+    @Test func describeTopicPartitionsReportsATopicAsMissingOnlyIfTheLeaderDoes() throws {
         let named = DescribeTopicPartitionsRequest.with {
             $0.topics = [.with { $0.name = "new" }, .with { $0.name = "none" }]
         }
@@ -122,7 +121,7 @@ struct QuorumTests {
 
     /// A follower learns only from the leader's next message what is committed. Found by the suite of kafka-python: new
     /// ACLs were missing in a response.
-    @Test(.slow) func everyNodeReturnsTheNewestSettings() throws {
+    @Test func everyNodeReturnsTheNewestSettings() throws {
         let (cluster, leader, client) = try begin()
         let asker = try cluster.connect(to: followers(of: leader)[0])
         for number in 0..<5 {
@@ -166,7 +165,7 @@ struct QuorumTests {
         for position in [0, 1, 2] where position != leaving { #expect(try brokers(position) == left) }
     }
 
-    @Test(.slow) func acknowledgedRecordsSurviveAFailover() throws {
+    @Test func acknowledgedRecordsSurviveAFailover() throws {
         let (cluster, leader, client) = try begin()
         _ = try client.produce(.batch(["a"]), to: "t")
         let before = cluster.gateways[leader].node.replica.term
@@ -199,7 +198,7 @@ struct QuorumTests {
     /// Found by the simulator:
     /// 1. Node 1 leads and is stopped (SIGSTOP). Node 2 takes over, and a consumer reads new records there.
     /// 2. Node 1 continues, and wrongly reports the consumer's offset as out of range.
-    @Test(.slow) func aDeposedLeaderDoesNotReportOffsetsAsOutOfRange() throws {
+    @Test func aDeposedLeaderDoesNotReportOffsetsAsOutOfRange() throws {
         let (cluster, leader, client) = try begin()
         _ = try client.produce(.batch(["a"]), to: "t")
         cluster.isolate(leader)
@@ -217,7 +216,7 @@ struct QuorumTests {
     /// 1. Node 1 leads and is stopped. Node 2 takes over and creates a topic.
     /// 2. Node 1 continues, and a client asks it to delete the topic. Node 1 wrongly reports the topic as missing, so
     ///    the client takes it for deleted.
-    @Test(.slow) func aDeposedLeaderDoesNotReportTopicsAsMissing() throws {
+    @Test func aDeposedLeaderDoesNotReportTopicsAsMissing() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
         try client.send(DeleteTopicsRequest(topics: [.init(name: "unknown")], timeoutMs: 300))
@@ -234,7 +233,7 @@ struct QuorumTests {
     }
 
     /// All pending requests get a retriable error, in the order of the requests.
-    @Test(.slow) func recordsAreNotAcknowledgedAfterALossOfLeadership() throws {
+    @Test func recordsAreNotAcknowledgedAfterALossOfLeadership() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
         for value in ["a", "b"] { try client.send(.one(.batch([value]), to: "t", timeoutMs: 60_000)) }
@@ -260,7 +259,7 @@ struct QuorumTests {
     }
 
     /// Found by the fault suite: librdkafka took a partition without a leader for a missing one, for a whole minute.
-    @Test(.slow) func metadataWaitsForTheEndOfAnElection() throws {
+    @Test func metadataWaitsForTheEndOfAnElection() throws {
         let (cluster, leader, _) = try begin()
         let late = followers(of: leader)[0]
         let client = try cluster.connect(to: late)
@@ -280,7 +279,7 @@ struct QuorumTests {
     }
 
     /// librdkafka uses up its retries within 0.3 s, and `send_offsets_to_transaction` then hangs.
-    @Test(.slow, arguments: [true, false]) func findCoordinatorWaitsForTheEndOfAnElection(heals: Bool) throws {
+    @Test(arguments: [true, false]) func findCoordinatorWaitsForTheEndOfAnElection(heals: Bool) throws {
         let (cluster, leader, _) = try begin()
         let late = followers(of: leader)[0]
         let client = try cluster.connect(to: late)
@@ -299,7 +298,7 @@ struct QuorumTests {
     }
 
     /// Otherwise a client that is connected to a node without a leader would never find the new leader.
-    @Test(.slow) func aNodeThatIsCutOffSendsItsClientsToOtherNodes() throws {
+    @Test func aNodeThatIsCutOffSendsItsClientsToOtherNodes() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
         cluster.run(milliseconds: 2200)
@@ -334,7 +333,7 @@ struct QuorumTests {
         #expect(try client.receive(CreateTopicsResponse.self).topics[0].errorCode.isRetriable)
     }
 
-    @Test(.slow) func withoutAMajorityEveryAnswerIsRetriable() throws {
+    @Test func withoutAMajorityEveryAnswerIsRetriable() throws {
         let (cluster, leader, client) = try begin()
         let producer: InitProducerIdResponse = try client.call(
             InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: 0))
@@ -400,7 +399,7 @@ struct QuorumTests {
 
     /// The epoch shows clients which of two nodes has the newer metadata. Found by the fault suite: a consumer asked
     /// both the new leader and the old one, and lost the leader with every second response.
-    @Test(.slow) func aNodeWithoutALeaderReturnsTheEpochOfTheLastOne() throws {
+    @Test func aNodeWithoutALeaderReturnsTheEpochOfTheLastOne() throws {
         let (cluster, old, client) = try begin()
         let epoch = Int32(cluster.gateways[old].node.replica.term)
         cluster.isolate(old)
@@ -414,7 +413,7 @@ struct QuorumTests {
     }
 
     /// A candidate may lose to a leader with a lower term, which clients would then ignore.
-    @Test(.slow) func theTermOfACandidateIsNoLeaderEpoch() throws {
+    @Test func theTermOfACandidateIsNoLeaderEpoch() throws {
         let (cluster, leader, _) = try begin()
         cluster.run(milliseconds: 200)
         let candidate = followers(of: leader)[0]
@@ -463,7 +462,7 @@ struct QuorumTests {
     }
 
     /// A deposed leader could return an end of the log that lies before acknowledged records.
-    @Test(.slow) func aDeposedLeaderDoesNotListOffsets() throws {
+    @Test func aDeposedLeaderDoesNotListOffsets() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
         try client.send(.one(-1, in: "t"))

@@ -6,7 +6,6 @@ import HoldfastNode
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 /// Topics with `holdfast.acks.leader=allow`: `acks=1` waits only until the leader's own disk has the records.
@@ -104,7 +103,7 @@ struct LeaderAcksTests {
     }
 
     /// Only the old leader has the record, and no consumer has read it. So its successor uses the offset again.
-    @Test(.slow) func aFailoverCanLoseTheRecord() throws {
+    @Test func aFailoverCanLoseTheRecord() throws {
         let setting = try begin()
         setting.cluster.isolate(setting.leader)
         try setting.client.send(.one(.batch(["lost"]), to: "own", acks: 1))

@@ -9,7 +9,6 @@ import HoldfastRaft
 import HoldfastSimulatedIO
 import HoldfastSimulator
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 /// `min.insync.replicas` above a majority. Records are acknowledged when that many nodes have them on disk, and refused
@@ -77,7 +76,7 @@ struct MinimumReplicasTests {
         #expect(try client.receive(ProduceResponse.self).partitions[0].baseOffset == 0)
     }
 
-    @Test(.slow) func recordsAreRefusedWhileANodeIsCutOff() throws {
+    @Test func recordsAreRefusedWhileANodeIsCutOff() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate((leader + 1) % 3)
         #expect(try client.produce(batch(0), to: "t").errorCode == .notEnoughReplicas)
@@ -101,7 +100,7 @@ struct MinimumReplicasTests {
         #expect(try client.produce(batch(0), to: "t").errorCode == .notEnoughReplicas)
     }
 
-    @Test(.slow) func aCrashedNodeDoesNotCount() throws {
+    @Test func aCrashedNodeDoesNotCount() throws {
         let (cluster, leader, client) = try begin()
         let silent = (leader + 1) % 3
         let replica = cluster.gateways[leader].node.replica
@@ -180,7 +179,7 @@ struct MinimumReplicasTests {
     }
 
     /// Only a leader knows which nodes have the record.
-    @Test(.slow) func aDeposedLeaderSendsTheProducerToItsSuccessor() throws {
+    @Test func aDeposedLeaderSendsTheProducerToItsSuccessor() throws {
         let (cluster, leader, client) = try begin()
         try client.send(.one(batch(0), to: "t"))
         settle(cluster, withoutDiskOf: (leader + 1) % 3)
@@ -222,7 +221,7 @@ struct MinimumReplicasTests {
         #expect(try producer.client.receive(EndTxnResponse.self).errorCode == .none)
     }
 
-    @Test(.slow, arguments: [false, true]) func noLeaderAcknowledgesACommitWithoutItsCopies(usesVersion2: Bool) throws {
+    @Test(arguments: [false, true]) func noLeaderAcknowledgesACommitWithoutItsCopies(usesVersion2: Bool) throws {
         let (cluster, leader, _) = try begin()
         let (producer, lost) = (try openTransaction(cluster, usesVersion2: usesVersion2), (leader + 2) % 3)
         cluster.isolate(lost)

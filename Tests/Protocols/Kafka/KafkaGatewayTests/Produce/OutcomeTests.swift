@@ -7,7 +7,6 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastRaft
 import HoldfastTestSupport
-import HoldfastTestTiers
 import Testing
 
 /// `Replica.outcome`: whether a producer's record was committed, answered from the state and the log.
@@ -85,7 +84,7 @@ struct OutcomeTests {
     }
 
     /// The state has only the last five batches of a producer. Older ones must be found in sealed segments.
-    @Test(.slow) func olderRecordsAreFoundInTheLog() throws {
+    @Test func olderRecordsAreFoundInTheLog() throws {
         let (cluster, client) = try begin()
         for sequence in Int32(0)..<120 {
             #expect(try client.produce(bytes(sequence), to: "t").baseOffset == Int64(sequence))
@@ -137,7 +136,7 @@ struct OutcomeTests {
         #expect(try outcome(cluster, 8) == .unknown(.deleted(logStart: 14)))
     }
 
-    @Test(.slow) func onlyTheCurrentLeaderAnswers() throws {
+    @Test func onlyTheCurrentLeaderAnswers() throws {
         let (cluster, client) = try begin(nodes: 3)
         #expect(try client.produce(bytes(0), to: "t").errorCode == .none)
         let leader = try cluster.elect()
