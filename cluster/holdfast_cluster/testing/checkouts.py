@@ -7,9 +7,9 @@ import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
-from holdfast_cluster.nodes import Cluster
 from holdfast_cluster.paths import REPOSITORY, require_binary
 from holdfast_cluster.ports import KINDS, free_ports
+from holdfast_cluster.testing.clusters import find_cluster
 from holdfast_cluster.testing.port_blocks import next_offset
 
 NOBODY = 65534
@@ -50,7 +50,7 @@ class Checkout:
 
     @property
     def cluster(self):
-        return Cluster.find(self.folder / ".cluster" / "main")
+        return find_cluster(self.folder / ".cluster" / "main")
 
 
 @contextmanager

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from holdfast_cluster.nodes import ephemeral_cluster
+from holdfast_cluster.nodes import Cluster, ephemeral_cluster
 from holdfast_cluster.paths import require_binary
 from holdfast_cluster.testing.port_blocks import next_offset
 from holdfast_cluster.waiting import wait_until
@@ -19,6 +19,14 @@ def start_cluster(name, offset=None, **options):
     """Starts a cluster for tests, which tolerates a busy machine. `options` are those of `ephemeral_cluster`."""
     offset = next_offset() if offset is None else offset
     return ephemeral_cluster(name, offset, require_binary(), tolerates_stalls=True, **options)
+
+
+def find_cluster(directory):
+    """The cluster that a script has started in `directory`. Requests to its nodes tolerate a busy machine."""
+    cluster = Cluster.find(directory)
+    assert cluster, f"there is no cluster in {directory}"
+    cluster.tolerates_stalls = True
+    return cluster
 
 
 def fail_if_crashed(cluster):

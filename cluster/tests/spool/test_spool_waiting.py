@@ -20,8 +20,9 @@ TOPIC = "events"
 @pytest.fixture
 def pair():
     """Two shards with one node each."""
+    offsets = [next_offset(), next_offset()]
     with ephemeral_shards(
-        "spool-shard", [next_offset(), next_offset()], require_binary(), [1, 1], brokers=SHARD_BROKERS
+        "spool-shard", offsets, require_binary(), [1, 1], brokers=SHARD_BROKERS, tolerates_stalls=True
     ) as shards:
         yield shards
         for shard in shards:

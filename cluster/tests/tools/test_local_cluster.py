@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from holdfast_cluster.nodes import Cluster
 from holdfast_cluster.paths import REPOSITORY, require_binary
 from holdfast_cluster.ports import KINDS, free_ports
+from holdfast_cluster.testing.clusters import find_cluster
 from holdfast_cluster.testing.port_blocks import next_offset
 
 PROGRAMS = {"development": ".build/development/debug/holdfast", "release": ".build/release/holdfast"}
@@ -52,7 +52,7 @@ def shell(scratch):
 
 
 def nodes(scratch):
-    return Cluster.find(scratch / ".cluster/mine").nodes
+    return find_cluster(scratch / ".cluster/mine").nodes
 
 
 def builds(scratch):
