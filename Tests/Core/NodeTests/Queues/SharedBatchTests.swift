@@ -88,6 +88,18 @@ struct SharedBatchTests {
         for name in names { #expect(try rig.drain(name) == (0..<4).map { body($0) }) }
     }
 
+    @Test func aDamagedSharedBatchIsRepairedFromAPeer() throws {
+        let rig = try fanOut(nodes: 3) { $0.scrubInterval = .milliseconds(100) }
+        try publish([body(0)], rig)
+        let (leader, log) = (try #require(rig.cluster.leader), try rig.replica.log)
+        let (path, location) = try leader.place(of: log.lastIndex)
+        try #require(location.payloadLength > body(0).count)
+        leader.disk.flip(path, byte: Int(location.payloadOffset) + location.payloadLength / 2, mask: 1)
+        try #require(rig.cluster.run(until: { !log.damagedRanges.isEmpty }))
+        try #require(rig.cluster.run(until: { log.damagedRanges.isEmpty }))
+        for name in names { #expect(try rig.drain(name) == [body(0)]) }
+    }
+
     @Test func eachQueueHasItsOwnDuplicatesAndPriorities() throws {
         let rig = try fanOut(["x-dedup-window-ms": .int32(60_000), "x-max-priority": .int32(2)])
         for (number, exchange) in [(1, ""), (0, "amq.fanout"), (1, "amq.fanout"), (2, "amq.fanout"), (2, "")] {
