@@ -7,7 +7,7 @@ import Testing
 struct SlowLinkTests {
     private static let load = "; producers = 2; value-bytes = 1500; produce-interval = 50000; fault-phase = 3000000"
 
-    @Test(.slow, arguments: [1, 2, 3] as [UInt64]) func fullLinksCauseNoElection(seed: UInt64) {
+    @Test(arguments: [1, 2, 3] as [UInt64]) func fullLinksCauseNoElection(seed: UInt64) {
         let choices = SimulationPlan.quiet + Self.load + "; link-bandwidth = 4; one-thin-machine = no"
         let violation = Simulation(plan: SimulationPlan(seed: seed, fixing: choices)).run().violation
         #expect(violation == nil)
@@ -22,7 +22,7 @@ struct SlowLinkTests {
         #expect(violation?.hasPrefix("I21") == true)
     }
 
-    @Test(.slow) func aLeaderWhoseLargePacketsAreDroppedIsReplaced() throws {
+    @Test func aLeaderWhoseLargePacketsAreDroppedIsReplaced() throws {
         let simulation = Simulation(plan: SimulationPlan(seed: 1, fixing: SimulationPlan.quiet + Self.load))
         simulation.boot()
         _ = simulation.run(until: 2_000_000) { false }

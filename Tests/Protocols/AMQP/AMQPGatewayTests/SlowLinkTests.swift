@@ -32,7 +32,7 @@ struct SlowLinkTests {
     }
 
     /// Each message needs two seconds to reach the followers.
-    @Test(.slow) func largeMessagesDeposeNoLeader() throws {
+    @Test func largeMessagesDeposeNoLeader() throws {
         try publisher.call(.methods(.confirmSelect(noWait: false)))
         let before = terms
         cluster.nodes.network.bandwidths[cluster.leader.id] = 500
@@ -45,7 +45,7 @@ struct SlowLinkTests {
     }
 
     /// The follower needs 20 seconds to copy a burst.
-    @Test(.slow) func clientsOfAFollowerThatCopiesKeepTheirExclusiveQueues() throws {
+    @Test func clientsOfAFollowerThatCopiesKeepTheirExclusiveQueues() throws {
         let consumer = try cluster.connect(to: follower)
         try consumer.declare("replies", [.exclusive])
         try consumer.call(.consume("replies"))
