@@ -75,7 +75,7 @@ public struct HoldfastError: Error, Equatable, Sendable, CustomStringConvertible
             case .saslAuthenticationFailed, .illegalSaslState, .unsupportedSaslMechanism: .authenticationFailed
             case .unknownTopicOrPartition, .unknownTopicId, .groupIdNotFound, .resourceNotFound: .notFound
             case .topicAlreadyExists: .alreadyExists
-            case .producerFenced, .invalidProducerEpoch, .fencedMemberEpoch: .fenced
+            case .producerFenced, .invalidProducerEpoch, .invalidProducerIdMapping, .fencedMemberEpoch: .fenced
             default: kafka.name.hasSuffix("AUTHORIZATION_FAILED") ? .notAuthorized : .refused
             }
         // Many brokers' messages begin with the subject already.

@@ -29,7 +29,7 @@ extension Broker {
 }
 
 extension BrokerState {
-    static let snapshotVersion: UInt16 = 24
+    static let snapshotVersion: UInt16 = 25
 
     fileprivate func encode(hasIndex: Bool) -> SnapshotWriter {
         var snapshot = SnapshotWriter(hasIndex: hasIndex)

@@ -52,6 +52,8 @@ package struct BatchCleaner: Sendable {
     /// True if a batch could not be read. All later tombstones are then kept, because they may delete records of that
     /// batch.
     package private(set) var hasUnreadable: Bool
+    /// Offset of the last committed record that was removed; -1 if none was.
+    package private(set) var lastRemoved: Int64 = -1
 
     /// Creates a cleaner. Pass `hasUnreadable` if an earlier part of this compaction has met an unreadable batch.
     package init(_ keys: KeyMap, _ rules: CleaningRules, hasUnreadable: Bool = false) {
@@ -104,7 +106,10 @@ package struct BatchCleaner: Sendable {
         var maxTimestamp = Int64.min
         var leavesTombstone = false
         while let record = try records.next() {
-            guard isKept(record) else { continue }
+            guard isKept(record) else {
+                lastRemoved = record.offset
+                continue
+            }
             count += 1
             let isRemovableLater = record.value == nil && record.offset < rules.lastOffset && !hasUnreadable
             leavesTombstone = leavesTombstone || isRemovableLater

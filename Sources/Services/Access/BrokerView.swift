@@ -85,6 +85,11 @@ package struct BrokerView {
     package func transaction(named name: ByteString) -> Transaction? {
         sees(.transactionalID, name) ? broker.transaction(named: name) : nil
     }
+
+    /// Whether the transactional id must be restored before its producer can use it.
+    package func isEvicted(transaction name: ByteString) -> Bool {
+        broker.owner(ofEvictedTransaction: name) != nil && sees(.transactionalID, name)
+    }
 }
 
 extension Permissions {

@@ -47,7 +47,7 @@ extension Permissions {
 
     private func require(_ command: TransactionCommand) throws(BrokerError) {
         switch command {
-        case .initialize(let name, _, _): try require(.write, .transactionalID, name)
+        case .initialize(let name, _, _), .restore(let name): try require(.write, .transactionalID, name)
         case .add(let name, let producer, let partitions, let group):
             try require(transaction: name, of: producer)
             try require(.write, topics: partitions.map(\.topic))

@@ -129,7 +129,9 @@ struct CommandCodingTests {
                     next: .initialize(timeoutMilliseconds: 5, expected: ProducerIdentity(id: 9, epoch: 4))))),
         .transactions(.end(Self.markedEnd)),
         .transactions(.expire(before: 7)),
-        .transactions(.evict(names: ["a", "b"])),
+        .transactions(.evict(names: ["a", "b"], keeping: 9)),
+        .transactions(.restore(name: "a")),
+        .producers(.evict(owner: .user("u"), before: 6, in: .all)),
         .producers(.expire(before: 8)),
         .queues(
             .declare(

@@ -70,7 +70,12 @@ struct RandomLog {
         case 0:
             return .transactions(
                 .initialize(name: ByteString(name), timeoutMilliseconds: Int32(serial), expected: producer))
-        case 1 where random.below(2) == 0: return .transactions(.expire(before: leader.clock - 500))
+        case 1 where random.below(2) == 0:
+            let commands: [TransactionCommand] = [
+                .expire(before: leader.clock - 500), .evict(names: [ByteString(name)], keeping: 2),
+                .restore(name: ByteString(name)),
+            ]
+            return .transactions(commands[Int(serial) % 3])
         case 2:
             let group = "group-\(random.below(4))"
             return .transactions(
@@ -189,7 +194,10 @@ struct RandomLog {
                     changes: [
                         RateQuotaChange(kind: .consumerByteRate, bits: random.below(3) == 0 ? nil : random.next())
                     ]))
-        case 11: return .producers(.expire(before: leader.clock - Int64(random.below(5_000))))
+        case 11:
+            let time = leader.clock - Int64(random.below(5_000))
+            return .producers(
+                serial % 3 == 0 ? .evict(owner: .anonymous, before: time, in: .all) : .expire(before: time))
         case 12: return access()
         default:
             let offsets = (0..<random.below(4)).map { _ in

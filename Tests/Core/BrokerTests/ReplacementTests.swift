@@ -253,7 +253,7 @@ struct ReplacementTests {
     /// The bytes after the beginning of an open transaction do not make a partition due again.
     @Test func recordsThatCannotBeCompactedYetAreNotDue() throws {
         var (leader, key) = try filled(3)
-        let configs = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")].map {
+        let configs = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0"), ("segment.ms", "10000")].map {
             ConfigChange(name: $0.0, value: $0.1)
         }
         let result = try leader.run(.transactions(.initialize(name: "x", timeoutMilliseconds: 1, expected: nil)))
@@ -294,7 +294,7 @@ struct ReplacementTests {
             _ = leader.propose(.topics(.configure(topic: key.topic, changes: changes, replacesAll: false)))
             try leader.apply()
         }
-        try configure([("cleanup.policy", "compact"), ("delete.retention.ms", "0")])
+        try configure([("cleanup.policy", "compact"), ("delete.retention.ms", "0"), ("segment.ms", "10000")])
         let cleaning = Replacement.Cleaning(through: 8, time: 3, hasTombstones: true, removedTombstones: false)
         _ = try leader.move(key, items: 2)
         try leader.apply()
@@ -326,10 +326,10 @@ struct ReplacementTests {
             return leader.broker.cleaning(of: key, at: start + 50_000)?.end
         }
         // There are two offsets every five seconds. Timestamps of producers do not count.
-        #expect(try end([]) == 18)
+        #expect(try end([("segment.ms", "10000")]) == 18)
         #expect(try end([("segment.ms", "30000")]) == 10)
         #expect(try end([("segment.ms", "30000"), ("max.compaction.lag.ms", "20000")]) == 14)
-        #expect(try end([("segment.ms", "604800000")]) == nil)
+        #expect(try end([]) == nil, "the default is a week, as in Kafka")
         let size = Int64(batch("m", count: 2).count)
         let filled: [(ByteString, ByteString)] = [("segment.ms", "604800000"), ("segment.bytes", "\(size * 2)")]
         #expect(try end(filled) == 16)

@@ -150,10 +150,9 @@ struct SequenceTests {
             let batch = ProducerState.Batch(baseOffset: 0, appendTime: -1, firstSequence: 0, recordCount: 1)
             table.put(ProducerState(id: 99 - id, epoch: 0, batch: batch, index: UInt64(id), at: 0))
         }
-        #expect(table.hasExpired(through: 0))
-        table.expire(through: 66)
+        table.removeIdle(besides: []) { $0.index <= 66 }
         #expect(table.states.map(\.id) == Array(0...32))
-        #expect(!table.hasExpired(through: 66))
+        #expect(MemoryLayout<ProducerState>.stride == ProducerTable.fullBytes)
     }
 
     @Test func theRegistryGivesOutIdsAndEpochs() {

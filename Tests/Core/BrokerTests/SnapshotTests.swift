@@ -66,7 +66,8 @@ struct SnapshotTests {
             "records.produce", "records.delete", "records.replace", "topics.create", "topics.delete",
             "topics.addPartitions", "topics.configure", "producers.allocate", "producers.expire",
             "transactions.initialize", "transactions.add", "transactions.addOffsets", "transactions.end",
-            "transactions.expire", "offsets.commit", "offsets.delete", "offsets.expire", "groups.store",
+            "transactions.expire", "transactions.evict", "transactions.restore", "producers.evict", "offsets.commit",
+            "offsets.delete", "offsets.expire", "groups.store",
             "groups.change", "groups.delete", "access.add", "access.remove", "access.setCredential", "rateQuotas.set",
             "configuration.set", "clock.confirm", "refused", "producers", "epochs", "trimmed", "open", "aborted",
         ]

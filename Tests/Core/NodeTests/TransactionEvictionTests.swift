@@ -62,7 +62,7 @@ struct TransactionEvictionTests {
         for name in ["a", "b", "c", "d"] as [ByteString] { #expect(propose(try addition(to: name)) == nil) }
         let refusal = BrokerError.exhausted(.transactions, limit: 12_500, isQuota: true)
         for _ in 0..<2 { #expect(initialize("e") == refusal && remainingIDs() == "abcdo") }
-        #expect(propose(.evict(names: ["a"])) == nil && remainingIDs() == "abcdo")
+        #expect(propose(.evict(names: ["a"], keeping: 9)) == nil && remainingIDs() == "abcdo")
         #expect(replica.ledger.isQuotaUsedUp(of: .transactions))
     }
 

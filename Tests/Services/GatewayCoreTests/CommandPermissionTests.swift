@@ -101,7 +101,8 @@ struct CommandPermissionTests {
     @Test func notEvenASuperUserMakesTheCommandsOfNodes() {
         let commands: [Command] = [
             .topics(.addSources(topic: a.topic, names: ["b"])), .producers(.expire(before: 1)),
-            .transactions(.expire(before: 1)), .transactions(.evict(names: ["a"])), .offsets(.expire(before: 1)),
+            .transactions(.expire(before: 1)), .transactions(.evict(names: ["a"], keeping: 0)),
+            .offsets(.expire(before: 1)),
             .groups(.store(GroupGeneration(group: "g"))), .accounts(.delete(user: "u")),
             .imports(.setPolicies("/", [])), .clock(.confirm(1)), .queues(.declareInternal("q")),
             .routing(.delete(QueueName(host: "/", name: "e"), ifUnused: false)), .virtualHosts(.beginDeletion("v")),

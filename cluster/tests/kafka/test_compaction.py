@@ -8,10 +8,14 @@ import kafka
 import pytest
 from confluent_kafka.admin import AdminClient
 
+from holdfast_cluster.keys import admin_token
+from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clients import Confluent
 from holdfast_cluster.testing.compaction import EAGER, QUICK, latest, overwritten, produce_as_one_batch, read
+from holdfast_cluster.testing.small_disks import on_small_disks
 from holdfast_cluster.testing.topics import configure, create, produce
 from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection, commit
 
 SECONDS = 90
 INVALID_RECORD = 87
@@ -259,3 +263,25 @@ def test_a_few_live_records_do_not_keep_old_files(new_cluster):
     assert [(offset, value) for offset, _, value in read(cluster.bootstrap, "long")] == [
         (number, value) for number, (_, value) in enumerate(kept)
     ]
+
+
+@pytest.mark.slow(seconds=15)
+def test_a_small_disk_takes_endless_updates_and_names_the_group_that_misses_some(new_cluster, small_disk):
+    cluster, _ = on_small_disks(new_cluster, small_disk, 64, segment_bytes=2 << 20)
+    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
+    for name in ("table", "changes"):
+        create(admin, name, config={"cleanup.policy": "compact"})
+    with Connection(cluster.leader().kafka_port) as connection:
+        commit(connection, "stopped", "table", 1, 0)
+        commit(connection, "spared", "changes", 1, 0)
+    write(cluster.bootstrap, "changes", [(b"row", b"insert"), (b"row", b"delete"), (b"row", None)])
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True})
+    for number in range(200):
+        for key in range(100):
+            producer.produce("table", b"%10000d" % number, b"%d" % key)
+        assert producer.flush(SECONDS) == 0
+    assert [int(value) for _, _, value in read(cluster.bootstrap, "table")[-100:]] == [199] * 100
+    assert len(read(cluster.bootstrap, "changes")) == 3
+    api = Api(cluster.leader(), admin_token(cluster))
+    for found, code in ((api("/overview")["notices"], "compacted-early"), (api("/doctor")["findings"], "compacted")):
+        assert [one["subject"]["name"] for one in found if one["code"] == code] == ["stopped"]

@@ -108,7 +108,8 @@ def test_fenced_and_unknown_producers_are_refused(producer, version, fenced):
     ):
         assert one.add(topic, 0, 1, version=version, **who) == {0: error, 1: error}
         assert one.add_group("g", version=version, **who) == error
-        assert one.end(True, version=version, **who) == error
+        assert one.end(False, version=version, **who) == error
+        assert one.end(True, version=version, **who) == fenced, "Flink gets past no other error at a restore"
     assert one.add(topic, 0) == {0: NONE}
     assert one.end(True) == NONE
 

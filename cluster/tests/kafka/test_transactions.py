@@ -300,9 +300,12 @@ def test_a_transaction_that_takes_too_long_is_aborted(cluster, topic):
     late = f"late-{name}"
     wait_until(lambda: "CompleteAbort" in str(admin.describe_transactions([late])[late]), SECONDS, "the abort")
     admin.close()
-    with pytest.raises(KafkaException):
-        producer.commit_transaction(SECONDS)
-    plain = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})
-    plain.produce(name, b"after", partition=1)
-    plain.flush(SECONDS)
+    group = confluent_kafka.Consumer({"group.id": late}).consumer_group_metadata()
+    with pytest.raises(KafkaException) as raised:
+        producer.send_offsets_to_transaction([confluent_kafka.TopicPartition(name, 0, 1)], group, SECONDS)
+    assert raised.value.args[0].txn_requires_abort()
+    producer.abort_transaction(SECONDS)
+    producer.begin_transaction()
+    producer.produce(name, b"after", partition=1)
+    producer.commit_transaction(SECONDS)
     assert CLIENTS[0].read(cluster.bootstrap, name, "read_committed", 1) == [(1, 2, b"after")]

@@ -9,16 +9,24 @@ package struct ClusterLosses: Equatable, Sendable {
     /// Offsets that groups have skipped, including those that they have read after a reset.
     package fileprivate(set) var skipped: Int64 = 0
     package internal(set) var recent = RecentLosses()
+    /// Time when a limit last made the broker forget a transactional id before its expiry, in milliseconds since 1970.
+    package internal(set) var forgotTransactionalIDsAt: Int64?
+    /// Time when a limit last evicted the state of a producer that might still retry, in milliseconds since 1970.
+    package internal(set) var forgotRecentProducersAt: Int64?
 }
 
 extension ClusterLosses: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(queues, missed, skipped, recent) }
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(queues, missed, skipped, recent, forgotTransactionalIDsAt, forgotRecentProducersAt)
+    }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         queues = try reader.read()
         missed = try reader.nonNegative()
         skipped = try reader.nonNegative()
         recent = try reader.read()
+        forgotTransactionalIDsAt = try reader.read()
+        forgotRecentProducersAt = try reader.read()
     }
 }
 
@@ -157,6 +165,14 @@ extension BrokerState {
             offsets[slot].addMissed(records(from: 0), in: first.key)
         }
         onMissed(records(from: 0), by: owner)
+    }
+
+    /// Notes the groups that have not read the record at `offset`, which an early compaction has removed.
+    mutating func countEarlyCompaction(in key: PartitionKey, through offset: Int64) {
+        let behind = readers(ofTopic: key.topic).filter { readEnd(of: $0, in: key) <= offset }
+        for name in behind.sorted().prefix(RecentLosses.maximumCount) {
+            losses.recent.add(lost: 1, .compacted, of: .group(name), now: clock)
+        }
     }
 
     private mutating func onMissed(_ count: Int64, by group: ByteString) {

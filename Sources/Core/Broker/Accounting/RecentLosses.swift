@@ -19,6 +19,8 @@ package struct RecentLosses: Equatable, Sendable {
         case failed
         /// A group has jumped over records that were still stored.
         case skipped
+        /// A compaction has removed records that a group had not read, and that Kafka would still have kept.
+        case compacted
 
         /// Whether a few such losses are normal, so that only their share of all messages matters.
         fileprivate var isOrdinary: Bool { self == .dropped || self == .failed }

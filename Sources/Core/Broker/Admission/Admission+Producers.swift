@@ -37,7 +37,8 @@ extension Admission {
             return .decided(.rejected(.invalidProducerEpoch(current: registered.epoch)))
         }
         if pendingState == nil, stored == nil, header.baseSequence != 0,
-            !allowsAnySequence(behind: earlier, registered, broker.directory.topics[slot])
+            case let remembered = broker.state.producers.entry(ofRemembered: header.producerId),
+            !allowsAnySequence(behind: earlier, remembered, broker.directory.topics[slot])
         {
             return .decided(.rejected(.outOfOrderSequence(expected: nil)))
         }
@@ -54,15 +55,15 @@ extension Admission {
     /// 3. The client sends batch 1 to node 2, which refuses it, too: its sequence is now out of order.
     ///
     /// So all earlier batches must have been refused permanently. If the gateway does not know that, any sequence is
-    /// allowed only if the partition may have forgotten the producer. That is so if its id has expired, or if the topic
-    /// was recreated after the id was assigned.
+    /// allowed only if the partition may have forgotten the producer. That is so if its id has expired, if its state
+    /// may have been evicted, or if the topic was recreated after the id was assigned.
     private func allowsAnySequence(
-        behind earlier: EarlierBatches, _ registered: ProducerRegistry.Entry?, _ topic: Topic
+        behind earlier: EarlierBatches, _ remembered: ProducerRegistry.Entry?, _ topic: Topic
     ) -> Bool {
         switch earlier {
         case .missing: false
         case .refused(from: 0): true
-        case .refused, .unknown: registered.map { $0.allocatedAt <= topic.recreatedAt } ?? true
+        case .refused, .unknown: remembered.map { $0.allocatedAt <= topic.recreatedAt } ?? true
         }
     }
 
@@ -107,7 +108,8 @@ extension ResourceLimits {
         let owner = broker.owner(ofProducer: producer) ?? .anonymous
         // RocketMQ sends of all users need the producers of the nodes.
         if owner == .cluster { return nil }
-        if isNew, let error = refusal(1, of: .producerStates, for: owner, broker.use(of: .producerStates, by: owner)) {
+        let states = broker.use(of: .producerStates, by: owner)
+        if isNew, let error = refusal(ProducerTable.singleBytes, of: .producerStates, for: owner, states) {
             return error
         }
         guard let open = broker.transaction(ofProducer: producer),

@@ -10,8 +10,8 @@ struct PendingTransactions: Sendable {
         var index = PendingPartition.openEntry
     }
 
-    /// Producers whose transaction is ended by an unapplied log entry, each with the index of that entry.
-    private var ending: [(producer: Int64, commits: Bool, index: UInt64)] = []
+    /// Ends of transactions in unapplied log entries, each with the index of its entry.
+    private var ending: [(end: TransactionEnd, index: UInt64)] = []
     /// Transactional ids whose producer may be fenced by an unapplied log entry, each with the index of that entry. A
     /// nil name stands for any id.
     private var renewing: [(name: ByteString?, index: UInt64)] = []
@@ -22,9 +22,10 @@ struct PendingTransactions: Sendable {
 
     var hasJoins: Bool { !joins.isEmpty }
 
-    func isEnding(_ producer: Int64) -> Bool { ending.contains { $0.producer == producer } }
+    func end(of producer: Int64) -> TransactionEnd? { ending.first { $0.end.producer.id == producer }?.end }
+    func isEnding(_ producer: Int64) -> Bool { end(of: producer) != nil }
     /// Whether the unapplied end of the producer's transaction is a commit; nil if there is no such end.
-    func endCommits(_ producer: Int64) -> Bool? { ending.first { $0.producer == producer }?.commits }
+    func endCommits(_ producer: Int64) -> Bool? { end(of: producer)?.commits }
     func isRenewing(_ name: ByteString) -> Bool { renewing.contains { $0.name ?? name == name } }
     func partitions(joinedBy producer: Int64) -> [PartitionKey] { joined[producer] ?? [] }
 
@@ -34,7 +35,7 @@ struct PendingTransactions: Sendable {
         return position < keys.count && keys[position] == key
     }
 
-    mutating func end(_ producer: Int64, commits: Bool, index: UInt64) { ending.append((producer, commits, index)) }
+    mutating func add(_ end: TransactionEnd, index: UInt64) { ending.append((end, index)) }
     mutating func renew(_ name: ByteString?, index: UInt64) { renewing.append((name, index)) }
 
     mutating func join(_ key: PartitionKey, of producer: Int64) {

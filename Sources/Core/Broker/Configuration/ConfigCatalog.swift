@@ -148,10 +148,10 @@ package enum ConfigCatalog {
                 affect log segments, which all topics share.
                 """),
         ConfigDefinition(
-            name: "segment.ms", type: .long, defaultValue: "10000", rule: .integer(1...Int64.max),
+            name: "segment.ms", type: .long, defaultValue: "604800000", rule: .integer(1...Int64.max),
             documentation: """
-                How long the newest records of a partition are exempt from compaction. Does not affect log segments, \
-                which all topics share.
+                How long the newest records of a partition are exempt from compaction, unless disk space is short. \
+                Does not affect log segments, which all topics share.
                 """),
     ]
 

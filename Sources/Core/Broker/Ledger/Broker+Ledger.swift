@@ -19,7 +19,7 @@ extension Broker {
     package func usage(of resource: Resource) -> Tally<Principal> {
         var sum = Tally<Principal>()
         forEachTally(of: resource) { sum.add($0) }
-        guard resource == .producerIDs || resource == .producerStates else { return sum }
+        guard [.producerIDs, .producerStates, .evictedTransactions].contains(resource) else { return sum }
         for owner in state.producers.owners { sum.add(use(of: resource, by: owner).own, to: owner) }
         // An administrator may write with a producer id that has no owner.
         sum.add(use(of: resource, by: .cluster).total - sum.total, to: .cluster)
@@ -31,9 +31,9 @@ extension Broker {
         switch resource {
         case .producerIDs:
             use = ResourceUse(total: state.producers.entries.count, own: state.producers.count(of: owner))
-        case .producerStates:
-            let own = state.producers.number(of: owner).map { directory.producerStates[$0] }
-            use = ResourceUse(total: directory.producerStates.total, own: own ?? 0)
+        case .producerStates, .evictedTransactions:
+            let tally = resource == .producerStates ? directory.producerStates : state.transactions.evicted.counts
+            use = ResourceUse(total: tally.total, own: state.producers.number(of: owner).map { tally[$0] } ?? 0)
         default: forEachTally(of: resource) { use.add($0, for: owner) }
         }
         return use
@@ -60,8 +60,8 @@ extension Broker {
         case .largeRequests, .pendingRequests, .proxyMemory, .amqpMemory, .unreadResponses, .unsettled: break
         case .routing: body(state.routing.bindings.usage)
         case .deduplication: body(state.dedup.usage)
-        // These two count by the numbers of owners.
-        case .producerIDs, .producerStates: break
+        // These count by the numbers of owners.
+        case .producerIDs, .producerStates, .evictedTransactions: break
         case .groupMembers, .halfMessages, .locks, .pendingTakes, .transactionRoutes, .shareSessions, .heartbeats,
             .producerGroups, .pulls, .takeMemory, .pendingOffsets, .sendBacks, .patternMatches, .renewals,
             .offsetWaiters, .grpcRequests:
@@ -142,6 +142,9 @@ extension Broker {
                 $0.add([], group: group, index: 0, now: 0) ?? $0.add(offsets, group: group)
             }
                 + claims(committing: offsets, in: group, by: owner)
+        case .restore(let name):
+            guard let owner = owner(ofEvictedTransaction: name) else { return [] }
+            return [Claim(Transaction.baseBytes(of: name), of: .transactions, for: owner)]
         case .initialize, .end, .expire, .evict: return []
         }
     }

@@ -2,7 +2,7 @@
 package enum Resource: UInt8, CaseIterable, Sendable {
     case topics, groupTopics, partitions, groups, groupSettings, producerIDs, producerStates, transactions
     case subscriptions, subscribedPartitions, queues, routing, deduplication
-    case deletedTopics, queueGaps
+    case deletedTopics, queueGaps, evictedTransactions
     case groupMembers, halfMessages, locks, pendingTakes, transactionRoutes, patternMatches
     case shareSessions, heartbeats, producerGroups, pulls, takeMemory, pendingOffsets, offsetWaiters
     case sendBacks, renewals
@@ -53,8 +53,10 @@ package enum Resource: UInt8, CaseIterable, Sendable {
         case .groups: memory("groups", .cluster, mebibytes: 256, "groups with their members, offsets and locks")
         case .groupSettings: count("group-settings", per: .cluster, 10_000, "groups with settings")
         case .producerIDs: count("producer-ids", per: .cluster, 10_000_000, "unexpired producer ids")
-        case .producerStates: count("producer-states", per: .cluster, 4_000_000, "states of producers in partitions")
+        case .producerStates: memory("producer-states", .cluster, mebibytes: 640, "states of producers in partitions")
         case .transactions: memory("transactions", .cluster, mebibytes: 128, "transactional ids and their transactions")
+        case .evictedTransactions:
+            count("evicted-transactions", per: .cluster, 5_000_000, "idle transactional ids in compact form")
         case .subscriptions: count("subscriptions", per: .cluster, 100_000, "subscriptions")
         case .subscribedPartitions:
             count("subscribed-partitions", per: .cluster, 500_000, "partitions in subscriptions")

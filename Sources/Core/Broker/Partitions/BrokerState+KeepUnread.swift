@@ -16,14 +16,20 @@ extension BrokerState {
         return all + [owner]
     }
 
-    /// Offset up to which retention may delete, at most `offset`. A group without a position in this partition has read
-    /// none of its records.
+    /// Offset up to which a group has read a partition; 0 if it has no position there.
+    func readEnd(of group: ByteString, in key: PartitionKey) -> Int64 {
+        let commit = offsets[group]?.offsets.offset(of: key)
+        return max(position(of: group, in: key, commit: commit)?.finishedEnd ?? 0, 0)
+    }
+
+    /// Offset up to which all readers of its topic have read a partition; `Int64.max` if there are none.
+    func readEnd(of key: PartitionKey) -> Int64 {
+        readers(ofTopic: key.topic).reduce(.max) { min($0, readEnd(of: $1, in: key)) }
+    }
+
+    /// Offset up to which retention may delete, at most `offset`.
     func deletableEnd(of key: PartitionKey, before offset: Int64) -> Int64 {
-        guard keepsUnread(key.topic) else { return offset }
-        return readers(ofTopic: key.topic).reduce(offset) { end, group in
-            let commit = offsets[group]?.offsets.offset(of: key)
-            return min(end, max(position(of: group, in: key, commit: commit)?.finishedEnd ?? 0, 0))
-        }
+        keepsUnread(key.topic) ? min(offset, readEnd(of: key)) : offset
     }
 
     /// Error if the command would let a compacted topic keep unread records; otherwise nil. Compaction removes records

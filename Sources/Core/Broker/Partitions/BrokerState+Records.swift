@@ -14,7 +14,12 @@ extension BrokerState {
             // A group may have appeared or gone back since the proposal, or the topic may have got the setting.
             changes.insert(key)
             return deleteRecords(key, before: deletableEnd(of: key, before: offset))
-        case .replace(let replacement): return .replaced(refused: directory.replace(replacement, index: appliedIndex))
+        case .replace(let replacement):
+            let refused = directory.replace(replacement, index: appliedIndex)
+            for part in replacement.parts where part.lastRemovedEarly >= 0 && !refused.contains(part.key) {
+                countEarlyCompaction(in: part.key, through: part.lastRemovedEarly)
+            }
+            return .replaced(refused: refused)
         case .expireIDs(let stamp):
             dedup.expire(stamp)
             return .done

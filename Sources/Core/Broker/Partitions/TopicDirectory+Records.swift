@@ -28,8 +28,8 @@ extension TopicDirectory {
     {
         var added = 0
         let result = update(item.key) { partition in
-            let before = partition.producers.states.count
-            defer { added = partition.producers.states.count - before }
+            let before = partition.producers.memoryBytes
+            defer { added = partition.producers.memoryBytes - before }
             return change(&partition)
         }
         producerStates.add(added, to: ProducerRegistry.ownerNumber(of: item.producerId))

@@ -15,12 +15,13 @@ extension Broker {
     private func trace(_ name: RecordIdentity, in partition: PartitionState) -> RecordStatus {
         let registered = state.producers.entry(of: name.producer.id)
         let isFenced = registered.map { name.producer.epoch < $0.epoch } ?? false
-        // While a producer's id is registered, partitions remember the producer. So an unknown record was never stored.
+        // While all partitions remember the producer, an unknown record was never stored.
+        let isRemembered = state.producers.entry(ofRemembered: name.producer.id) != nil
         let absent: (Bool) -> RecordStatus = { isComplete in
             isComplete ? .absent(isExcluded: isFenced) : .forgotten(before: partition.endOffset, isExcluded: isFenced)
         }
         guard let state = partition.producers.state(of: name.producer.id), state.epoch >= name.producer.epoch else {
-            return absent(registered != nil)
+            return absent(isRemembered)
         }
         if state.epoch > name.producer.epoch {
             return .forgotten(before: state.firstOffset, isExcluded: true)
@@ -30,7 +31,7 @@ extension Broker {
         case .before(let offset): return .storedBefore(offset)
         // If this producer state did not begin with sequence 0, the record may be from an earlier state that has
         // expired.
-        case .ahead: return absent(registered != nil || state.firstStored == 0)
+        case .ahead: return absent(isRemembered || state.firstStored == 0)
         case .unseen: return .forgotten(before: state.firstOffset, isExcluded: true)
         }
     }

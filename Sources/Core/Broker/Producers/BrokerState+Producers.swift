@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 extension BrokerState {
     mutating func apply(_ command: ProducerCommand, by author: Principal) -> ApplyResult {
         switch command {
@@ -11,13 +13,18 @@ extension BrokerState {
         case .expire(let time, let slots):
             let index = lastIndex(storedBy: time.saturatingAdding(-1))
             producers.expire(through: index)
-            directory.expireProducers(through: index, in: slots)
+            directory.expireDeletedTopics(through: index)
+            directory.removeIdleProducers(in: slots) { $0.index <= index }
+            return .done
+        case .evict(let owner, let time, let slots):
+            evictProducers(of: owner, before: time, in: slots)
             return .done
         case .startSeries(let random):
             producers.startSeries(random: random)
             return .done
         case .retire:
             producers.expire(through: .max)
+            transactions.evicted = EvictedTransactions()
             for slot in transactions.transactions.indices {
                 // No producer has the highest epoch, and a new id follows it.
                 transactions.update(slot) {
@@ -28,20 +35,50 @@ extension BrokerState {
             return .done
         }
     }
+
+    /// Time after its last batch for which a producer may still retry. It exceeds the default delivery timeouts of the
+    /// clients, which are up to five minutes.
+    private static let retryTime = Duration.minutes(15)
+
+    private mutating func evictProducers(of owner: Principal, before time: Int64, in slots: SlotRange) {
+        guard let number = producers.number(of: owner) else { return }
+        var newest = (index: UInt64(0), time: Int64.min)
+        directory.removeIdleProducers(in: slots) { write in
+            guard write.owner == number, write.time < time else { return false }
+            newest = (max(newest.index, write.index), max(newest.time, write.time))
+            return true
+        }
+        producers.onEvicted(through: newest.index, owner: number)
+        if newest.time > clock.saturatingAdding(-Self.retryTime.wholeMilliseconds) {
+            losses.forgotRecentProducersAt = clock
+        }
+    }
 }
 
 extension TopicDirectory {
-    fileprivate mutating func expireProducers(through index: UInt64, in range: SlotRange) {
-        expireDeletedTopics(through: index)
+    fileprivate func forEachIdleProducer(in range: SlotRange, _ body: (ProducerTable.LastWrite) -> Void) {
+        for slot in slots.positions(in: range) {
+            for partition in topics[slot].partitions {
+                partition.producers.forEachIdle(besides: partition.transactions.open, body)
+            }
+        }
+    }
+
+    /// `isRemoved` may be called twice for a producer.
+    fileprivate mutating func removeIdleProducers(
+        in range: SlotRange, where isRemoved: (ProducerTable.LastWrite) -> Bool
+    ) {
         for slot in slots.positions(in: range) {
             for partition in topics[slot].partitions.indices {
-                // The producers of open transactions stay: a batch that such a producer retries would be stored twice.
                 let open = topics[slot].partitions[partition].transactions.open
-                guard topics[slot].partitions[partition].producers.hasExpired(through: index, keeping: open) else {
-                    continue
+                // A change would copy a table that a snapshot shares.
+                var isAffected = false
+                topics[slot].partitions[partition].producers.forEachIdle(besides: open) {
+                    isAffected = isAffected || isRemoved($0)
                 }
+                guard isAffected else { continue }
                 count(topics[slot].partitions[partition].producers, sign: -1)
-                topics[slot].partitions[partition].producers.expire(through: index, keeping: open)
+                topics[slot].partitions[partition].producers.removeIdle(besides: open, where: isRemoved)
                 count(topics[slot].partitions[partition].producers, sign: 1)
             }
         }
@@ -55,11 +92,19 @@ extension Broker {
     /// True if `ProducerCommand.expire` with this time would change the state.
     package func hasExpiredProducers(before time: Int64, in slots: SlotRange = .all) -> Bool {
         let index = state.lastIndex(storedBy: time.saturatingAdding(-1))
-        return state.producers.hasExpired(through: index) || state.directory.hasDeletedTopic(through: index)
-            || state.directory.slots.positions(in: slots).contains { position in
-                state.directory.topics[position].partitions.contains {
-                    $0.producers.hasExpired(through: index, keeping: $0.transactions.open)
-                }
-            }
+        var hasExpired = state.producers.hasExpired(through: index) || state.directory.hasDeletedTopic(through: index)
+        state.directory.forEachIdleProducer(in: slots) { hasExpired = hasExpired || $0.index <= index }
+        return hasExpired
+    }
+
+    /// Time of the oldest state that `ProducerCommand.evict` could remove, in milliseconds since 1970; nil if the owner
+    /// has no such state in these slots.
+    package func oldestProducerState(of owner: Principal, in slots: SlotRange) -> Int64? {
+        let number = state.producers.number(of: owner)
+        var oldest: Int64?
+        state.directory.forEachIdleProducer(in: slots) {
+            if $0.owner == number { oldest = min(oldest ?? .max, $0.time) }
+        }
+        return oldest
     }
 }

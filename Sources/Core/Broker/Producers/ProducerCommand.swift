@@ -8,6 +8,9 @@ package enum ProducerCommand: Equatable, Sendable {
     /// Forgets everything about idempotent producers that is older than this time (milliseconds since 1970): their ids,
     /// their state in partitions, and the names of deleted topics that they may have written to.
     case expire(before: Int64, in: SlotRange = .all)
+    /// Forgets the states of an owner's producers in the partitions to which they last wrote before this time
+    /// (milliseconds since 1970). The owner needs the room. Producers with an open transaction stay.
+    case evict(owner: Principal, before: Int64, in: SlotRange)
     /// Lets new ids continue at a random number. Each leader logs this before it assigns its first id.
     case startSeries(random: UInt64)
     /// Expires all producer ids, and fences all transactional producers. Partitions keep their producer states.
@@ -34,6 +37,7 @@ extension ProducerCommand {
         case expire = 26
         case startSeries = 150
         case retire = 159
+        case evict = 172
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -41,6 +45,7 @@ extension ProducerCommand {
         case .allocate(let bumping): writer.command(Kind.allocate, bumping)
         case .expire(let time, let slots): writer.command(Kind.expire, time, slots)
         case .startSeries(let random): writer.command(Kind.startSeries, random)
+        case .evict(let owner, let time, let slots): writer.command(Kind.evict, owner, time, slots)
         case .retire: writer.command(Kind.retire)
         }
     }
@@ -50,6 +55,7 @@ extension ProducerCommand {
         case .allocate: self = .allocate(bumping: try reader.read())
         case .expire: self = .expire(before: try reader.read(), in: try reader.read())
         case .startSeries: self = .startSeries(random: try reader.read())
+        case .evict: self = .evict(owner: try reader.read(), before: try reader.read(), in: try reader.read())
         case .retire: self = .retire
         }
     }

@@ -23,6 +23,8 @@ struct ProducerRegistry: Sendable {
     private(set) var owners = [Principal.anonymous]
     /// Number of `entries` of each of `owners`.
     private var entryCounts = [0]
+    /// For each of `owners`, the last log entry with a batch whose producer state was evicted; 0 if there is none.
+    private var evictedThrough: [UInt64] = [0]
     private var numberOfOwner: [Principal: UInt32] = [.anonymous: 0]
 
     static func ownerNumber(of id: Int64) -> UInt32 { UInt32(clamping: id >> serialBits) }
@@ -39,6 +41,15 @@ struct ProducerRegistry: Sendable {
     }
 
     func entry(of id: Int64) -> Entry? { position(of: id).map { entries[$0] } }
+
+    /// Entry of an id that every partition remembers if it has batches of it; nil if a partition may have forgotten it.
+    func entry(ofRemembered id: Int64) -> Entry? {
+        entry(of: id).flatMap { $0.allocatedAt > evictedThrough[Int($0.owner)] ? $0 : nil }
+    }
+
+    mutating func onEvicted(through index: UInt64, owner: UInt32) {
+        evictedThrough[Int(owner)] = max(evictedThrough[Int(owner)], index)
+    }
 
     /// Owner of an id, which need not be assigned yet; nil if no principal has its number.
     func owner(of id: Int64) -> Principal? {
@@ -70,6 +81,7 @@ struct ProducerRegistry: Sendable {
         let number = UInt32(owners.count)
         owners.append(owner)
         entryCounts.append(0)
+        evictedThrough.append(0)
         numberOfOwner[owner] = number
         return number
     }
@@ -111,6 +123,7 @@ extension ProducerRegistry {
         snapshot.writer.write(serials)
         snapshot.list(entries)
         snapshot.list(Array(owners.dropFirst()))
+        snapshot.list(evictedThrough)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -122,6 +135,10 @@ extension ProducerRegistry {
                 throw .badValue("owner of producers", 0)
             }
             _ = register(owner)
+        }
+        evictedThrough = try reader.read()
+        if evictedThrough.count != owners.count {
+            throw .badValue("evictions of producers", Int64(evictedThrough.count))
         }
         for entry in entries {
             guard entry.owner < owners.count else { throw .badValue("owner of a producer", Int64(entry.owner)) }

@@ -1,7 +1,20 @@
 /// Finds partitions that are due for compaction.
 extension Broker {
+    /// Part of a partition's *active* records that a compaction includes. These are its newest records, which Kafka
+    /// would not compact yet: see `TopicSettings.activeMilliseconds`.
+    package enum CleaningScope: Sendable {
+        /// No active records.
+        case regular
+        /// The older half of the active records, as far as every group has read them.
+        case read
+        /// The older half of the active records.
+        case olderHalf
+        case all
+    }
+
     package struct CleaningPlan: Equatable, Sendable {
         package let key: PartitionKey
+        package let scope: CleaningScope
         package let generation: UInt64
         package let from: Int64
         /// First dirty offset: records from here on were never compacted.
@@ -12,6 +25,8 @@ extension Broker {
         /// Time when the plan was made, in milliseconds since 1970.
         package let time: Int64
         package let dirtyBytes: Int64
+        /// Part of `dirtyBytes` that belongs to active records.
+        package let activeBytes: Int64
     }
 
     /// Plans the compaction of those `partitions` of a topic that are due. `time` is in milliseconds since 1970. The
@@ -22,25 +37,41 @@ extension Broker {
     /// - Old tombstones may now be removed.
     ///
     /// Three kinds of records are not compacted yet: those from the first open transaction on, those younger than
-    /// `min.compaction.lag.ms`, and the newest ones (`TopicSettings.activeMilliseconds`).
-    package func cleanings(ofTopic number: UInt32, _ partitions: Range<Int>, at time: Int64) -> [CleaningPlan] {
+    /// `min.compaction.lag.ms`, and the active ones outside `scope`.
+    package func cleanings(
+        ofTopic number: UInt32, _ partitions: Range<Int>, at time: Int64, scope: CleaningScope = .regular
+    ) -> [CleaningPlan] {
         guard let topic = topic(number: number), topic.settings.compacts else { return [] }
         let limits = cleaningLimits(topic.settings, at: time)
         return topic.partitions.indices.clamped(to: partitions).compactMap { position -> CleaningPlan? in
             let key = PartitionKey(topic: number, partition: UInt32(position))
             // The leader first makes redriven messages dead letters again.
             if subscriptions.hasRedriven(in: key, before: .max) { return nil }
-            return topic.partitions[position].cleaning(key, limits)
+            return cleaning(of: topic.partitions[position], key, limits, scope)
         }
     }
 
-    package func cleaning(of key: PartitionKey, at time: Int64) -> CleaningPlan? {
+    package func cleaning(of key: PartitionKey, at time: Int64, scope: CleaningScope = .regular) -> CleaningPlan? {
         let position = Int(key.partition)
-        return cleanings(ofTopic: key.topic, position..<position + 1, at: time).first
+        return cleanings(ofTopic: key.topic, position..<position + 1, at: time, scope: scope).first
+    }
+
+    private func cleaning(
+        of partition: PartitionState, _ key: PartitionKey, _ limits: CleaningLimits, _ scope: CleaningScope
+    ) -> CleaningPlan? {
+        var limits = limits
+        limits.activeBytes = scope == .regular ? 0 : .max
+        guard let whole = partition.cleaning(key, limits, scope) else { return nil }
+        if scope == .regular || scope == .all { return whole }
+        limits.activeBytes = (whole.activeBytes + 1) / 2
+        limits.dirtyMillionths = 0
+        if scope == .read { limits.activeEnd = state.readEnd(of: key) }
+        // Each compaction writes the clean part again, which a few records do not justify.
+        return partition.cleaning(key, limits, scope).flatMap { $0.dirtyBytes >= whole.dirtyBytes / 8 ? $0 : nil }
     }
 
     private func cleaningLimits(_ settings: TopicSettings, at time: Int64) -> CleaningLimits {
-        var limits = CleaningLimits(settings: settings, time: time)
+        var limits = CleaningLimits(settings: settings, time: time, dirtyMillionths: settings.minimumDirtyMillionths)
         limits.activeIndex = state.lastIndex(storedBy: time - min(settings.activeMilliseconds, time))
         if settings.minimumCompactionLag > 0 {
             limits.newestTimestamp = time - min(settings.minimumCompactionLag, time)
@@ -55,9 +86,15 @@ extension Broker {
 private struct CleaningLimits {
     let settings: TopicSettings
     let time: Int64
-    /// Last log index that is older than `TopicSettings.activeMilliseconds`. Later entries are compacted only if
-    /// `segment.bytes` of newer data follow in the partition.
+    /// Share of dirty bytes above which the partition is due, in millionths.
+    var dirtyMillionths: Int
+    /// Last log index that is older than `TopicSettings.activeMilliseconds`. The records of later entries are active,
+    /// unless `segment.bytes` of newer data follow in the partition.
     var activeIndex: UInt64 = 0
+    /// Size of the active records after which the compaction ends, in bytes.
+    var activeBytes: Int64 = 0
+    /// Offset from which no active record is compacted.
+    var activeEnd = Int64.max
     /// Last log index that is old enough for `min.compaction.lag.ms`.
     var newestIndex = UInt64.max
     /// Latest record timestamp that is old enough for `min.compaction.lag.ms`.
@@ -68,11 +105,14 @@ private struct CleaningLimits {
 
 extension PartitionState {
     /// Plans the compaction of the partition; nil if it is not due, or if `MovedRun.maximum` is reached.
-    fileprivate func cleaning(_ key: PartitionKey, _ limits: CleaningLimits) -> Broker.CleaningPlan? {
+    fileprivate func cleaning(
+        _ key: PartitionKey, _ limits: CleaningLimits, _ scope: Broker.CleaningScope
+    ) -> Broker.CleaningPlan? {
         guard canAddMovedRun else { return nil }
         var end = logStartOffset
         var bytes: Int64 = 0
         var dirtyBytes: Int64 = 0
+        var activeBytes: Int64 = 0
         var isLate = false
         let stable = lastStableOffset
         let total = byteCount
@@ -80,12 +120,14 @@ extension PartitionState {
             let stored = storedBefore.index(before: group.endOffset) ?? group.lastIndex
             if stored > limits.newestIndex || group.maxTimestamp > limits.newestTimestamp { return false }
             let bytesAfter = total - bytes - group.byteCount
-            if stored > limits.activeIndex, bytesAfter < limits.settings.segmentBytes { return false }
+            let isActive = stored > limits.activeIndex && bytesAfter < limits.settings.segmentBytes
+            if isActive, activeBytes >= limits.activeBytes || group.endOffset > limits.activeEnd { return false }
             if group.baseOffset >= stable { return false }
             let dirty = group.bytes(from: cleaning.through, before: stable)
             isLate = isLate || dirty > 0 && min(stored, group.firstIndex) <= limits.overdueIndex
             bytes += group.byteCount
             dirtyBytes += dirty
+            if isActive { activeBytes += dirty }
             end = min(group.endOffset, stable)
             return true
         }
@@ -95,15 +137,15 @@ extension PartitionState {
         let isDirty =
             dirtyBytes > 0
             && UInt64(dirtyBytes).multipliedFullWidth(by: 1_000_000)
-                > UInt64(bytes).multipliedFullWidth(by: UInt64(limits.settings.minimumDirtyMillionths))
+                > UInt64(bytes).multipliedFullWidth(by: UInt64(limits.dirtyMillionths))
         // Before `cleaning.through`, each key already has only one record, so a compaction is useful only beyond this
         // offset. A compaction that removes old tombstones only has to reach the offset.
         let isDue = (isDirty || isLate) && end > cleaning.through || mayRemoveTombstones && end >= cleaning.through
         guard end > logStartOffset, isDue else { return nil }
         return Broker.CleaningPlan(
-            key: key, generation: generation, from: logStartOffset, dirtyFrom: cleaning.through, end: end,
+            key: key, scope: scope, generation: generation, from: logStartOffset, dirtyFrom: cleaning.through, end: end,
             tombstonesBefore: mayRemoveTombstones ? cleaning.tombstoneOffset : 0, time: limits.time,
-            dirtyBytes: dirtyBytes)
+            dirtyBytes: dirtyBytes, activeBytes: activeBytes)
     }
 }
 

@@ -19,10 +19,12 @@ package struct Replacement: Equatable, Sendable {
         /// Log index of the last entry with batches that are replaced.
         package let storedIndex: UInt64
         package let purpose: Purpose
+        /// Highest offset of a record that the part removes, if its compaction includes active records; otherwise -1.
+        package let lastRemovedEarly: Int64
 
         package init(
             key: PartitionKey, generation: UInt64, baseOffset: Int64, nextOffset: Int64, rowCount: UInt32,
-            storedIndex: UInt64, purpose: Purpose
+            storedIndex: UInt64, purpose: Purpose, lastRemovedEarly: Int64 = -1
         ) {
             self.key = key
             self.generation = generation
@@ -31,6 +33,7 @@ package struct Replacement: Equatable, Sendable {
             self.rowCount = rowCount
             self.storedIndex = storedIndex
             self.purpose = purpose
+            self.lastRemovedEarly = lastRemovedEarly
         }
     }
 
@@ -113,7 +116,7 @@ package struct Replacement: Equatable, Sendable {
 
 extension Replacement.Part: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.write(key, generation, baseOffset, nextOffset, rowCount, storedIndex, purpose)
+        writer.write(key, generation, baseOffset, nextOffset, rowCount, storedIndex, purpose, lastRemovedEarly)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -124,6 +127,7 @@ extension Replacement.Part: BinaryCodable {
         rowCount = try reader.read()
         storedIndex = try reader.read()
         purpose = try reader.read()
+        lastRemovedEarly = try reader.read()
     }
 
     /// Throws unless all table rows name the part's partition, and cover the part's offsets without a gap.

@@ -53,7 +53,7 @@ extension Broker {
         case .transactions: 0
         case .producers:
             state.directory.slot(UInt32(slot)).map {
-                state.directory.topics[$0].partitions.reduce(0) { $0 + 1 + $1.producers.states.count }
+                state.directory.topics[$0].partitions.reduce(0) { $0 + 1 + $1.producers.count }
             } ?? 0
         }
     }

@@ -140,16 +140,8 @@ struct TopicDirectory: Sendable {
         }
     }
 
-    /// Adds a partition's producers to `producerStates`, or removes them. Those of one owner are neighbours.
-    mutating func count(_ table: ProducerTable, sign: Int) {
-        var start = 0
-        while start < table.states.count {
-            let number = ProducerRegistry.ownerNumber(of: table.states[start].id)
-            let end = max(table.states.lowerBound { ProducerRegistry.ownerNumber(of: $0.id) <= number }, start + 1)
-            producerStates.add(sign * (end - start), to: number)
-            start = end
-        }
-    }
+    /// Adds a partition's producers to `producerStates`, or removes them.
+    mutating func count(_ table: ProducerTable, sign: Int) { table.count(into: &producerStates, sign: sign) }
 
     private mutating func count(_ queue: QueueState, sign: Int) {
         queueCount += sign
@@ -184,7 +176,7 @@ struct TopicDirectory: Sendable {
             slots[last.number] = slot
         }
         // Deleted topics are remembered only for idempotent producers. Queues are deleted often, and rarely have any.
-        if topic.queue != nil, topic.partitions[0].producers.states.isEmpty { return }
+        if topic.queue != nil, topic.partitions[0].producers.count == 0 { return }
         deletedTopics.append(DeletedTopic(name: topic.name, deletedAt: index, owner: topic.owner))
         deletionUsage.add(1, to: topic.owner)
         deletionIndexes[topic.name] = index

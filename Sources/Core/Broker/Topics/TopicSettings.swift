@@ -38,15 +38,15 @@ package struct TopicSettings: Hashable, Sendable {
     /// `max.compaction.lag.ms`.
     package private(set) var maximumCompactionLag = Int64.max
     /// `segment.ms`. In Kafka, a new segment begins after this time. Here all topics share the segments of one log, and
-    /// the setting only delays compaction. So the default is much shorter than Kafka's, which is a week.
-    private var segmentMilliseconds: Int64 = 10_000
+    /// the setting only delays compaction.
+    private var segmentMilliseconds: Int64 = 604_800_000
     private(set) var segmentBytes: Int64 = 1 << 30
     package private(set) var deleteRetention: Int64 = 86_400_000
     /// `min.cleanable.dirty.ratio` in millionths, because the replicated state has no floating-point numbers.
     package private(set) var minimumDirtyMillionths = 500_000
 
     /// Time in milliseconds for which new records are not compacted, unless `segmentBytes` of newer data follow in the
-    /// partition. So a consumer that keeps up sees every record, as with Kafka's active segment.
+    /// partition, or disk space is short. These records stand for Kafka's active segment.
     var activeMilliseconds: Int64 { min(segmentMilliseconds, maximumCompactionLag) }
 
     /// Whether the topic gets new remote segments.

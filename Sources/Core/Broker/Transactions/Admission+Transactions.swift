@@ -18,7 +18,7 @@ extension Admission {
         switch command {
         case .transactions(.initialize(let name, _, _)): transactions.renew(name, index: index)
         case .transactions(.expire): transactions.renew(nil, index: index)
-        case .transactions(.evict(let names)): for name in names { transactions.renew(name, index: index) }
+        case .transactions(.evict(let names, _)): for name in names { transactions.renew(name, index: index) }
         default: break
         }
     }
@@ -36,7 +36,11 @@ extension Admission {
             return false
         }
         let refusal = broker.state.transactions.refusal(of: producer, in: key)
-        if isEnding(producer.id) { throw refusal ?? .invalidTransactionState }
+        if let end = transactions.end(of: producer.id) {
+            // The batch gets the error that it would get after the end. Kafka Streams survives only a wrong epoch.
+            throw end.next == .keep
+                ? refusal ?? .invalidTransactionState : .invalidProducerEpoch(current: end.nextEpoch)
+        }
         guard let refusal else { return false }
         guard mayJoin, refusal == .invalidTransactionState,
             let transaction = broker.transaction(ofProducer: producer.id)
@@ -89,7 +93,7 @@ extension Admission {
         end.table.assignPositions(after: end.encode().count - end.table.prefixLength)
         payload[0] = end.encode()
         sealed.append(Sealed(index: index, pendingIndexes: marked))
-        transactions.end(end.producer.id, commits: end.commits, index: index)
+        transactions.add(end, index: index)
         lastSealed = index
         return payload
     }

@@ -9,6 +9,12 @@ extension Broker {
         state.transactions.slot(producer: id).map { state.transactions[$0] }
     }
 
+    /// Owner of a transactional id that `TransactionCommand.restore` would take back; nil if there is no such id.
+    package func owner(ofEvictedTransaction name: ByteString) -> Principal? {
+        guard state.transactions.slot(named: name) == nil else { return nil }
+        return state.transactions.evicted[name].flatMap { state.producers.owner(of: $0.producerID) }
+    }
+
     /// All transactional ids with their newest transactions, not sorted.
     package var allTransactions: [Transaction] { state.transactions.transactions }
 

@@ -20,16 +20,27 @@ extension BrokerState {
         case .expire(let time, let slots):
             transactions.expire(before: confirmed(time), in: slots)
             return .done
-        case .evict(let names):
-            transactions.evict(names)
+        case .evict(let names, let keeping):
+            if transactions.evict(names, keeping: Int(keeping)) { losses.forgotTransactionalIDsAt = clock }
+            return .done
+        case .restore(let name):
+            restore(name)
             return .done
         }
+    }
+
+    private mutating func restore(_ name: ByteString) {
+        guard transactions.slot(named: name) == nil, let entry = transactions.evicted.remove(name),
+            transactions.slot(producer: entry.producerID) == nil, let owner = producers.owner(of: entry.producerID)
+        else { return }
+        transactions.insert(entry.restored(name: name, owner: owner, at: clock))
     }
 
     private mutating func initialize(
         _ name: ByteString, for owner: Principal, timeoutMilliseconds: Int32, expected: ProducerIdentity?
     ) -> ApplyResult {
         if let refusal = producers.refusal(of: owner) { return .refused(refusal) }
+        restore(name)
         guard let slot = transactions.slot(named: name) else {
             let producer = producers.allocate(bumping: nil, for: owner, index: appliedIndex)
             transactions.insert(
@@ -82,9 +93,11 @@ extension BrokerState {
 
     /// Ends a transaction: appends the markers to all its partitions and, if it commits, also commits its offsets.
     private mutating func end(_ end: TransactionEnd, _ changes: inout BrokerChanges) -> ApplyResult {
-        guard let slot = transactions.slot(named: end.name), transactions[slot].producer == end.producer,
-            transactions[slot].isOngoing || end.next == .bump && !end.commits
-        else { return .refused(.invalidTransactionState) }
+        guard let slot = transactions.slot(named: end.name) else { return .refused(.unknownTransaction) }
+        if let refusal = transactions[slot].refusal(of: end.producer) { return .refused(refusal) }
+        guard transactions[slot].isOngoing || end.next == .bump && !end.commits else {
+            return .refused(.invalidTransactionState)
+        }
         if case .initialize(_, let expected) = end.next, let refusal = transactions[slot].validateEpochBump(expected) {
             return .refused(refusal)
         }

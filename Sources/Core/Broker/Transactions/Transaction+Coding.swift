@@ -1,7 +1,10 @@
 import HoldfastBytes
 
 extension TransactionDirectory {
-    func encode(into snapshot: inout SnapshotWriter) { snapshot.list(transactions) }
+    func encode(into snapshot: inout SnapshotWriter) {
+        snapshot.list(transactions)
+        evicted.encode(into: &snapshot)
+    }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         self.init()
@@ -11,6 +14,7 @@ extension TransactionDirectory {
             }
             insert(transaction)
         }
+        evicted = try EvictedTransactions(from: &reader)
     }
 }
 
@@ -21,7 +25,7 @@ extension Transaction: BinaryCodable {
         writer.write(
             name, owner, producer, previous, timeoutMilliseconds, phase, partitions, groups, startIndex,
             startedAt, updatedAt)
-        writer.write(committedTopics)
+        writer.write(committedTopics, hasUsedOffsets)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -37,6 +41,7 @@ extension Transaction: BinaryCodable {
         startedAt = try reader.read()
         updatedAt = try reader.read()
         committedTopics = try reader.read()
+        hasUsedOffsets = try reader.read()
         if !partitions.isAscending(<) || !groups.isAscending({ $0.group < $1.group }) {
             throw .badValue("order in a transaction", 0)
         }

@@ -53,6 +53,9 @@ package struct Transaction: Equatable, Sendable {
     /// Time (`Broker.clock`) when the transactional id was last used, in milliseconds since 1970.
     package internal(set) var updatedAt: Int64
 
+    /// Whether any transaction of this id has had a group. Its application then consumes, and commits offsets.
+    package internal(set) var hasUsedOffsets = false
+
     /// Memory of `groups`, in bytes. Each batch of the producer needs it, so it is summed only when they change.
     var groupBytes = 0
 
@@ -113,6 +116,7 @@ package struct Transaction: Equatable, Sendable {
         if let group, begun.position(ofGroup: group) == nil {
             begun.groups.insert(GroupOffsets(group: group), at: begun.groups.lowerBound { $0.group < group })
             begun.sumGroupBytes()
+            begun.hasUsedOffsets = true
         }
         if begun.partitions.count > Limits.partitions || begun.groups.count > Limits.groups {
             return .transactionTooLarge

@@ -13,8 +13,11 @@ package enum TransactionCommand: Equatable, Sendable {
     case end(TransactionEnd)
     /// Forgets transactional ids last used before this time (milliseconds since 1970), unless a transaction is open.
     case expire(before: Int64, in: SlotRange = .all)
-    /// Expires transactional ids early, unless a transaction is open. Their owner needs the room.
-    case evict(names: [ByteString])
+    /// Moves transactional ids to `EvictedTransactions`, unless a transaction is open. Their owner needs the room, and
+    /// keeps at most `keeping` evicted ids.
+    case evict(names: [ByteString], keeping: UInt32)
+    /// Takes a transactional id back from `EvictedTransactions`. Does nothing if it is not there.
+    case restore(name: ByteString)
 }
 
 extension TransactionCommand {
@@ -24,6 +27,7 @@ extension TransactionCommand {
         case addOffsets = 17
         case expire = 19
         case evict = 160
+        case restore = 171
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -36,7 +40,8 @@ extension TransactionCommand {
             writer.command(Kind.addOffsets, name, producer, group, offsets)
         case .end(let end): writer.bytes(end.encode())
         case .expire(let time, let slots): writer.command(Kind.expire, time, slots)
-        case .evict(let names): writer.command(Kind.evict, names)
+        case .evict(let names, let keeping): writer.command(Kind.evict, names, keeping)
+        case .restore(let name): writer.command(Kind.restore, name)
         }
     }
 
@@ -54,7 +59,8 @@ extension TransactionCommand {
                 name: try reader.read(), producer: try reader.read(), group: try reader.read(),
                 offsets: try reader.read())
         case .expire: self = .expire(before: try reader.read(), in: try reader.read())
-        case .evict: self = .evict(names: try reader.read())
+        case .evict: self = .evict(names: try reader.read(), keeping: try reader.read())
+        case .restore: self = .restore(name: try reader.read())
         }
     }
 }

@@ -7,6 +7,7 @@ struct TransactionDirectory: Sendable {
     /// Transactional ids with open transactions, sorted.
     private(set) var ongoing: [ByteString] = []
     private(set) var idle = IdleTransactions()
+    var evicted = EvictedTransactions()
     private var slotOfName: [ByteString: Int] = [:]
     private var slotOfProducer: [Int64: Int] = [:]
     /// Memory of the transactions, in bytes.
@@ -116,17 +117,26 @@ struct TransactionDirectory: Sendable {
         for slot in slots.indices(below: transactions.count).reversed() where transactions[slot].isIdle(since: time) {
             remove(slot)
         }
+        if slots.start == 0 { evicted.expire(before: time) }
     }
 
-    /// Forgets those of the transactional ids that have no open transaction.
-    mutating func evict(_ names: [ByteString]) {
+    /// Moves those of the transactional ids that have no open transaction to `evicted`. Returns true if older ids
+    /// were forgotten there, because their owner had more than `limit`.
+    mutating func evict(_ names: [ByteString], keeping limit: Int) -> Bool {
+        var hasForgotten = false
         for name in names {
-            if let slot = slotOfName[name], !transactions[slot].isOngoing { remove(slot) }
+            guard let slot = slotOfName[name], !transactions[slot].isOngoing else { continue }
+            let owner = ProducerRegistry.ownerNumber(of: transactions[slot].producer.id)
+            evicted.insert(transactions[slot])
+            remove(slot)
+            if evicted.trim(owner: owner, to: limit) { hasForgotten = true }
         }
+        return hasForgotten
     }
 
     func hasExpired(before time: Int64, in slots: SlotRange) -> Bool {
         transactions[slots.indices(below: transactions.count)].contains { $0.isIdle(since: time) }
+            || slots.start == 0 && evicted.hasExpired(before: time)
     }
 
     /// Corrects times that a slow clock has set (`ClockCommand`): all times between `start` and `time` become `time`.
@@ -134,6 +144,7 @@ struct TransactionDirectory: Sendable {
         for slot in transactions.indices where transactions[slot].updatedAt >= start {
             if transactions[slot].updatedAt < time { update(slot) { $0.updatedAt = time } }
         }
+        evicted.raise(from: start, to: time)
     }
 
     private mutating func remove(_ slot: Int) {

@@ -27,6 +27,9 @@ package struct TransactionEnd: Equatable, Sendable {
         self.next = next
     }
 
+    /// Epoch that follows the producer's. It stays the same if none is left.
+    var nextEpoch: Int16 { Int16(clamping: Int(producer.epoch) + 1) }
+
     /// Encodes everything before the first marker.
     func encode() -> ByteSlice {
         var tail = ByteWriter(capacity: 64)

@@ -162,10 +162,13 @@ package final class Leader {
 
     /// Reserves all that `command` adds. If it needs the room of idle transactional ids, proposes their eviction.
     private func reserve(for command: Command, by author: Principal) throws(BrokerError) -> [Reservation] {
-        let names = try eviction.victims(for: command, by: author, machine.broker, admission, ledger)
-        if names.isEmpty { return try ledger.reserve(for: command, by: author) }
+        guard
+            let (names, keeping) = try eviction.eviction(before: command, by: author, machine.broker, admission, ledger)
+        else { return try ledger.reserve(for: command, by: author) }
         let claims = try ledger.reserve(for: command, by: author, unchecked: .transactions)
-        if case .refused(let error) = propose(.transactions(.evict(names: names)), waiter: nil, ticket: 0) {
+        if case .refused(let error) = propose(
+            .transactions(.evict(names: names, keeping: keeping)), waiter: nil, ticket: 0)
+        {
             throw error
         }
         if acceptsProposals { context.metrics.evictedTransactionalIDs += UInt64(names.count) }

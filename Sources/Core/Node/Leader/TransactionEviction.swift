@@ -1,8 +1,8 @@
 import HoldfastBroker
 import HoldfastBytes
 
-/// Chooses the idle transactional ids that expire early, because their owner is at its limit. Some clients, such as
-/// Flink, take a new id for each transaction.
+/// Chooses the idle transactional ids that move to `EvictedTransactions`, because their owner is at its limit. Some
+/// clients, such as Flink, take a new id for each transaction.
 ///
 /// The evicted ids free at least as much as the command adds, so the owner's usage does not grow.
 struct TransactionEviction {
@@ -17,17 +17,17 @@ struct TransactionEviction {
     /// Log index of each eviction that is not applied yet.
     private var evictedAt: [ByteString: UInt64] = [:]
 
-    /// Ids to evict before `command`. Empty if the command has room, or if eviction cannot make room.
-    func victims(
-        for command: Command, by author: Principal, _ broker: Broker, _ admission: Admission, _ ledger: Ledger
-    ) throws(BrokerError) -> [ByteString] {
-        guard let name = command.usedTransactionalID else { return [] }
+    /// Eviction that must precede `command`. Nil if the command has room, or if eviction cannot make room.
+    func eviction(
+        before command: Command, by author: Principal, _ broker: Broker, _ admission: Admission, _ ledger: Ledger
+    ) throws(BrokerError) -> (names: [ByteString], keeping: UInt32)? {
+        guard let name = command.usedTransactionalID else { return nil }
         // The applied state still has this id, so the command would create it again without a claim.
         if evictedAt[name] != nil { throw .concurrentTransactions }
         let margin = ledger.limits[.transactions] / Self.limitPerMargin
         guard let claim = broker.claims(of: command, by: author).first(where: { $0.resource == .transactions }),
             ledger.refusal(claim.amount + margin, of: .transactions, for: claim.owner) != nil
-        else { return [] }
+        else { return nil }
         func idleIDs(freeing bytes: Int) -> [ByteString]? {
             broker.idleTransactions(of: claim.owner, freeing: bytes, limit: Self.searchLimit) {
                 $0.name == name || pendingCounts[$0.name] > 0 || admission.isOpen($0)
@@ -37,12 +37,15 @@ struct TransactionEviction {
         // The owner's quota shrinks as other owners grow. Freeing twice as much then restores the margin.
         let applied = broker.use(of: .transactions, by: claim.owner)
         let lacksMargin = ledger.limits.refusal(margin, of: .transactions, for: claim.owner, applied) != nil
-        return (lacksMargin ? idleIDs(freeing: 2 * claim.amount) : nil) ?? idleIDs(freeing: claim.amount) ?? []
+        let names = (lacksMargin ? idleIDs(freeing: 2 * claim.amount) : nil) ?? idleIDs(freeing: claim.amount)
+        let evicted = broker.use(of: .evictedTransactions, by: claim.owner)
+        let keeping = ledger.limits.quota(of: .evictedTransactions, for: claim.owner, evicted)
+        return names.map { ($0, UInt32(clamping: keeping)) }
     }
 
     mutating func onProposed(_ command: Command, index: UInt64) {
         if let name = command.usedTransactionalID { add(name, index: index) }
-        guard case .transactions(.evict(let names)) = command else { return }
+        guard case .transactions(.evict(let names, _)) = command else { return }
         for name in names {
             add(name, index: index)
             evictedAt[name] = index
@@ -68,6 +71,7 @@ extension Command {
         guard case .transactions(let command) = self else { return nil }
         return switch command {
         case .initialize(let name, _, _), .add(let name, _, _, _), .addOffsets(let name, _, _, _): name
+        case .restore(let name): name
         case .end, .expire, .evict: nil
         }
     }

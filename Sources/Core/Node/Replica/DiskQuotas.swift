@@ -101,6 +101,16 @@ package final class DiskQuotas {
         usage.owners.contains { owner in quota(of: owner).map { usage[owner] >= $0 - $0 / 10 } ?? false }
     }
 
+    /// Users who have more than a quarter of their quota, each with the rest of that quota. Administrators are left
+    /// out, because each of their topics has a quota of its own.
+    var roomOfLargeUsers: [(owner: Principal, bytes: Int)] {
+        usage.owners.compactMap { owner in
+            guard let quota = quota(of: owner), usage[owner] > quota / Self.factor, isAdministrator?(owner) != true
+            else { return nil }
+            return (owner, max(quota - usage[owner], 0))
+        }
+    }
+
     func tick() {
         let settings = context.settings
         guard settings.replication.minimumFreeBytes > 0, settings.replication.spaceInterval > .zero,

@@ -48,6 +48,8 @@ package final class Ledger {
 
     /// Whether some owner has nine tenths of its quota. Large requests are refused before the quota is quite used up.
     package func isQuotaUsedUp(of resource: Resource) -> Bool {
+        // The oldest evicted ids make room, so they cause no refusal.
+        if resource == .evictedTransactions { return false }
         // Such an owner leaves less than two thirds of the limit free. This check needs no walk over the owners.
         guard use(of: resource, by: .cluster).total >= limits[resource] / 3 else { return false }
         let usage = usage(of: resource)

@@ -113,6 +113,7 @@ final class Cleaning: RewriteTask {
         var part = self.part ?? .init(key: plan.key, generation: generation, baseOffset: start)
         for row in cleaned.rows { part.append(row) }
         part.nextOffset = cleaned.nextOffset
+        if plan.activeBytes > 0 { part.lastRemovedEarly = max(part.lastRemovedEarly, cleaned.lastRemoved) }
         part.storedIndex = max(part.storedIndex, stretch.lastIndex)
         reader.goBack(to: cleaned.nextOffset)
         hasTombstones = hasTombstones || cleaned.hasTombstones
@@ -178,6 +179,7 @@ struct CleanedBatches: Sendable {
     private(set) var rows: [RewrittenRow] = []
     private(set) var hasTombstones = false
     private(set) var hasUnreadable = false
+    private(set) var lastRemoved: Int64 = -1
     private(set) var lastBatch: Batch?
     /// Offset up to which batches were compacted: the end of the input, or less if `limit` bytes were reached before.
     private(set) var nextOffset: Int64
@@ -211,6 +213,7 @@ struct CleanedBatches: Sendable {
         lastBatch = last
         hasTombstones = cleaner.hasTombstones
         hasUnreadable = cleaner.hasUnreadable
+        lastRemoved = cleaner.lastRemoved
     }
 }
 

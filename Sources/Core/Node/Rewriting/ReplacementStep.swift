@@ -11,6 +11,7 @@ struct ReplacementStep {
         let baseOffset: Int64
         var nextOffset: Int64
         var storedIndex: UInt64 = 0
+        var lastRemovedEarly: Int64 = -1
         var rows: [RewrittenRow] = []
         var byteCount = 0
 
@@ -66,7 +67,8 @@ struct ReplacementStep {
         parts.append(
             Replacement.Part(
                 key: part.key, generation: part.generation, baseOffset: part.baseOffset, nextOffset: part.nextOffset,
-                rowCount: UInt32(part.rows.count), storedIndex: part.storedIndex, purpose: purpose))
+                rowCount: UInt32(part.rows.count), storedIndex: part.storedIndex, purpose: purpose,
+                lastRemovedEarly: part.lastRemovedEarly))
         var base = part.baseOffset
         for row in part.rows {
             rows.append(

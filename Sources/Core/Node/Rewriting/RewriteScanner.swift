@@ -18,7 +18,9 @@ struct RewriteScanner {
     /// Cluster time that decides which records may be compacted, in milliseconds since 1970. If nil, nothing is
     /// compacted.
     private let time: Int64?
-    private(set) var cleanings: [Broker.CleaningPlan] = []
+    private var regular: [Broker.CleaningPlan] = []
+    /// Partitions that would be due if their active records counted.
+    private var deferred: [EarlyCompaction.Candidate] = []
     /// Partitions whose moved batches are scattered over too many runs in the log (see `MovedRun`).
     private(set) var fragmented: [PartitionKey] = []
 
@@ -49,9 +51,35 @@ struct RewriteScanner {
     private mutating func scan(_ broker: Broker, _ partitions: Range<Int>) -> Int {
         let number = topics[topic]
         let pieces = broker.addLiveBytes(ofTopic: number, partitions, to: &liveBytes)
-        if let time { cleanings += broker.cleanings(ofTopic: number, partitions, at: time) }
+        if let time {
+            regular += broker.cleanings(ofTopic: number, partitions, at: time)
+            for plan in broker.cleanings(ofTopic: number, partitions, at: time, scope: .all) where plan.activeBytes > 0
+            {
+                deferred.append(.init(key: plan.key, bytes: plan.activeBytes))
+            }
+        }
         fragmented += broker.fragmented(ofTopic: number, partitions, segmentBytes: segmentBytes)
         return pieces
+    }
+
+    /// Compactions that are due after the complete scan, in order. Those that free urgent space come first.
+    func cleanings(_ replica: Replica, _ survey: SpacePlanner.Survey) -> [Broker.CleaningPlan] {
+        guard let time else { return [] }
+        let rule = EarlyCompaction(segmentBytes: Int64(segmentBytes), areWritesBlocked: survey.areWritesBlocked)
+        var choices = rule.choose(from: deferred, room: survey.roomToGrow)
+        for (owner, room) in replica.diskQuotas.roomOfLargeUsers {
+            let own = deferred.filter { replica.broker.owner(ofRecordsIn: $0.key.topic) == owner }
+            choices += rule.choose(from: own, room: Int64(room))
+        }
+        var planned: Set<PartitionKey> = []
+        var early: [Broker.CleaningPlan] = []
+        for (key, scopes) in choices where !planned.contains(key) {
+            guard let plan = scopes.lazy.compactMap({ replica.broker.cleaning(of: key, at: time, scope: $0) }).first
+            else { continue }
+            planned.insert(key)
+            early.append(plan)
+        }
+        return early + regular.filter { !planned.contains($0.key) }.sorted { $0.dirtyBytes > $1.dirtyBytes }
     }
 
     /// Result of the complete scan. Segments that were deleted meanwhile are left out.

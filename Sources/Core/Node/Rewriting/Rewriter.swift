@@ -128,7 +128,7 @@ final class Rewriter: CommitWaiter {
         survey.firstPinned = paused?.firstPinned ?? .max
         let sharing = Set(scan.liveBytes.sharingQueues)
         let end = planner.planMove(survey)
-        let cleanings = scan.cleanings.sorted { $0.dirtyBytes > $1.dirtyBytes }
+        let cleanings = scan.cleanings(replica, survey)
         var wanted = planner.wantedRoom.map { [$0] } ?? []
         // A compaction frees nothing while older live batches remain. It does not wait for a move that is repeated.
         let isNewMove = end != nil && end != replica.snapshots.holds.emptiedThrough
@@ -171,7 +171,7 @@ final class Rewriter: CommitWaiter {
         case .clean(let plan):
             // The plan is rebuilt, because the topic's settings may have changed meanwhile.
             let time = replica.clusterClock.agreedMilliseconds
-            guard let plan = replica.broker.cleaning(of: plan.key, at: time) else { return }
+            guard let plan = replica.broker.cleaning(of: plan.key, at: time, scope: plan.scope) else { return }
             task = Cleaning(rewriter: self, replica: replica, plan: plan, room: isDiskLow ? roomForCleaning(plan) : nil)
         case .empty(let end, let sharing):
             task = Relocation.emptyingSegments(through: end, except: sharing, self, replica)

@@ -143,6 +143,13 @@ struct SpacePlanner {
 }
 
 extension SpacePlanner.Survey {
+    /// Number of bytes by which the live records can still grow. Moves turn dead bytes into headroom, but holds can
+    /// delay them. So dead bytes count for at most the headroom.
+    var roomToGrow: Int64 {
+        let dead = zip(segments, liveBytes).reduce(Int64(0)) { $0.saturatingAdding(Int64($1.0.bytes) - $1.1) }
+        return headroom.saturatingAdding(min(max(dead, 0), headroom))
+    }
+
     /// Segments before the first live batch count as headroom, because they are about to be deleted.
     fileprivate var hasMoreDeadBytesThanHeadroom: Bool {
         let dead = zip(segments, liveBytes).map { Int64($0.bytes) - $1 }

@@ -37,6 +37,7 @@ extension AdminHandler {
             subscriptionAlarms,
             queueAlarms,
             lossAlarms,
+            evictionAlarms,
             retentionAlarms,
             transactionAlarms,
             backupAlarms,

@@ -9,10 +9,34 @@ extension AdminHandler {
     /// Maximum number of queues and groups that are named for each kind of loss.
     private static var namedLosses: Int { 5 }
 
+    private func isWithinAlarmTime(_ time: Int64?) -> Bool {
+        let duration = context.configuration.lossAlarmTime.wholeMilliseconds
+        return duration > 0 && time ?? .min > hub.agreedMilliseconds - duration
+    }
+
+    /// Notices about the evictions that can affect a producer. They name no user, like the alarms about limits.
+    var evictionAlarms: [Alarm] {
+        let evictions = [
+            (
+                broker.losses.forgotTransactionalIDsAt, Resource.evictedTransactions,
+                "idle transactional ids were forgotten before their expiry. Their producers must restart."
+            ),
+            (
+                broker.losses.forgotRecentProducersAt, Resource.producerStates,
+                "producers were forgotten soon after their last write. A late retry would be stored twice."
+            ),
+        ]
+        return evictions.filter { isWithinAlarmTime($0.0) }.map { _, resource, effect in
+            Alarm(
+                code: .producersForgotten,
+                text: "A user has reached its quota for '\(resource.definition.name)', so \(effect)",
+                advice: "'holdfast limits' shows the user. Let its clients reuse producers, or raise memory-bytes.")
+        }
+    }
+
     /// Whether a loss is notable and recent, and its queue is not muted. Each drop by a queue's limit is notable.
     func raisesAlarm(_ loss: RecentLosses.Entry) -> Bool {
-        let duration = context.configuration.lossAlarmTime.wholeMilliseconds
-        guard duration > 0, loss.lastAt > hub.agreedMilliseconds - duration else { return false }
+        guard isWithinAlarmTime(loss.lastAt) else { return false }
         switch loss.subject {
         case .queue(let number):
             guard let queue = broker.queue(ofTopic: number), !broker.isMuted(queue.declaration.name) else {
@@ -109,6 +133,12 @@ extension RecentLosses.Kind {
             (
                 .groupSkipped, "has skipped records because a consumer started at the end of a partition",
                 "Set auto.offset.reset=earliest."
+            )
+        case .compacted:
+            (
+                .compactedEarly,
+                "has missed older values of keys, because disk space was short and they were compacted",
+                "Speed up its consumers, enlarge the disks, or set min.compaction.lag.ms."
             )
         case .undeliverable:
             (

@@ -7,9 +7,11 @@ extension AlarmCode {
         .queueGrows,
         .groupFallsBehind,
         .retriesUnread,
+        .compactedEarly,
+        .producersForgotten,
     ]
 
-    /// Whether the alarm is a notice: behaviour of an application that has lost no message yet. A notice does
+    /// Whether the alarm is a notice: a condition that may be harmless, depending on the application. A notice does
     /// not change the cluster's colour, and an operator can mute it for a queue.
     var isNotice: Bool { Self.notices.contains(self) }
 

@@ -27,6 +27,7 @@ package enum AlarmCode: String, CaseIterable {
     case volatileData = "volatile-data"
     case quotaUsedUp = "quota-used-up"
     case dedupWindowShortened = "dedup-window-shortened"
+    case producersForgotten = "producers-forgotten"
 
     // Certificates and keys
     case certificateExpires = "certificate-expires"
@@ -84,6 +85,7 @@ package enum AlarmCode: String, CaseIterable {
     case queueDrops = "queue-drops"
     case groupMessagesDeleted = "group-messages-deleted"
     case groupSkipped = "group-skipped"
+    case compactedEarly = "compacted-early"
     case mostMessagesFail = "most-messages-fail"
 
     // Retention and transactions

@@ -110,18 +110,23 @@ package final class Doctor: AdminHandler {
     }
 
     private func findings(of loss: RecentLosses.Entry, for caller: AdminCaller) -> [Finding] {
-        guard case .group(let name) = loss.subject, [.missed, .skipped].contains(loss.kind) else { return [] }
+        guard case .group(let name) = loss.subject else { return [] }
+        let subject = Alarm.Subject(kind: .group, name: name)
+        let parts = loss.kind.description
+        let text = "The \(subject.label) \(parts.problem)."
+        if loss.kind == .compacted, isRecent(loss) {
+            return [Finding(code: .compacted, subject: subject, text: text, fix: parts.advice)]
+        }
+        guard [.missed, .skipped].contains(loss.kind) else { return [] }
         let shown = positions(ofGroup: name).filter { caller.sees(.topic, broker.name(ofTopic: $0.key.topic) ?? "") }
         let lost = shown.reduce(Int64.zero) { $0 &+ (loss.kind == .missed ? $1.missed : $1.note?.skipped ?? 0) }
         let advice = loss.kind == .skipped ? rereadAdvice(for: name) { caller.sees(.topic, $0) } : ""
         // Skipped records stay a finding for as long as the group can still read them.
         guard lost > 0, isRecent(loss) || !advice.isEmpty else { return [] }
-        let subject = Alarm.Subject(kind: .group, name: name)
-        let parts = loss.kind.description
         return [
             Finding(
                 code: loss.kind == .missed ? .missed : .skipped, subject: subject,
-                text: "The \(subject.label) \(parts.problem).", fix: advice + parts.advice, lost: lost)
+                text: text, fix: advice + parts.advice, lost: lost)
         ]
     }
 

@@ -42,7 +42,7 @@ package struct Finding: JSONConvertible {
         case tooFewNodes = "too-few-nodes"
         case queueDrops = "queue-drops"
         case nearRetention = "near-retention"
-        case missed
+        case missed, compacted
         case autoAck = "auto-ack"
         case skipped
         case noBackup = "no-backup"
@@ -52,7 +52,7 @@ package struct Finding: JSONConvertible {
             case .acksZero, .noConfirms, .oneway, .refusedVersion, .discarded, .unroutable: .producer
             case .asyncFlush, .volatileData: .sync
             case .leaderAcks, .tooFewNodes: .disk
-            case .queueDrops, .nearRetention, .missed: .retention
+            case .queueDrops, .nearRetention, .missed, .compacted: .retention
             case .autoAck, .skipped: .consumer
             case .noBackup: .cluster
             }

@@ -87,6 +87,8 @@ final class TopicSender: Sender {
         let settings = [
             ConfigEntry(name: "cleanup.policy", value: "compact"), ConfigEntry(name: "delete.retention.ms", value: "0"),
             ConfigEntry(name: "message.timestamp.type", value: "LogAppendTime"),
+            // Only the last progress matters, and each start reads the topic.
+            ConfigEntry(name: "segment.ms", value: "10000"),
         ]
         if let reason = try findOrCreate(name, partitions: 1, settings)?.text {
             throw SpoolError("topic '\(name)', which has the spool's progress: \(reason)", isOutage: false)

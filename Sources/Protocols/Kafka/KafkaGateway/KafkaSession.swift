@@ -21,6 +21,8 @@ package final class KafkaSession: ClientSession {
     /// Grant for the last topic produced to.
     var writeGrant: Grant?
     var gaps = SequenceGaps()
+    /// Producer id of the last transactional produce request on this connection.
+    var transactionalWriter: Int64?
     /// Result of validating the records of the next produce request; nil if no check is needed or it is still running.
     var recordCheck: RecordCheck?
     let watches = WatchSet()

@@ -18,8 +18,8 @@ package enum KafkaErrorCheck {
         .fencedLeaderEpoch, .unknownLeaderEpoch, .corruptMessage, .unknownServerError,
     ]
     private static let ofTransactions = fatal.union([
-        .transactionalIdAuthorizationFailed, .invalidProducerEpoch, .producerFenced, .transactionAbortable,
-        .invalidTxnState, .invalidProducerIdMapping,
+        .transactionalIdAuthorizationFailed, .invalidProducerEpoch, .producerFenced, .invalidTxnState,
+        .invalidProducerIdMapping,
     ])
 
     private static let ofShareSessions = ofPartitions.union([
@@ -82,6 +82,22 @@ package enum KafkaErrorCheck {
         .endTxn: (ofTransactions, true),
         .txnOffsetCommit: (ofTransactions.union(ofMembers).union(ofCommits).subtracting([.rebalanceInProgress]), true),
     ]
+
+    /// Errors that a correct transactional producer may get when its transaction has timed out or is fenced. Kafka
+    /// Streams survives all of them, and in transaction version 2, spring-kafka skips no records after them. A commit
+    /// is that of a producer with offsets.
+    package static func survivableCodes(of request: ApiKey, usesVersion2: Bool) -> Set<KafkaErrorCode> {
+        switch (request, usesVersion2) {
+        case (.produce, _): [.invalidProducerEpoch, .invalidProducerIdMapping]
+        case (.txnOffsetCommit, true): [.illegalGeneration]
+        case (.txnOffsetCommit, false): [.illegalGeneration, .invalidProducerEpoch, .invalidProducerIdMapping]
+        case (.endTxn, true): [.invalidProducerIdMapping]
+        case (.endTxn, false), (.addPartitionsToTxn, false), (.addOffsetsToTxn, false):
+            [.producerFenced, .invalidProducerIdMapping]
+        case (.initProducerId, _): [.producerFenced]
+        default: []
+        }
+    }
 
     /// The first error code in `response` that its request must not return; nil if there is none.
     package static func forbiddenCode<Response: KafkaResponseBody>(

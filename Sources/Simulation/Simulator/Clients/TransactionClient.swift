@@ -50,17 +50,16 @@ final class TransactionClient: KafkaClient {
 
     /// Handles an error code. Returns true if the transaction cannot continue, because another process or a timeout has
     /// fenced this producer.
-    private func isFenced(_ code: KafkaErrorCode, _ what: String) -> Bool {
-        switch code {
-        case .none, .duplicateSequenceNumber: return false
-        case .transactionAbortable where usesVersion2, .invalidProducerEpoch where usesVersion2,
-            .invalidTxnState where usesVersion2 && what == "Produce":
+    private func isFenced(_ code: KafkaErrorCode, _ request: ApiKey) -> Bool {
+        if code == .none || code == .duplicateSequenceNumber { return false }
+        if !KafkaErrorCheck.survivableCodes(of: request, usesVersion2: usesVersion2).contains(code) {
+            simulation.fail("\(name): \(request) was refused with \(code.name)")
+        } else if usesVersion2, code == .illegalGeneration || code == .invalidProducerEpoch {
             // The timeout may have aborted the transaction. The producer then aborts it, too, and continues.
             end(commits: false) { [unowned self] in self.next() }
-        case .producerFenced, .invalidProducerEpoch, .invalidProducerIdMapping, .invalidTxnState:
-            simulation.logEvent(name, "is fenced", "\(what): \(code.name)")
+        } else {
+            simulation.logEvent(name, "is fenced", "\(request): \(code.name)")
             reinitialize()
-        default: simulation.fail("\(name): \(what) was refused with \(code.name)")
         }
         return true
     }
@@ -80,7 +79,7 @@ final class TransactionClient: KafkaClient {
             transactionalId: transactionalId, transactionTimeoutMs: Int32(random.between(1000...4000)),
             producerId: expected?.id ?? -1, producerEpoch: expected?.epoch ?? -1)
         callLeader(request, code: \InitProducerIdResponse.errorCode) { [unowned self] response, code in
-            if self.isFenced(code, "InitProducerId") { return }
+            if self.isFenced(code, .initProducerId) { return }
             let identity = response.identity
             if let wrong = self.log.initialized(self.producer, as: identity, at: self.simulation.now) {
                 return self.simulation.fail("\(self.name): \(wrong)")
@@ -118,7 +117,7 @@ final class TransactionClient: KafkaClient {
             return codes.first { $0.isRetriable } ?? codes.first { $0.isError } ?? .none
         }
         callLeader(request, code: code) { [unowned self] _, code in
-            if self.isFenced(code, "AddPartitionsToTxn") { return }
+            if self.isFenced(code, .addPartitionsToTxn) { return }
             if self.random.chance(perMille: 200) { return self.abandon() }
             self.produce(0)
         }
@@ -146,7 +145,7 @@ final class TransactionClient: KafkaClient {
         let (request, count) = batch(partition)
         let code = { (response: ProduceResponse) in response.partitions.first?.errorCode }
         callLeader(request, version: version(ProduceRequest.firstJoining), code: code) { [unowned self] _, code in
-            if self.isFenced(code, "Produce") { return }
+            if self.isFenced(code, .produce) { return }
             self.sequences[partition] += count
             self.produce(position + 1)
         }
@@ -158,7 +157,7 @@ final class TransactionClient: KafkaClient {
             transactionalId: transactionalId, producerId: identity.id, producerEpoch: identity.epoch,
             groupId: Self.group(producer))
         callLeader(request, code: \AddOffsetsToTxnResponse.errorCode) { [unowned self] _, code in
-            if self.isFenced(code, "AddOffsetsToTxn") { return }
+            if self.isFenced(code, .addOffsetsToTxn) { return }
             self.commitOffsets()
         }
     }
@@ -179,7 +178,7 @@ final class TransactionClient: KafkaClient {
         }
         let version = version(TxnOffsetCommitRequest.firstJoining)
         callLeader(request, version: version, code: code) { [unowned self] _, code in
-            if self.isFenced(code, "TxnOffsetCommit") { return }
+            if self.isFenced(code, .txnOffsetCommit) { return }
             self.end(commits: self.random.chance(perMille: 700)) { [unowned self] in self.next() }
         }
     }
@@ -191,7 +190,7 @@ final class TransactionClient: KafkaClient {
         let request = EndTxnRequest(transactionalId, identity, commits: commits)
         let version = version(EndTxnRequest.firstBumping)
         callLeader(request, version: version, code: \EndTxnResponse.errorCode) { [unowned self] response, code in
-            if self.isFenced(code, "EndTxn") { return }
+            if self.isFenced(code, .endTxn) { return }
             if self.usesVersion2 {
                 self.identity = .init(id: response.producerId, epoch: response.producerEpoch)
                 self.sequences = Array(repeating: 0, count: Self.partitionCount)

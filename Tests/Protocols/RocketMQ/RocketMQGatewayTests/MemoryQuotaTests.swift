@@ -32,7 +32,7 @@ struct MemoryQuotaTests {
         return (try Setup { $0.limits[resource] = limit }, limit, use.own)
     }
 
-    @Test(.slow, arguments: Resource.allCases.filter { $0 != .queueGaps })
+    @Test(.slow, arguments: Resource.allCases.filter { $0 != .queueGaps && $0 != .evictedTransactions })
     func oneUserLeavesRoomForOthers(_ resource: Resource) throws {
         let (setup, limit, piece) = try setUp(resource)
         let tenants = ["eve", "ann", "bob"].map { Tenant($0, in: setup.cluster) }

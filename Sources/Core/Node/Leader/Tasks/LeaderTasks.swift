@@ -44,6 +44,7 @@ final class LeaderTasks: CommitWaiter {
     private var clockCheck = ClockCheck()
     private var retention = RetentionScanner()
     private var expiry = Expiry()
+    private var producerEviction = ProducerEviction()
     private var timeouts = TransactionTimeouts()
     /// Whether a command that expires message ids has no outcome yet.
     private var isExpiringIDs = false
@@ -81,6 +82,7 @@ final class LeaderTasks: CommitWaiter {
             _ = leader.endTransaction(end, waiter: self, ticket: Ticket.transactionEnd.rawValue)
         }
         propose(expiry.commands(replica, schedule, now: now))
+        if let command = producerEviction.command(replica, now: now) { propose([command]) }
         if owesTestMark { propose([.testMark]) }
         // The records of this turn must get their time first, so that the times in the log ascend.
         if !isExpiringIDs, leader.dedupClock.isExpiryDue(replica.broker) {

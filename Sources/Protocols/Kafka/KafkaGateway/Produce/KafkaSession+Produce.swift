@@ -14,15 +14,19 @@ extension KafkaSession {
     func produce(_ header: KafkaRequestHeader, _ request: ProduceRequest, frame: ByteSlice) {
         if request.acks == 0 { link.note(.acksZero, at: request.firstTarget) }
         if let code = refusal(of: request) { return refuse(header, request, code) }
-        var transaction: Grant?
+        var transaction: Transaction?
         if let name = request.transactionalId {
-            do { transaction = try permissions.requireGrant(.write, .transactionalID, name) } catch {
+            do { transaction = try permissions.requireGrant(.write, .transactionalID, name).transaction } catch {
                 return refuse(header, request, error.code)
             }
+            if transaction == nil, request.acks != 0, view.isEvicted(transaction: name) {
+                return restore(name, header, request)
+            }
+            transactionalWriter = transaction?.producer.id
         }
         let throttle = link.chargeProduce(frame.count, hasResponse: request.acks != 0)
         writes.isTransactional = request.transactionalId != nil
-        var task = ProduceTask(request, version: header.apiVersion, transaction: transaction?.transaction, self)
+        var task = ProduceTask(request, version: header.apiVersion, transaction: transaction, self)
         let result = task.run(header, frame: frame, throttleTimeMs: throttle)
         if task.write.isUpgraded { gateway.metrics.upgradedAcks += 1 }
         if request.acks == 0 { return finishWithoutResponse(request, result) }
@@ -69,6 +73,16 @@ extension KafkaSession {
             link.hub.metrics.discardedAcksZero += request.recordCount
         } catch {
             gateway.metrics.malformedRequests += 1
+        }
+    }
+
+    /// Restores an evicted transactional id, and lets its producer send the request again.
+    private func restore(_ name: ByteString, _ header: KafkaRequestHeader, _ request: ProduceRequest) {
+        // Producers of all versions retry after this error (KIP-890).
+        let response = failing(request, .notEnoughReplicas)
+        let ticket = reserve(holding: response.partitions.count * MemoryLayout<ProduceResponse.Partition>.size)
+        gateway.hub.submit([.transactions(.restore(name: name))], for: permissions) { [weak self] _ in
+            self?.fill(ticket, header, response)
         }
     }
 

@@ -24,13 +24,11 @@ extension KafkaSession {
         let joins = header.apiVersion >= TxnOffsetCommitRequest.firstJoining
         var commands = [TransactionCommand.addOffsets(name: name, producer: producer, group: group, offsets: offsets)]
         if joins { commands.insert(.add(name: name, producer: producer, partitions: [], group: group), at: 0) }
-        gateway.hub.submit(commands.map { .transactions($0) }, for: permissions) { [weak self] outcomes in
+        submit(commands, of: name) { [weak self] outcomes in
             guard let self else { return }
             var code = outcomes.map(\.coordinatorCode).first { $0.isError } ?? .none
             if code == .messageTooLarge { code = .invalidCommitOffsetSize }
-            if joins, view.transaction(named: name)?.isAbortable(by: producer, after: code) == true {
-                code = .transactionAbortable
-            }
+            code = self.code(code, for: .commitOffsets, header, of: name, producer, usesVersion2: joins)
             var unknown: Set<PartitionKey> = []
             if case .applied(.offsetsCommitted(let keys)) = outcomes.last { unknown = Set(keys) }
             fill(
@@ -38,9 +36,7 @@ extension KafkaSession {
                 request.response { topic, partition in
                     if let refusal = refused[TopicPartition(topic: topic, partition: partition)] { return refusal }
                     let key = grants[topic]?.key(partition)
-                    if key.map(unknown.contains) ?? true { return .unknownTopicOrPartition }
-                    // As in Kafka, no version of this response has PRODUCER_FENCED.
-                    return code == .producerFenced ? .invalidProducerEpoch : code
+                    return key.map(unknown.contains) ?? true ? .unknownTopicOrPartition : code
                 })
         }
     }

@@ -29,7 +29,9 @@ extension KafkaSession {
                     ticket, header,
                     InitProducerIdResponse(producerId: producer.id, producerEpoch: producer.epoch))
             default:
-                let code = outcome.transactionCode(fencedFrom: 4, header)
+                var code = outcome.coordinatorCode
+                // Earlier versions lack PRODUCER_FENCED (KIP-588).
+                if code == .producerFenced, header.apiVersion < 4 { code = .invalidProducerEpoch }
                 self?.fill(ticket, header, InitProducerIdResponse(errorCode: code, producerEpoch: -1))
             }
         }
@@ -60,13 +62,7 @@ extension KafkaSession {
                     return grant.key(partition) == nil ? .unknownTopicOrPartition : .operationNotAttempted
                 })
         }
-        let ticket = reserve(holding: 0)
-        let command = Command.transactions(
-            .add(
-                name: request.transactionalId, producer: producer, partitions: keys, group: nil))
-        gateway.hub.submit([command], for: permissions) { [weak self] outcomes in
-            let code = outcomes[0].transactionCode(fencedFrom: 2, header)
-            self?.fill(ticket, header, request.response { _, _ in code })
+        add(keys, group: nil, to: request.transactionalId, producer, header) { code in request.response { _, _ in code }
         }
     }
 
@@ -76,13 +72,22 @@ extension KafkaSession {
             transactionRefusal(request.transactionalId, producer)
             ?? permissions.refusal(.read, .group, request.groupId) ?? (request.groupId.isEmpty ? .invalidGroupId : nil)
         if let refusal { return respond(header, AddOffsetsToTxnResponse.with { $0.errorCode = refusal }) }
+        add([], group: request.groupId, to: request.transactionalId, producer, header) { code in
+            AddOffsetsToTxnResponse.with { $0.errorCode = code }
+        }
+    }
+
+    private func add(
+        _ partitions: [PartitionKey], group: ByteString?, to name: ByteString, _ producer: ProducerIdentity,
+        _ header: KafkaRequestHeader, response: @escaping (KafkaErrorCode) -> some KafkaResponseBody
+    ) {
         let ticket = reserve(holding: 0)
-        let command = Command.transactions(
-            .add(
-                name: request.transactionalId, producer: producer, partitions: [], group: request.groupId))
-        gateway.hub.submit([command], for: permissions) { [weak self] outcomes in
-            let code = outcomes[0].transactionCode(fencedFrom: 2, header)
-            self?.fill(ticket, header, AddOffsetsToTxnResponse.with { $0.errorCode = code })
+        submit([.add(name: name, producer: producer, partitions: partitions, group: group)], of: name) {
+            [weak self] outcomes in
+            guard let self else { return }
+            fill(
+                ticket, header,
+                response(code(outcomes[0].coordinatorCode, for: .addOrAbort, header, of: name, producer)))
         }
     }
 
@@ -102,17 +107,18 @@ extension KafkaSession {
         let producer = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
         let bumps = header.apiVersion >= EndTxnRequest.firstBumping
         gateway.transactions.end(grant, producer, commits: request.committed, bumps: bumps) {
-            [weak self, hub = gateway.hub] outcome in
-            var response = EndTxnResponse.with { $0.errorCode = outcome.transactionCode(fencedFrom: 2, header) }
+            [weak self] outcome in
+            guard let self else { return }
+            let code = self.code(
+                outcome.coordinatorCode, for: request.committed ? .commit : .addOrAbort, header, of: grant.name,
+                producer,
+                usesVersion2: bumps)
+            var response = EndTxnResponse.with { $0.errorCode = code }
             if bumps, case .applied(.producer(let next)) = outcome {
                 response.producerId = next.id
                 response.producerEpoch = next.epoch
-            } else if bumps, request.committed,
-                grant.transaction?.isAbortable(by: producer, after: response.errorCode) == true
-            {
-                response.errorCode = .transactionAbortable
             }
-            hub.acknowledgements.whenReleased { [weak self] in self?.fill(ticket, header, response) }
+            gateway.hub.acknowledgements.whenReleased { [weak self] in self?.fill(ticket, header, response) }
         }
     }
 
@@ -127,15 +133,6 @@ extension KafkaSession {
         if let refusal = gateway.coordinator.refusal ?? refusal(ofTransactionalProducer: producer.id) { return refusal }
         if name.isEmpty { return .invalidRequest }
         return gateway.hub.isEndingTransaction(of: producer.id) ? .concurrentTransactions : nil
-    }
-}
-
-extension CommandBatch.Outcome {
-    /// Error code for a transaction request. Requests below `version` get INVALID_PRODUCER_EPOCH in place of
-    /// PRODUCER_FENCED, which they do not know (KIP-588).
-    fileprivate func transactionCode(fencedFrom version: Int16, _ header: KafkaRequestHeader) -> KafkaErrorCode {
-        let code = coordinatorCode
-        return code == .producerFenced && header.apiVersion < version ? .invalidProducerEpoch : code
     }
 }
 

@@ -54,6 +54,11 @@ final class TransactionCoordinator {
         _ grant: Grant, _ producer: ProducerIdentity, commits: Bool, bumps: Bool,
         completion: @escaping (CommandBatch.Outcome) -> Void
     ) {
+        if grant.permissions.view.isEvicted(transaction: grant.name) {
+            let retry = { [unowned self] in end(grant, producer, commits: commits, bumps: bumps, completion: completion)
+            }
+            return restore(grant.name, for: grant.permissions, then: retry, orFail: completion)
+        }
         let completion = commits ? awaitingCopies(of: grant, completion) : completion
         let endIfOpen = { [unowned self] () -> Bool in
             guard let found = grant.transaction, found.producer == producer,
@@ -69,13 +74,25 @@ final class TransactionCoordinator {
             guard grant.isValid else { return completion(.applied(.refused(.notAllowed(.transactionalID)))) }
             if endIfOpen() { return }
             guard let found = grant.transaction else {
-                return completion(.applied(.refused(.unknownTransaction)))
+                // The id may have been evicted during the barrier. The retry restores it.
+                let isEvicted = grant.permissions.view.isEvicted(transaction: grant.name)
+                return completion(.applied(.refused(isEvicted ? .concurrentTransactions : .unknownTransaction)))
             }
             let hasEnded = found.phase == (commits ? .committed : .aborted)
             if hasEnded, producer == (bumps ? found.previous : found.producer) {
                 return completion(.applied(.producer(found.producer)))
             }
             completion(.applied(.refused(found.refusal(of: producer) ?? .invalidTransactionState)))
+        }
+    }
+
+    /// Restores an evicted transactional id.
+    func restore(
+        _ name: ByteString, for permissions: Permissions, then proceed: @escaping () -> Void,
+        orFail fail: @escaping (CommandBatch.Outcome) -> Void
+    ) {
+        gateway.hub.submit([.transactions(.restore(name: name))], for: permissions) { outcomes in
+            if case .applied(.done) = outcomes[0] { proceed() } else { fail(outcomes[0]) }
         }
     }
 
@@ -106,13 +123,5 @@ final class TransactionCoordinator {
             if case .applied(.producer) = outcomes[0] { gateway.metrics.count(end) }
             completion(outcomes[0])
         }
-    }
-}
-
-extension Transaction {
-    /// Whether a refused request belongs to a transaction that was aborted, for example by its timeout. In transaction
-    /// version 2, the producer can then abort, too, and go on.
-    func isAbortable(by producer: ProducerIdentity, after code: KafkaErrorCode) -> Bool {
-        (code == .producerFenced || code == .invalidProducerIdMapping) && hasAborted(producer)
     }
 }

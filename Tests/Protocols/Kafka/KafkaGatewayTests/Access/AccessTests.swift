@@ -444,7 +444,7 @@ struct AccessTests {
         #expect(try shop.end(commits: true) == .none && eve.initialize() == .none && eve.producer != shop.producer)
         #expect(try shop.initialize(isSame: true, version: 4) == .producerFenced && eve.add("t", [0]) == [.none])
         let root = try TransactionClient(cluster, user: "root")
-        #expect(try root.initialize() == .none && eve.end(commits: true) == .invalidProducerIdMapping)
+        #expect(try root.initialize() == .none && eve.end(commits: true) == .producerFenced)
     }
 
     @Test func resourcesWithoutAclsCanBeOpenToEverybody() throws {

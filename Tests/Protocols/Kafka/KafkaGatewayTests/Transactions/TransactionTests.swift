@@ -148,7 +148,7 @@ struct TransactionTests {
         one.cluster.run(milliseconds: 1_000)
         #expect(try one.state == "CompleteAbort")
         #expect(try one.offsets("t") == [2, 2])
-        #expect(try one.end(commits: true) == .producerFenced)
+        #expect(try one.end(commits: true) == .invalidProducerIdMapping)
         #expect(try one.produce(["b"], to: "t") == .invalidProducerEpoch)
         #expect(try one.initialize(isSame: true) == .none, "no other producer has taken the id (KIP-588)")
         #expect(try one.initialize() == .none)
@@ -238,7 +238,7 @@ struct TransactionTests {
         #expect(try mark(epoch: one.epoch, partition: 1) == .invalidTxnState)
         #expect(try mark(epoch: one.epoch) == .none)
         #expect(try mark(epoch: one.epoch) == .invalidTxnState)
-        #expect(try one.end(commits: true, version: 3) == .producerFenced)
+        #expect(try one.end(commits: true, version: 3) == .invalidProducerIdMapping)
     }
 
     @Test func concurrentRequestsEndATransactionOnlyOnce() throws {

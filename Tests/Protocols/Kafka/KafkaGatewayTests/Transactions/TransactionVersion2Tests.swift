@@ -62,12 +62,12 @@ struct TransactionVersion2Tests {
         _ = try one.produce(["a"], to: "t")
         one.cluster.run(milliseconds: 1_500)
         #expect(try one.produce(["b"], to: "t") == .invalidProducerEpoch)
-        #expect(try one.commit("g", "t", 1) == .transactionAbortable)
-        #expect(try one.end(commits: true) == .transactionAbortable)
+        #expect(try one.commit("g", "t", 1) == .illegalGeneration)
+        #expect(try one.end(commits: true) == .invalidProducerIdMapping)
         #expect(try one.end(commits: false) == .none && one.produce(["c"], to: "t") == .none)
         one.cluster.run(milliseconds: 1_500)
         try TransactionClient(one.cluster).initialize()
-        #expect(try one.end(commits: false) == .producerFenced)
+        #expect(try one.end(commits: false) == .invalidProducerIdMapping)
     }
 
     @Test(.slow) func aProducerWithAnOpenTransactionDoesNotExpire() throws {

@@ -55,6 +55,7 @@ final class Tenant {
                 try cluster.apply(.topics(.delete(topic)))
             }
         case .queueGaps: throw TestError("no request for a gap is refused; see QueueBoundsTests")
+        case .evictedTransactions: throw TestError("no request is refused; see ShortLivedProducerTests")
         case .groups: try post(.commit(1, group: name))
         case .groupSettings:
             let change = IncrementalAlterConfigsRequest(resources: [
