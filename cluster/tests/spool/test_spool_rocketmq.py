@@ -64,7 +64,8 @@ def test_messages_arrive_once_and_unchanged_after_an_outage_and_a_crash(through,
 
         found = direct.read("t", 50, 1)
         assert [(message.body, message.properties, message.born_ms) for message in found] == [
-            (b"%d" % number, properties[number] | {"MSG_REGION": "DefaultRegion"}, 1234) for number in range(50)
+            (b"%d" % number, properties[number] | {"MSG_REGION": "DefaultRegion", "CLUSTER": "DefaultCluster"}, 1234)
+            for number in range(50)
         ]
         assert direct.pull("t", 1, found[-1].offset + 1).body == b""
         pulls = [direct.pull("new", partition) for partition in range(4)]

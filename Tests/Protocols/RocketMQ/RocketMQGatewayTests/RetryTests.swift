@@ -57,9 +57,27 @@ struct RetryTests {
         let properties = message.properties.map { "\($0.name.text)=\($0.value.text)" }
         #expect(
             properties == [
-                "TAGS=x", "RETRY_TOPIC=t", "ORIGIN_MESSAGE_ID=\(origin)", "KEYS=k", "MSG_REGION=DefaultRegion",
+                "TAGS=x", "RETRY_TOPIC=t", "ORIGIN_MESSAGE_ID=\(origin)", "KEYS=k", "DELAY=0", "REAL_TOPIC=%RETRY%g",
+                "REAL_QID=0", "MSG_REGION=DefaultRegion", "CLUSTER=DefaultCluster",
             ])
         #expect(sizes.count == 1)
+    }
+
+    @Test func aMessageShowsHowItWasDelayed() throws {
+        let summary = { (message: StoredMessage) in
+            [message.properties["DELAY"], message.properties["REAL_TOPIC"], message.properties["REAL_QID"]]
+                .map { $0?.text ?? "-" }.joined(separator: " ")
+        }
+        try client.call(.send("plain"))
+        try client.call(.send("delayed", ["DELAY": "4", "REAL_TOPIC": "forwarded"]) { $0.partition = 1 })
+        let delayed = try #require(try client.call(.pull(from: 0, waits: true) { $0.partition = 1 }).pulled.first)
+        try client.call(.sendBack(delayed.locator, level: 1))
+        let retry = try client.message(at: 0, of: "%RETRY%g")
+        try client.call(.sendBack(retry.locator, level: -1))
+        let messages = try [client.message(at: 0), delayed, retry, client.message(at: 0, of: "%DLQ%g")]
+        #expect(messages.map(summary) == ["- - -", "4 t 1", "1 %RETRY%g 0", "0 %RETRY%g 0"])
+        #expect(messages.allSatisfy { $0.properties["CLUSTER"]?.text == "DefaultCluster" })
+        #expect(delayed.properties.count { $0.name.equals("REAL_TOPIC") } == 1)
     }
 
     @Test(.slow) func schedule5ASendBackOutlivesItsConnectionAndHoldsBackTheGroupsOffsets() throws {

@@ -42,7 +42,8 @@ struct SendTests {
         let message = MessageEncoder(try RocketMQTopic("t"), key, MessageHost()).message(record)
         #expect(
             message.properties.bytes.text
-                == "TAGS\u{1}a\u{2}KEYS\u{1}k\u{2}é\u{1}ü\u{2}MSG_REGION\u{1}DefaultRegion\u{2}")
+                == "TAGS\u{1}a\u{2}KEYS\u{1}k\u{2}é\u{1}ü\u{2}MSG_REGION\u{1}DefaultRegion\u{2}"
+                + "CLUSTER\u{1}DefaultCluster\u{2}")
         #expect(message.flag == 7 && message.bornHost == MessageHost(ipv4: 0x7f00_0001))
     }
 

@@ -150,6 +150,7 @@ struct TopicTests {
         #expect(
             message.properties.map { "\($0.name.text)=\($0.value.text)" } == [
                 "KEYS.base64=/w==", "null=", "a.base64=AlRBR1MBeA==", "MSG_REGION=DefaultRegion",
+                "CLUSTER=DefaultCluster",
             ])
         #expect(message.body.isEmpty && message.bornTimestamp == 4 && message.storeTimestamp == 4)
         let long = String(repeating: "x", count: 32_750)
@@ -158,7 +159,8 @@ struct TopicTests {
         ]
         record.value = ByteSlice([UInt8](repeating: 0, count: MessageEncoder.maximumBodyBytes + 1))
         message = encoder.message(record)
-        #expect(message.properties.map(\.value.text) == ["body,properties", "t", "/w==", "DefaultRegion"])
+        #expect(
+            message.properties.map(\.value.text) == ["body,properties", "t", "/w==", "DefaultRegion", "DefaultCluster"])
         #expect(message.body.isEmpty && message.flag == 1 && message.reconsumeTimes == 0)
     }
 }

@@ -105,6 +105,7 @@ final class ClusterAdmin {
         let lines = [
             "brokerClusterName=\(Routes.clusterName)", "brokerName=\(gateway.routes.brokerName)",
             "brokerId=\(node.replica.isLeader ? "0" : "\(node.replica.node)")", "regionId=\(MessageEncoder.region)",
+            "flushDiskType=SYNC_FLUSH", "brokerRole=\(node.replica.isLeader ? "SYNC_MASTER" : "SLAVE")",
             "autoCreateTopicEnable=\(settings.autoCreateTopics)", "autoCreateSubscriptionGroup=true",
             "enablePropertyFilter=true", "traceOn=true", "maxMessageSize=\(SendDecoder.maximumBodyBytes)",
             "messageDelayLevel=\(settings.delayLevels.map { "\($0.wholeSeconds)s" }.joined(separator: " "))",

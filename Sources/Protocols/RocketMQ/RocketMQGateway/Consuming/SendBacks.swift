@@ -211,6 +211,10 @@ final class SendBacks {
             copy.headers.removeAll { $0.name == name }
             copy.headers.append(RecordHeader(name: name, value: ByteSlice(value)))
         }
+        let level = min(
+            header.delayLevel > 0 ? Int(header.delayLevel) : 3 + Int(retries), gateway.settings.delayLevels.count)
+        copy.headers.removeAll { $0.name == "DELAY" }
+        if !isDead { copy.headers.append(RecordHeader(name: "DELAY", value: ByteSlice(utf8: "\(level)"))) }
         let bytes = copy.headers.reduce(256 + (copy.key?.count ?? 0) + (copy.value?.count ?? 0)) {
             $0 + 64 + $1.name.count + ($1.value?.count ?? 0)
         }
@@ -227,7 +231,6 @@ final class SendBacks {
                 finish($0.error)
             }
         }
-        let level = header.delayLevel > 0 ? Int(header.delayLevel) : 3 + Int(retries)
         let due = DelayOperations.Due.after(gateway.settings.delay(ofLevel: level))
         delays.append(copy, to: key, due: due, with: grant, by: payer, deadline: .distantFuture) {
             finish($0.error)

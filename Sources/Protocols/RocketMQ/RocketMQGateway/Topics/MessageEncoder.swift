@@ -20,6 +20,10 @@ struct MessageEncoder {
     static let region: ByteString = "DefaultRegion"
     /// Properties that clients need for their own work. They come first, so that they always fit.
     private static let essentials: [ByteString] = ["TAGS", "UNIQ_KEY", "RETRY_TOPIC", "ORIGIN_MESSAGE_ID", "PGROUP"]
+    /// Headers that show that a message has waited for a delay or for its commit.
+    private static let pendingMarks: [ByteString] = [
+        "DELAY", "TRAN_MSG", "TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS",
+    ]
 
     let topic: RocketMQTopic
     let key: PartitionKey
@@ -51,15 +55,16 @@ struct MessageEncoder {
     func message(_ record: Record, receipt: ByteString?) -> StoredMessage {
         let hasRoom = record.value?.count ?? 0 <= Self.maximumBodyBytes
         let body = hasRoom ? record.value ?? .empty : .empty
-        var properties = Self.properties(of: record, receipt, omitted: hasRoom ? nil : "body")
+        let envelope = MessageEnvelope(of: record, in: topic)
+        let own = pendingProperties(of: record, envelope)
+        var properties = Self.properties(of: record, receipt, own, omitted: hasRoom ? nil : "body")
         if !properties.isComplete {
-            properties = Self.properties(of: record, receipt, omitted: hasRoom ? "properties" : "body,properties")
+            properties = Self.properties(of: record, receipt, own, omitted: hasRoom ? "properties" : "body,properties")
         }
         var message = StoredMessage(
             topic: topic.name, partition: Int32(key.partition), offset: record.offset,
             locator: Locator(key, offset: record.offset).rawValue, body: body, bodyCRC: Zlib.crc32(body),
             properties: properties.list)
-        let envelope = MessageEnvelope(of: record, in: topic)
         message.flag = envelope.flag
         message.reconsumeTimes = envelope.retryCount
         message.bornTimestamp = envelope.bornTimestamp
@@ -84,8 +89,22 @@ struct MessageEncoder {
         message.systemFlags = .zlib
     }
 
+    /// Properties that RocketMQ leaves in a retry, a delayed message or a half message. They replace stored ones.
+    /// Applications read `REAL_TOPIC` to tell a retry from a duplicate. A dead letter has no delay, so that an
+    /// application can send it again at once.
+    private func pendingProperties(of record: Record, _ envelope: MessageEnvelope) -> [(ByteString, ByteString)] {
+        if topic.holdsDeadLetters, let group = topic.group {
+            guard envelope.retryCount > 1 else { return [("DELAY", "0")] }
+            return [("DELAY", "0"), ("REAL_TOPIC", RocketMQTopic(retriesOf: group).name), ("REAL_QID", "0")]
+        }
+        guard topic.holdsRetries || record.headers.contains(where: { Self.pendingMarks.contains($0.name) }) else {
+            return []
+        }
+        return [("REAL_TOPIC", topic.name), ("REAL_QID", "\(key.partition)")]
+    }
+
     private static func properties(
-        of record: Record, _ receipt: ByteString?, omitted: ByteString?
+        of record: Record, _ receipt: ByteString?, _ own: [(name: ByteString, value: ByteString)], omitted: ByteString?
     ) -> (list: PropertyList, isComplete: Bool) {
         var writer = PropertyWriter()
         var isComplete = !record.lacksHeaders
@@ -111,9 +130,12 @@ struct MessageEncoder {
         for header in record.headers where !essentials.contains(header.name) {
             if header.name.starts(with: MessageEnvelope.reservedPrefix) { continue }
             if receipt != nil, header.name == "POP_CK" { continue }
+            if own.contains(where: { $0.name == header.name }) { continue }
             if record.key == nil || header.name != "KEYS" { add(header.name, header.value ?? .empty) }
         }
+        for (name, value) in own { writer.add(name, value) }
         if !record.headers.contains(where: { $0.name == "MSG_REGION" }) { writer.add("MSG_REGION", region) }
+        if !record.headers.contains(where: { $0.name == "CLUSTER" }) { writer.add("CLUSTER", Routes.clusterName) }
         return (writer.finish(), isComplete)
     }
 

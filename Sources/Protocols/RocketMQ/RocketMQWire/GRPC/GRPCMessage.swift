@@ -42,7 +42,8 @@ package struct GRPCMessage {
     fileprivate static let reserved = Set<ByteString>(
         texts.map(\.name) + [
             "KEYS", "WAIT", "DELAY", "TRAN_MSG", "PGROUP", "CHECK_IMMUNITY_TIME_IN_SECONDS", "TIMER_DELAY_SEC",
-            "TIMER_DELAY_MS", "TIMER_DELIVER_MS", "__STARTDELIVERTIME", "MSG_REGION",
+            "TIMER_DELAY_MS", "TIMER_DELIVER_MS", "__STARTDELIVERTIME", "MSG_REGION", "CLUSTER", "REAL_TOPIC",
+            "REAL_QID",
         ])
 
     /// Name of the topic, with its namespace.
