@@ -147,6 +147,14 @@ def use_amqp(cluster, stack):
         script.channel().basic_publish("", "unsafe-logs", b"x")
 
 
+def test_doctor_names_a_rocketmq_consumer_that_hides_its_error(cluster):
+    node = follower(cluster)
+    with remoting.Connection(node.rocketmq_port) as client:
+        remark = client.heartbeat(consumer_group="a|b", topic="orders").remark
+        found = wait_until(lambda: doctor(cluster, node).get(("refused", client.client_id)), SECONDS, "the finding")
+    assert "the group name 'a|b'" in remark and remark in found["text"]
+
+
 @pytest.mark.long
 def test_doctor_names_each_unsafe_example_and_no_safe_one(new_cluster, rocketmq, scratch):
     cluster = new_cluster()

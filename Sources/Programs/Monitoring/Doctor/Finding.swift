@@ -35,7 +35,7 @@ package struct Finding: JSONConvertible {
         case noConfirms = "no-confirms"
         case oneway
         case refusedVersion = "refused-version"
-        case discarded, unroutable
+        case refused, discarded, unroutable
         case asyncFlush = "async-flush"
         case volatileData = "volatile-data"
         case leaderAcks = "leader-acks"
@@ -49,7 +49,7 @@ package struct Finding: JSONConvertible {
 
         var place: Place {
             switch self {
-            case .acksZero, .noConfirms, .oneway, .refusedVersion, .discarded, .unroutable: .producer
+            case .acksZero, .noConfirms, .oneway, .refusedVersion, .refused, .discarded, .unroutable: .producer
             case .asyncFlush, .volatileData: .sync
             case .leaderAcks, .tooFewNodes: .disk
             case .queueDrops, .nearRetention, .missed, .compacted: .retention
@@ -104,7 +104,8 @@ extension Finding {
         let (code, behaviour, fix) = client.risk.kind.description
         let title = client.name.isEmpty ? "An unnamed client" : "Client '\(client.name.escaped)'"
         let target = subject.map { " \(code == .autoAck ? "from" : "to") \($0.label)" } ?? ""
-        let text = "\(title) (\(client.user.abbreviated.escaped) at \(client.host.escaped)) \(behaviour)\(target)."
+        let detail = client.risk.reason.map { ": \($0.escaped)" } ?? target
+        let text = "\(title) (\(client.user.abbreviated.escaped) at \(client.host.escaped)) \(behaviour)\(detail)."
         self.init(code: code, subject: subject, client: client.name, text: text, fix: fix)
     }
 }
@@ -125,6 +126,8 @@ extension ClientRisk.Kind {
                 .refusedVersion, "sends requests that are refused because of their version",
                 "Upgrade its library, or set its protocol version to Kafka 0.11 or later."
             )
+        case .refused:
+            (.refused, "sent a request that cannot succeed", "Change the application. Retrying does not help.")
         case .autoAck: (.autoAck, "consumes with auto-ack", "Turn off auto-ack (no-ack), and ack after processing.")
         }
     }

@@ -96,10 +96,13 @@ package struct RocketMQError: Error, Equatable, Sendable, CustomStringConvertibl
     package var code: ResponseCode
     /// Reason for the failure. Clients show it in their exceptions.
     package var remark: String
+    /// Whether the application must change, because it uses a feature, a name or a message that Holdfast never accepts.
+    package let isPermanent: Bool
 
-    package init(_ code: ResponseCode, _ remark: String) {
+    package init(_ code: ResponseCode, _ remark: String, isPermanent: Bool = false) {
         self.code = code
         self.remark = remark
+        self.isPermanent = isPermanent || code == .messageIllegal || code == .subscriptionParseFailed
     }
 
     /// Error for a frame, a header or a body that does not follow its format.

@@ -99,10 +99,13 @@ extension Heartbeat {
 
 /// A consumer's interest in one topic.
 package struct Subscription: RemotingBody {
+    /// Type of a class filter. Java sends the name of the class as a tag, and sets the flag `classFilterMode`.
+    package static let classFilterType: ByteString = "CLASS"
+
     package var topic: ByteString
     /// The filter, such as "a || b".
     package var expression: ByteString
-    /// "TAG" or "SQL92".
+    /// "TAG", "SQL92" or `classFilterType`.
     package var expressionType: ByteString
     /// A number that grows when the client changes the subscription.
     package var version: Int64
@@ -120,6 +123,7 @@ package struct Subscription: RemotingBody {
         topic = try json.requiredText("topic")
         expression = json["subString"]?.name ?? "*"
         expressionType = json["expressionType"]?.name.flatMap { $0.isEmpty ? nil : $0 } ?? "TAG"
+        if json["classFilterMode"]?.flag == true { expressionType = Self.classFilterType }
         // C++ clients write the version as a string.
         version = json["subVersion"].flatMap { $0.int ?? $0.name.flatMap { Int64($0) } } ?? 0
     }

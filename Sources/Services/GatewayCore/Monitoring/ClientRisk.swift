@@ -4,7 +4,7 @@ import HoldfastBytes
 
 /// Behaviour of a client that can lose messages.
 package struct ClientRisk: Hashable {
-    package enum Kind { case acksZero, leaderAcks, noConfirms, oneway, refusedVersion, autoAck }
+    package enum Kind { case acksZero, leaderAcks, noConfirms, oneway, refusedVersion, refused, autoAck }
 
     package enum Target: Hashable {
         case topic(ByteString)
@@ -15,6 +15,8 @@ package struct ClientRisk: Hashable {
     package let kind: Kind
     /// Queue of a consumer, or the first destination of a producer; nil if it is unknown.
     package let target: Target?
+    /// Reason for the first refusal; nil for the other kinds.
+    package let reason: ByteString?
 }
 
 /// One risk of all connections that have the same client name, user and host.
@@ -50,16 +52,20 @@ package struct RecentRisks {
 
 extension ClientLink {
     private static var maximumRisks: Int { 16 }
+    private static var maximumReasonBytes: Int { 400 }
 
     package var riskyClients: [RiskyClient] {
         summary.risks.map { RiskyClient(risk: $0, name: summary.name ?? "", user: client.user, host: client.host) }
     }
 
     /// Records a risk. Only a producer's first destination is kept, so that its later messages cost almost nothing.
-    package func note(_ kind: ClientRisk.Kind, at target: @autoclosure () -> ClientRisk.Target? = nil) {
+    package func note(
+        _ kind: ClientRisk.Kind, at target: @autoclosure () -> ClientRisk.Target? = nil, reason: String? = nil
+    ) {
         let isKnown = summary.risks.contains { $0.kind == kind }
         if mustLogIn || isKnown && (kind != .autoAck || summary.risks.count >= Self.maximumRisks) { return }
-        let risk = ClientRisk(kind: kind, target: target())
+        let risk = ClientRisk(
+            kind: kind, target: target(), reason: reason.map { ByteString($0).clipped(to: Self.maximumReasonBytes) })
         if !summary.risks.contains(risk) { summary.risks.append(risk) }
     }
 }

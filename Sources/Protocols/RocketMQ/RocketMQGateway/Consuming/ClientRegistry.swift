@@ -103,6 +103,12 @@ final class ClientRegistry {
         heartbeat.consumers.removeAll { consumer in
             do throws(RocketMQError) {
                 try request.require(.read, group: try GroupName.parse(consumer.group))
+                // A consumer with a class filter never pulls from a broker, so it must not get any partitions.
+                if consumer.subscriptions.contains(where: {
+                    $0.expressionType == HoldfastRocketMQWire.Subscription.classFilterType
+                }) {
+                    throw .unsupportedFilter
+                }
                 return false
             } catch {
                 refusal = refusal ?? error

@@ -67,7 +67,9 @@ final class Consumers {
 
     /// Handles the request with which Java checks a filter at its start (46).
     func checkFilter(_ request: Request) throws(RocketMQError) {
-        _ = try CheckClientRequest(body: request.command.body).subscription.parseFilter().get()
+        let check = try CheckClientRequest(body: request.command.body)
+        try GroupName.parse(check.group)
+        _ = try check.subscription.parseFilter().get()
         request.respond()
     }
 

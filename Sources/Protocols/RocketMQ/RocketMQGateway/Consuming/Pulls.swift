@@ -66,6 +66,7 @@ final class Pulls {
         if rewinds.lacksReturnAddress(readers, grant, session) {
             let reason = "C++ push consumers would lose failed messages, because this node advertises no IPv4 address"
             gateway.consumers.warn("group \(group) cannot receive messages: \(reason)")
+            session.link.note(.refused, reason: reason)
             return rewinds.pause { pull.fail(.unavailable(reason)) }
         }
         pull.rewindable = (readers, header.offset)

@@ -59,7 +59,9 @@ final class GRPCCall {
         if let error = error as? RocketMQError { return responder.fail(error) }
         gateway.metrics.failedRequests += 1
         if error is DecodeError { gateway.grpc.malformedCount += 1 }
-        respond(error as? GRPCStatus ?? GRPCStatus(.badRequest, "malformed protobuf: \(error)")) { addFields(&$0, nil) }
+        let status = error as? GRPCStatus ?? GRPCStatus(.badRequest, "malformed protobuf: \(error)")
+        if status.code.isPermanent { session.base.reportRefusal(status.reason, isPermanent: true) }
+        respond(status) { addFields(&$0, nil) }
     }
 }
 

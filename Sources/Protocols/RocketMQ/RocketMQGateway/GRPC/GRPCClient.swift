@@ -75,7 +75,7 @@ struct GRPCClient {
         settings.integer(1, own.integer(1))
         switch own.integer(1) {
         case 1: try configureProducer(own, &settings)
-        case 2, 3: try configureConsumer(try own.message(6), &settings)
+        case 2, 3: try configureConsumer(try own.message(6), isPush: own.integer(1) == 2, &settings)
         default: throw GRPCStatus(.unrecognizedClientType, "only producers, push and simple consumers are supported")
         }
         call.respond { $0.bytes(2, settings.finish()) }
@@ -101,7 +101,7 @@ struct GRPCClient {
         }
     }
 
-    private func configureConsumer(_ own: ProtobufMessage, _ settings: inout ProtobufWriter) throws {
+    private func configureConsumer(_ own: ProtobufMessage, isPush: Bool, _ settings: inout ProtobufWriter) throws {
         let group = try own.group(1)
         let entries = try own.messages(2)
         let topics = try entries.map { try $0.topic(1) }
@@ -111,6 +111,10 @@ struct GRPCClient {
                 let filter = try entry.message(2)
                 var subscription = HoldfastRocketMQWire.Subscription(topic: topic.name, expression: try filter.text(2))
                 if filter.integer(1) == 2 { subscription.expressionType = "SQL92" }
+                // A push consumer hides the errors of its receives, so it must fail at its start.
+                if isPush, let error = subscription.parseFilter().error {
+                    throw GRPCStatus(.illegalFilter, error.remark)
+                }
                 return subscription
             })
         let numbers = topics.compactMap { gateway.topics.find($0, for: request.permissions)?.number }

@@ -134,9 +134,7 @@ final class GRPCConsumers {
     private func filter(_ message: ProtobufMessage, of group: ByteString) throws -> MessageFilter {
         let text = try message.text(2)
         do { return try MessageFilter(message.integer(1) == 2 ? .sql92 : .tags, text) } catch {
-            // A push consumer shows the error only in its own log file.
-            gateway.consumers.warn("a consumer of group \(group) cannot receive messages: \(error.description)")
-            throw GRPCStatus(.illegalFilter, error.description)
+            throw GRPCStatus(.illegalFilter, "group \(group) cannot receive messages: \(error.description)")
         }
     }
 

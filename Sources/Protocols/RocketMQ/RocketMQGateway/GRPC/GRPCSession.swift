@@ -70,6 +70,8 @@ final class GRPCSession: ClientSession {
     private func begin(_ input: CallInput, _ headers: CallHeaders, _ frame: ByteSlice) {
         guard let method = GRPCMethod.byPath[headers[.path]] else {
             let reason = "\(headers[.path].prefix(100)) is not supported"
+            // Probes call other services, such as gRPC's health check.
+            if headers[.path].hasPrefix(GRPCMethod.servicePath) { base.reportRefusal(reason, isPermanent: true) }
             return base.write(CallOutput(stream: input.stream, status: .unimplemented, reason: reason))
         }
         gateway.metrics.requests += 1

@@ -121,6 +121,8 @@ struct SendDecoder: Sendable {
                 guard !text.hasPrefix(MessageEnvelope.reservedPrefix) else {
                     throw .illegal("property names must not begin with '\(MessageEnvelope.reservedPrefix)'")
                 }
+                // A consumer's own retry must be stored, whatever a Kafka producer has put into the original.
+                if envelope.retryCount == 0, let reason = Self.refusal(ofProperty: name) { throw .illegal(reason) }
                 headers.append(RecordHeader(name: text, value: value))
                 if let delay = try Self.timer(name, value) { send.delay = delay }
             }
@@ -135,6 +137,15 @@ struct SendDecoder: Sendable {
         if send.isHalf { envelope.sender = sender }
         headers.append(envelope.header)
         send.records.append(NewRecord(key: key, value: body, headers: headers, timestamp: timestamp))
+    }
+
+    /// Reason to refuse a message whose property asks for a feature that Holdfast lacks; nil for other properties.
+    private static func refusal(ofProperty name: ByteSlice) -> String? {
+        if name.equals("REPLY_TO_CLIENT") { return RocketMQError.noRequestReply }
+        if name.equals("TIMER_DEL_UNIQKEY") { return RocketMQError.noRecall }
+        if name.equals("_SYS_MSG_PRIORITY_") { return "priorities are not supported; use a topic for each priority" }
+        guard name.equals("__LITE_TOPIC") || name.equals("INNER_MULTI_DISPATCH") else { return nil }
+        return "lite topics and light message queues are not supported; use ordinary topics or tags"
     }
 
     /// The delay that one property asks for; nil if it is no such property.

@@ -176,11 +176,8 @@ struct Responder {
         gateway.metrics.failedRequests += 1
         if isOneway { gateway.metrics.failedOnewayRequests += 1 }
         if isOnewaySend { gateway.hub.metrics.discardedOneway += 1 }
-        // C++ and Python producers report each refusal as "No route info of this topic", so the log names the reason.
-        if isOneway || error.code == .noPermission || error.code == .messageIllegal {
-            gateway.onWarning?(
-                isOneway ? "a oneway request from a RocketMQ client failed" : "a RocketMQ request was refused",
-                [("host", session.link.client.host.description), ("reason", error.description)])
+        if isOneway || error.code == .noPermission || error.isPermanent {
+            session.reportRefusal(error.description, isPermanent: error.isPermanent, isOneway: isOneway)
         }
         if hidesErrors, error != .missingOriginal { return finish() }
         end(with: RemotingCommand(response: error.code, opaque: opaque, format: format, remark: error.remark))

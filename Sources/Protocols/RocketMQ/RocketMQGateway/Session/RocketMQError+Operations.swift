@@ -42,7 +42,20 @@ extension RocketMQError {
 
     /// Error for a remoting request with the field `ns`. Ignoring the field would mix the messages of namespaces.
     static let unsupportedNamespace = RocketMQError(
-        .noPermission, "namespaceV2 is not supported; give the client its namespace with setNamespace")
+        .noPermission, "namespaceV2 is not supported; give the client its namespace with setNamespace",
+        isPermanent: true)
+
+    static let noRequestReply = "request-reply is not supported; send the reply as an ordinary message to a topic"
+    static let noRecall = "recalling a delayed message is not supported; let the consumer skip it"
+
+    /// Error for a request code that Holdfast does not serve. Tools try such codes, and work without them.
+    static func unsupported(code: Int32) -> RocketMQError {
+        switch code {
+        case 324, 325: RocketMQError(.requestCodeNotSupported, noRequestReply, isPermanent: true)
+        case 370: RocketMQError(.requestCodeNotSupported, noRecall, isPermanent: true)
+        default: RocketMQError(.requestCodeNotSupported, "request code \(code) is not supported")
+        }
+    }
 
     static func unknown(_ topic: RocketMQTopic) -> RocketMQError {
         RocketMQError(.topicNotExist, "topic \(topic.name) does not exist")

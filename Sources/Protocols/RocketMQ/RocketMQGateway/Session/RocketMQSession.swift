@@ -175,8 +175,7 @@ final class RocketMQSession: ClientSession {
         case .invokeBrokerToResetOffset: try gateway.admin.resets.reset(request)
         case .viewMessageByID: try gateway.admin.messages.view(request)
         case .queryMessage: try gateway.admin.messages.search(request)
-        default:
-            throw RocketMQError(.requestCodeNotSupported, "request code \(request.command.code) is not supported")
+        default: throw .unsupported(code: request.command.code)
         }
     }
 
@@ -185,6 +184,15 @@ final class RocketMQSession: ClientSession {
         if isSend, hasSentWithoutNamespace { return }
         if command.fields["ns"]?.isEmpty == false { throw .unsupportedNamespace }
         if isSend { hasSentWithoutNamespace = true }
+    }
+
+    /// Logs a refusal. Many clients hide the reason: producers report "No route info of this topic", and consumers
+    /// retry in the background. `holdfast doctor` also names a client that must change.
+    func reportRefusal(_ reason: String, isPermanent: Bool, isOneway: Bool = false) {
+        if isPermanent { link.note(.refused, reason: reason) }
+        gateway.onWarning?(
+            isOneway ? "a oneway request from a RocketMQ client failed" : "a RocketMQ request was refused",
+            [("host", link.client.host.description), ("reason", reason)])
     }
 
     /// Whether a POP for `topic` may get the group's retries. Java's push consumers pull their retries. They would take

@@ -64,7 +64,8 @@ package struct RocketMQTopic: Hashable, Sendable {
         if isValid(name, limit: limit) { return }
         let shown = name.clipped(to: limit)
         throw RocketMQError(
-            .systemError, "the \(kind) name '\(shown)' must have 1 to \(limit) letters, digits, '_', '-' or '%'")
+            .systemError, "the \(kind) name '\(shown)' must have 1 to \(limit) letters, digits, '_', '-' or '%'",
+            isPermanent: true)
     }
 
     fileprivate static func isValid(_ name: ByteString, limit: Int) -> Bool {

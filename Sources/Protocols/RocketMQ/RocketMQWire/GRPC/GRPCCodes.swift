@@ -14,9 +14,10 @@ package enum GRPCMethod: String, CaseIterable, Sendable {
     case changeInvisibleDuration = "ChangeInvisibleDuration"
     case forwardMessageToDeadLetterQueue = "ForwardMessageToDeadLetterQueue"
 
+    package static let servicePath: ByteString = "/apache.rocketmq.v2.MessagingService/"
     package static let byPath = Dictionary(uniqueKeysWithValues: allCases.map { ($0.path, $0) })
 
-    package var path: ByteString { "/apache.rocketmq.v2.MessagingService/\(rawValue)" }
+    package var path: ByteString { "\(Self.servicePath)\(rawValue)" }
 }
 
 /// RocketMQ's result of a gRPC call.
@@ -47,6 +48,19 @@ package enum GRPCCode: Int64, Sendable {
     case internalError = 50001
     case unavailable = 50002
     case unsupported = 50500
+
+    /// Whether the application must change. See `RocketMQError.isPermanent`.
+    package var isPermanent: Bool {
+        switch self {
+        case .badRequest, .illegalAccessPoint, .illegalTopic, .illegalConsumerGroup, .illegalTag, .illegalProperty,
+            .illegalMessageID, .illegalFilter, .illegalInvisibleTime, .illegalDeliveryTime, .conflictWithType,
+            .unrecognizedClientType, .payloadTooLarge, .bodyTooLarge, .unsupported:
+            true
+        case .ok, .multipleResults, .invalidTransactionID, .invalidReceipt, .unauthorized, .forbidden, .messageNotFound,
+            .topicNotFound, .tooManyRequests, .internalError, .unavailable:
+            false
+        }
+    }
 }
 
 /// The message `Status`, which every response has in field 1.

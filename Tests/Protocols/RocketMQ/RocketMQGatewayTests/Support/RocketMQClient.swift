@@ -54,11 +54,16 @@ final class RocketMQClient: ClientConnection {
         return lastOpaque
     }
 
-    /// Takes the messages that a gRPC session has sent so far.
+    /// Takes what a gRPC session has sent so far.
+    func takeOutputs() throws -> [CallOutput] {
+        var outputs: [CallOutput] = []
+        while let frame = try input.next() { outputs.append(try CallOutput(frame: frame)) }
+        return outputs
+    }
+
+    /// Like `takeOutputs`; returns only the messages.
     func takeMessages() throws -> [ProtobufMessage] {
-        var messages: [ByteSlice] = []
-        while let frame = try input.next() { messages += try CallOutput(frame: frame).messages() }
-        return try messages.map(ProtobufMessage.init)
+        try takeOutputs().flatMap { try $0.messages() }.map(ProtobufMessage.init)
     }
 
     /// Takes those of the node's commands so far for which `isWanted` is true.
