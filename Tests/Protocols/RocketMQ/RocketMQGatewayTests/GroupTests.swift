@@ -183,6 +183,7 @@ struct GroupTests {
             RemotingCommand(code, fields: ["topic": "t", "queueId": 0, "timestamp": time, "boundaryType": boundary])
         }
         #expect(try [.getMinOffset, .getMaxOffset].map { try client.offset(request($0, 0, "")) } == [1, 3])
+        #expect(try client.offset(RemotingCommand(.getMaxOffset, fields: ["topic": "%DLQ%g", "queueId": 0])) == 0)
         let times: [(Int64, String)] = [(.min, ""), (1_699_999_999_002, ""), (.max, ""), (1_699_999_999_001, "UPPER")]
         #expect(try times.map { try client.offset(request(.searchOffsetByTimestamp, $0, $1)) } == [1, 2, 3, 1])
         let first = try client.call(request(.getEarliestMessageStoreTime, 0, ""))

@@ -137,6 +137,8 @@ final class OffsetRequests {
         proxy.call(call, for: request.permissions, deadline: deadline) { result in
             switch result {
             case .success(let offset): responder.respond(fields: OffsetResponse(offset: offset ?? 0).fields)
+            // As in RocketMQ, a missing partition is empty. Applications ask about dead letters that never existed.
+            case .failure(.unknownTopic): responder.respond(fields: OffsetResponse(offset: 0).fields)
             case .failure(let error): responder.fail(RocketMQError(error))
             }
         }
