@@ -53,7 +53,9 @@ def test_a_node_has_the_values_that_the_tools_parse(links):
     capacity = table["commitLogDirCapacity"].split(" ")
     assert int(capacity[2]) >= int(capacity[6]) and (capacity[3], capacity[7]) == ("B,", "B.")
     assert table["putMessageDistributeTime"] == "null"
-    assert "brokerName=holdfast-0" in tool.call(SETTINGS).ok().body.decode().splitlines()
+    settings = dict(line.split("=") for line in tool.call(SETTINGS).ok().body.decode().splitlines())
+    assert (settings["brokerName"], settings["flushDiskType"]) == ("holdfast-0", "SYNC_FLUSH")
+    assert settings["brokerRole"] == ("SYNC_MASTER" if settings["brokerId"] == "0" else "SLAVE")
     tool.send("RMQ_SYS_TRACE_TOPIC", b"trace").ok()
     assert "RMQ_SYS_TRACE_TOPIC" in tool.call(SYSTEM_TOPICS).json()["topicList"]
 
