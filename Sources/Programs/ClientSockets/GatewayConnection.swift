@@ -56,6 +56,8 @@ package final class GatewayConnection: ConnectionHandler, ClientConnection, Rece
         if connection.isOpen { link?.receive(bytes) } else { link?.receiveAfterClose(bytes) }
     }
 
+    package func connectionPostponesEnd(_ connection: Connection) -> Bool { link?.postponeEnd() ?? false }
+
     package func connectionClosed(_ connection: Connection, reason: CloseReason) {
         link?.connectionEnded()
         link = nil

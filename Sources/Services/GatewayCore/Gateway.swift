@@ -77,6 +77,8 @@ package protocol ClientSession: AnyObject {
     /// Called after `sendReady`, and before the link may go on reading.
     func onSent()
     var backlog: SessionBacklog { get }
+    /// Whether the session has read input that it will handle soon, and that the end of the connection would drop.
+    var needsTimeForInput: Bool { get }
     /// Called when the connection is gone. Nothing can be sent any more.
     func onEnd()
     /// Called before the link closes because the node stops or a login is revoked. The session may tell its client.
@@ -90,6 +92,7 @@ package protocol ClientSession: AnyObject {
 }
 
 extension ClientSession {
+    package var needsTimeForInput: Bool { false }
     package func onDismissed(reason: String) {}
     package var isDraining: Bool { false }
     package func onDropped(_ frame: ByteSlice) {}

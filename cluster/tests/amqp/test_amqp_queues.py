@@ -2,13 +2,14 @@
 
 import datetime
 import decimal
+import socket
 
 import pytest
 from pamqp.commands import Basic, Queue
 from pika.exceptions import NackError, ProbableAccessDeniedError
 
 from holdfast_cluster.testing.amqp_client import SECONDS, Client, Consumer, bodies, refused
-from holdfast_cluster.testing.amqp_wire import RawConnection, method
+from holdfast_cluster.testing.amqp_wire import BODY, RawConnection, frame, header, method
 from holdfast_cluster.testing.clusters import follower
 from holdfast_cluster.waiting import wait_until
 
@@ -405,6 +406,17 @@ def test_a_full_queue_can_refuse_instead(amqp, exclusive, limit):
     amqp.take(queue)
     amqp.publish(queue, contents[3])
     assert bodies(amqp.drain(queue)) == [contents[1], contents[3]]
+
+
+def test_publishes_behind_a_declaration_outlast_the_end_of_the_input(amqp):
+    queue = amqp.queue()
+    declare = method(Queue.Declare(queue=queue, passive=True, nowait=True))
+    publish = method(Basic.Publish(routing_key=queue)) + header(1) + frame(BODY, 1, b"x")
+    with RawConnection(amqp.port) as raw:
+        raw.open().send((declare + publish) * 5)
+        raw.socket.shutdown(socket.SHUT_WR)
+        assert raw.receive() is None
+    amqp.wait_ready(queue, 5)
 
 
 def fail_until_gone(amqp, queue, dead):

@@ -285,7 +285,8 @@ struct PendingQueueUpdate {
             finishProgress()
             byteCount += Self.settleBytes
         }
-        lastOperation = operation
+        // A purge or a deletion may take effect after later publishes of other channels.
+        if operation.number >= lastOperation?.number ?? 0 { lastOperation = operation }
         guard let outcome else { return }
         outcomes.add(OperationOutcome(operation.number, outcome))
         byteCount += Self.settleBytes

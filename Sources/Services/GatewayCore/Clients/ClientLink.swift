@@ -144,6 +144,14 @@ package final class ClientLink {
         for frame in frames { session?.onDropped(frame) }
     }
 
+    /// Called when the connection has read to the end of its input. Returns true, and stops reading, if the session
+    /// must handle earlier input first. The connection then finds the end again later.
+    package func postponeEnd() -> Bool {
+        guard isOpen, session?.needsTimeForInput == true else { return false }
+        pause()
+        return true
+    }
+
     /// Called once, when the connection is gone, even if this node has closed it.
     package func connectionEnded() { hub.close(self) }
 

@@ -82,6 +82,8 @@ package final class QueueChannel {
     var lastSettlement: UInt64 = 0
     /// Value of `lastTag` when the node last gave up a publish. Each delivery up to it may be that publish's job.
     private var lastTagInDoubt: UInt64 = 0
+    /// Sum of the `PendingOperation.cost` of this channel's operations.
+    var pendingBytes = 0
     /// Messages of the open transaction.
     var staged: [MessageBatch] = []
     private var stagedSettlements: [(claim: Claim, disposition: Disposition)] = []
@@ -103,6 +105,8 @@ package final class QueueChannel {
     package var unackedCount: Int { unacked.count + stagedSettlements.count }
     package var uncommittedAckCount: Int { stagedSettlements.count }
     package var hasUnwritten: Bool { !unwritten.isEmpty }
+    /// Whether a publish or a transaction of this channel has no outcome yet.
+    package var awaitsOutcomes: Bool { pendingBytes > 0 || session.isCollectingMessages(of: self) }
 
     // MARK: Operations
 
@@ -186,7 +190,7 @@ package final class QueueChannel {
     // MARK: Requests
 
     /// Sends a request. `completion` is called once, unless the session ends first. The caller must not publish
-    /// until then. Use `consume` and `cancel` for consumers.
+    /// on this channel until then. Use `consume` and `cancel` for consumers.
     package func request(_ request: QueueRequest, _ completion: @escaping Completion<QueueResponse>) {
         session.submit(request, of: self, completion)
     }

@@ -90,6 +90,8 @@ package final class QueueSession {
     private var unsent = Deque<SessionCommand>()
     /// Number of bytes that the leader may still deliver; nil until the client has a consumer.
     private var credit: Int?
+    /// Size of the messages from `get` requests that the leader still counts against its limit, in bytes.
+    private var fetchedBytes = 0
     /// Whether the session is in the owner's list of those with something to send.
     var isListed = false
     /// Whether the session is in the owner's list of those that wait for memory.
@@ -153,11 +155,19 @@ package final class QueueSession {
 
     /// Adapts the leader's credit to `deliveryCapacity`. Small changes are left out, to save messages.
     package func updateCredit() {
+        if fetchedBytes > 0, delegate?.deliveryCapacity ?? 0 > 0 { releaseFetched() }
         guard let old = credit, state == .attached else { return }
         let wanted = pendingClaims < Self.maximumClaims && !isBacklogged ? delegate?.deliveryCapacity ?? 0 : 0
         guard wanted > 0 && old <= wanted / 4 * 3 || old > 2 * wanted else { return }
         credit = wanted
         send(.credit(Int64(wanted - old)))
+    }
+
+    /// Tells the leader that the client has room for the responses to further `get` requests.
+    private func releaseFetched() {
+        guard fetchedBytes >= SessionCommand.maximumFetchedBytes / 2 else { return }
+        send(.fetched(Int64(fetchedBytes)))
+        fetchedBytes = 0
     }
 
     // MARK: For the channels
@@ -166,6 +176,8 @@ package final class QueueSession {
         lastID += 1
         return lastID
     }
+
+    func isCollectingMessages(of channel: QueueChannel) -> Bool { openChannel === channel && openMessages.count > 0 }
 
     func beginConsuming() {
         credit = credit ?? 0
@@ -224,6 +236,7 @@ package final class QueueSession {
     ) {
         finishOpenOperation()
         guard state != .ended, loss == nil else { return }
+        if case .get = request { releaseFetched() }
         requests.append(Request(number: nextNumber, request: request, channel: channel, completion: completion))
         send(.operation(number: nextNumber, channel: channel?.id ?? 0, .request(request)))
         nextNumber += 1
@@ -259,6 +272,7 @@ package final class QueueSession {
     private func setCost(of operation: PendingOperation, to cost: Int) {
         guard cost != operation.cost else { return }
         pendingBytes += cost - operation.cost
+        operation.channel.pendingBytes += cost - operation.cost
         owner.charge(cost - operation.cost, to: self)
         operation.cost = cost
     }
@@ -313,6 +327,7 @@ package final class QueueSession {
         if state == .attached { firstUnsent = nextNumber }
         if state != .ended { state = .detached }
         if credit != nil { credit = 0 }
+        fetchedBytes = 0
     }
 
     // MARK: Events
@@ -362,7 +377,10 @@ package final class QueueSession {
         guard let position = requests.firstIndex(where: { $0.number == number }) else { return }
         let request = requests.remove(at: position)
         switch (request.request, result) {
-        case (.get, .success(let response)): if let delivery = response.delivery { request.channel?.accept(delivery) }
+        case (.get, .success(let response)):
+            guard let delivery = response.delivery else { break }
+            fetchedBytes += delivery.size
+            request.channel?.accept(delivery)
         case (.purge, _), (.deleteQueue, _), (.resumeDeletion, _): forgetOutcomes()
         default: break
         }

@@ -78,7 +78,9 @@ final class LeaderConsumer: QueueConsumer {
     func cancel() {
         let absentSince = isLeaving ? lastHeard : channel.session.absentSince
         if let queue = queue.take() {
-            channel.manager.cancel(self, of: queue, channel.session.cascade, absentSince: absentSince)
+            channel.session.cascades.track(for: channel.id) {
+                channel.manager.cancel(self, of: queue, $0, absentSince: absentSince)
+            }
         }
         channel.consumers[description.id] = nil
         channel.sharedPrefetch.endTurn(of: self)

@@ -45,8 +45,7 @@ final class LeaderSession {
     let origin: NodeSessions
     /// The attachment, without its channels.
     let identity: Attachment
-    /// Tracks the automatic deletions that begin when the connection or one of its consumers ends.
-    let cascade = Cascade()
+    let cascades = SessionCascades()
     let publisher: SessionPublisher
     private let flow = WriteFlow()
     /// Whether the session is restored, and still reaches its node.
@@ -88,6 +87,8 @@ final class LeaderSession {
     /// Latest wait for copies, and the number of reports and responses that have not passed it yet.
     private var copying: (wait: CopyWait, count: Int)?
     private var credit = 0
+    /// See `SessionCommand.maximumFetchedBytes`.
+    var fetchedBytes = 0
     private var blockedConsumers = BlockedConsumers()
     private var events: [SessionEvent] = []
     /// Deliveries that follow `events`.
@@ -141,7 +142,7 @@ final class LeaderSession {
         blockedConsumers = BlockedConsumers()
         undecided = nil
         for channel in channels.values { channel.rollBack() }
-        cascade.dropWaiters()
+        cascades.dropWaiters()
     }
 
     /// Detaches the session, and passes each channel to `end`.
@@ -261,7 +262,7 @@ final class LeaderSession {
         case .request(let request):
             report()
             let channel = request.takesMessages ? channel(entry.channel) : channels[entry.channel]
-            SessionRequest(request, number: entry.number, of: self, channel).run()
+            SessionRequest(request, number: entry.number, of: self, channel, id: entry.channel).run()
             return .idle
         }
         unreported = entry.number

@@ -1,20 +1,23 @@
 import HoldfastBroker
 import HoldfastQueues
 
-/// One `QueueRequest` on the leader, until its response. Later operations of the session do not wait for it: they can
-/// only be settlements, and the ends of channels.
+/// One `QueueRequest` on the leader, until its response. Later operations of the session do not wait for it. Those of
+/// its own channel can only be settlements, and the channel's end.
 struct SessionRequest {
     private let request: QueueRequest
     private let number: UInt64
     private let session: LeaderSession
     private let channel: LeaderChannel?
+    /// Id of the channel, also if that has ended.
+    private let channelID: UInt64
     private let permissions: RequestPermissions
 
-    init(_ request: QueueRequest, number: UInt64, of session: LeaderSession, _ channel: LeaderChannel?) {
+    init(_ request: QueueRequest, number: UInt64, of session: LeaderSession, _ channel: LeaderChannel?, id: UInt64) {
         self.request = request
         self.number = number
         self.session = session
         self.channel = channel
+        channelID = id
         permissions = RequestPermissions(request, of: session)
     }
 
@@ -54,8 +57,8 @@ struct SessionRequest {
         case .get(let name, let options): get(name, options)
         case .sync: session.whenAcknowledged { finishAfterCascade($0) }
         case .close:
-            manager.disconnect(client, session.cascade, absentSince: session.absentSince)
-            manager.whenStored(finishAfterCascade)
+            manager.disconnect(client, session.cascades.all, absentSince: session.absentSince)
+            manager.whenStored { if $0, session.isAttached { session.cascades.all.whenDone { finish(.success(())) } } }
         }
     }
 
@@ -133,9 +136,14 @@ struct SessionRequest {
         manager.whenServed(queue) { _ in end() }
     }
 
+    /// Whether the client's node has room for the message of a `get`.
+    private var mayFetch: Bool {
+        !session.origin.isOverloaded && session.fetchedBytes < SessionCommand.maximumFetchedBytes
+    }
+
     private func get(_ name: QueueName, _ options: ConsumerOptions) {
         guard let channel, !channel.isClosed else { return finish(.failure(.disconnected)) }
-        guard !session.origin.isOverloaded else { return retry() }
+        guard mayFetch else { return retry() }
         announceClaims()
         manager.get(name, options, by: session.id, permit: permit) { result in
             // The request may have waited for its queue.
@@ -146,11 +154,12 @@ struct SessionRequest {
                 }
             }
             guard case .success(let (delivery, ready)?) = result else { return finish(result.map { _ in }) }
-            guard session.isAttached, !channel.isClosed, !session.origin.isOverloaded else {
+            guard session.isAttached, !channel.isClosed, mayFetch else {
                 manager.unclaim(delivery.receipt)
                 return retry()
             }
             let recorded = channel.record(delivery, for: nil)
+            session.fetchedBytes &+= recorded.size
             respond(.success(QueueResponse(messages: UInt32(clamping: ready), delivery: recorded)))
         }
     }
@@ -158,7 +167,7 @@ struct SessionRequest {
     // MARK: Responding
 
     private func finishAfterCascade(_ isStored: Bool) {
-        if isStored, session.isAttached { session.cascade.whenDone { finish(.success(())) } }
+        if isStored, session.isAttached { session.cascades.whenDone(for: channelID) { finish(.success(())) } }
     }
 
     private func finish(_ result: Result<Void, QueueError>) { respond(result.map { QueueResponse() }) }

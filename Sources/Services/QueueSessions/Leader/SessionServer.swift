@@ -183,6 +183,7 @@ package final class SessionServer {
         case .operation(let number, let channel, let operation):
             session.enqueue(operation, number: number, channel: channel)
         case .credit(let bytes): session.addCredit(bytes)
+        case .fetched(let bytes): session.fetchedBytes &-= Int(bytes)
         case .forget(let number): manager.change(client, .forget(through: number))
         }
     }

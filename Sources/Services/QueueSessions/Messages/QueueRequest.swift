@@ -30,7 +30,7 @@ package enum QueueRequest: Equatable {
     case consume(QueueName, ConsumerDescription)
     case cancel(consumer: UInt64)
     case get(QueueName, ConsumerOptions)
-    /// Waits for the commit of all earlier operations, and for the automatic deletions that they have caused.
+    /// Waits for the commit of all earlier operations, and for the automatic deletions that its channel has caused.
     case sync
     /// Ends the connection, and waits for the deletion of its exclusive queues.
     case close

@@ -15,13 +15,19 @@ package enum SessionCommand: Equatable {
     case forget(through: UInt64)
     /// The connection is closed, and the node needs the session no more.
     case end
+    /// The client has taken this many bytes of the messages that `get` requests have returned.
+    case fetched(Int64)
+
+    /// Size of the returned messages that the client has not taken, from which `get` requests wait. Otherwise each
+    /// channel could make its node buffer a message of the maximum size.
+    static var maximumFetchedBytes: Int { 1 << 20 }
 
     /// Approximate size in bytes, for flow control.
     var size: Int {
         switch self {
         case .attach(let state): state.channels.reduce(256) { $0 + 64 * (1 + $1.consumers.count + $1.claims.count) }
         case .operation(_, _, let operation): operation.size
-        case .credit, .forget, .end: 16
+        case .credit, .forget, .end, .fetched: 16
         }
     }
 }
@@ -130,7 +136,7 @@ package struct Attachment: Equatable {
 extension SessionCommand: BinaryCodable {
     private enum Tag: UInt8, BinaryCodable {
         case attach = 1
-        case operation, credit, forget, end
+        case operation, credit, forget, end, fetched
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -140,6 +146,7 @@ extension SessionCommand: BinaryCodable {
         case .credit(let bytes): writer.write(Tag.credit, bytes)
         case .forget(let through): writer.write(Tag.forget, through)
         case .end: writer.write(Tag.end)
+        case .fetched(let bytes): writer.write(Tag.fetched, bytes)
         }
     }
 
@@ -150,6 +157,7 @@ extension SessionCommand: BinaryCodable {
         case .credit: self = .credit(try reader.read())
         case .forget: self = .forget(through: try reader.read())
         case .end: self = .end
+        case .fetched: self = .fetched(try reader.read())
         }
     }
 }

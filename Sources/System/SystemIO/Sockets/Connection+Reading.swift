@@ -90,6 +90,7 @@ extension Connection {
             loop.updateInputTime()
             return count
         }
+        if count == 0 || count == -Int(ECONNRESET), handler?.connectionPostponesEnd(self) == true { return 0 }
         if count == 0 {
             close(.closedByPeer)
         } else if count != -Int(EAGAIN) {

@@ -9,6 +9,9 @@ package protocol ConnectionHandler: AnyObject {
     func connection(_ connection: Connection, received bytes: ByteSlice)
     /// Called exactly once, even if the owner itself has closed the connection. No other call follows.
     func connectionClosed(_ connection: Connection, reason: CloseReason)
+    /// Called when the other side has closed or reset the connection, and all its input is delivered. The handler may
+    /// pause reading and return true. The connection then stays open until reading resumes.
+    func connectionPostponesEnd(_ connection: Connection) -> Bool
     /// The operating system has taken all queued output.
     func connectionDrained(_ connection: Connection)
     /// Shows the first byte before any input is delivered, if the settings have `reportsFirstByte`.
@@ -22,6 +25,7 @@ package protocol ConnectionHandler: AnyObject {
 
 extension ConnectionHandler {
     package func connection(_ connection: Connection, beginsWith byte: UInt8) {}
+    package func connectionPostponesEnd(_ connection: Connection) -> Bool { false }
     package func connectionReceivedPart(_ connection: Connection) {}
     package func nextOutput(for connection: Connection) -> [ByteSlice] { [] }
 }

@@ -55,7 +55,7 @@ struct BadInputTests {
             ([.methods(.connectionOpen(host: "/"), on: 0)], "connection 504"),
             ([.methods(.connectionOpen(host: "/"))], "connection 503"),
             ([.consume(), .consume()], "connection 530"),
-            ((2...17).map { .methods(.channelOpen, on: $0) }, "connection 530"),
+            ((2...33).map { .methods(.channelOpen, on: $0) }, "connection 530"),
             ([.frame(.method, [0, 60, 3, 0])], "connection 540"),
             ([.methods(.publish(exchange: "", key: "q", isImmediate: true))], "connection 540"),
             ([.methods(.qos(size: 1, count: 0, isGlobal: false))], "connection 540"),

@@ -227,16 +227,6 @@ struct FailoverTests {
         #expect(try rig.other.drain() == ["job", "result"] && rig.node.amqp?.metrics.abandoned == 0)
     }
 
-    /// Otherwise the session would see the end of the input before it has handled the ack.
-    @Test func aSocketIsNotReadWhileFramesWaitForTheLeader() throws {
-        let rig = try Rig()
-        try rig.client.call(.publish("job"), .consume())
-        rig.client.send(.methods(.cancel(consumer: "q", noWait: true)), .ack(1))
-        #expect(!rig.client.socket.isReading)
-        rig.cluster.settle()
-        #expect(rig.client.socket.isReading)
-    }
-
     @Test func aReplyWithoutTimeToLiveReachesItsWaitingConsumer() throws {
         let (rig, replies) = (try Rig(), "amq.rabbitmq.reply-to" as ByteString)
         try rig.client.call(.consume(replies, .noAck), .publish("request") { $0.replyTo = replies })

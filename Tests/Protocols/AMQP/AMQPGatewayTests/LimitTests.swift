@@ -139,7 +139,7 @@ struct LimitTests {
         try client.call(.methods(.channelOpen, on: 2))
         leave(free: 60 << 10)
         let large = ByteSlice.publish(Self.text(5_000), to: "r", on: 2)
-        try client.expect([.connectionBlocked(reason: "low on disk")], for: large, .methods(.txSelect))
+        try client.expect([.connectionBlocked(reason: "low on disk")], for: large, .methods(.txSelect, on: 2))
         #expect(try client.call(.ack(1)).delivered == ["b"])
         try flood.call(.publish("first", to: "nowhere"))
         try flood.call(.publish(Self.text(1_400_000), to: "nowhere"))

@@ -34,6 +34,10 @@ final class Channel {
     private var closedAt = Instant.zero
     /// Number of requests that wait for the leader.
     private var openRequests = 0
+    /// This channel's part of `InputState.requestBytes`.
+    private var requestBytes = 0
+    /// Whether the first held frame is a method that waits until the channel `mayRespond`.
+    var awaitsOutcomes = false
     /// Whether the channel still stores publishes while its connection closes.
     var isDraining = false
     var takesDeliveries = true
@@ -74,6 +78,14 @@ final class Channel {
     /// Whether the client does not learn the outcome of its publishes, and so never retries them.
     var isUnconfirmed: Bool { confirmed == nil && transaction == nil }
     var allowsAcksToOvertake: Bool { state == .open && transaction == nil && incoming == nil }
+    var hasOpenRequests: Bool { openRequests > 0 }
+    /// Whether the session must hold the channel's frames.
+    var isWaiting: Bool { openRequests > 0 || awaitsOutcomes }
+    /// Whether the session may handle the channel's first held frame.
+    var mayResume: Bool { openRequests == 0 && (!awaitsOutcomes || mayRespond) }
+    /// Whether all earlier publishes have their outcome. No response may overtake a returned message, or the error of a
+    /// publish.
+    private var mayRespond: Bool { !queues.awaitsOutcomes && !session.isBacklogged }
 
     func send(_ method: AMQPMethod) { session.send(method, on: number) }
 
@@ -97,7 +109,10 @@ final class Channel {
         case .reject(let tag, let requeue): try settle(tag, multiple: false, requeue ? .fail : .reject)
         case .txCommit: try commit()
         default:
-            guard session.mayRespond(to: frame) else { return }
+            guard mayRespond else {
+                awaitsOutcomes = true
+                return session.inputState.hold(frame.detached(), asFirst: true)
+            }
             switch method {
             case .get, .consume:
                 if session.link.mustAwaitRateQuota(.consumerByteRate) { return session.postpone(frame) }
@@ -107,6 +122,7 @@ final class Channel {
             let method = method.withoutLineEnds
             if gateway.settings.isSpool, try handleInSpool(method, frame) { return }
             try handleRare(method)
+            if hasOpenRequests { setRequestBytes(frame.payload.count) }
         }
     }
 
@@ -152,22 +168,31 @@ final class Channel {
 
     // MARK: Requests to the leader
 
-    /// Pauses the connection until the returned closure gets the result of a request. `use` then gets the result,
+    /// Pauses the channel until the returned closure gets the result of a request. `use` then gets the result,
     /// unless the channel has ended meanwhile. If it throws, the channel or the connection is closed.
     func awaitResult<Value>(
         _ use: @escaping (Result<Value, QueueRefusal>) throws(AMQPError) -> Void
     ) -> QueueChannel.Completion<Value> {
         let method = session.currentMethod
-        session.beginWait()
         openRequests += 1
         return { [self] result in
-            openRequests -= 1
-            session.endWait()
+            endRequest()
             guard state == .open else { return }
             session.currentMethod = method
             defer { session.currentMethod = 0 }
             do throws(AMQPError) { try use(result) } catch { fail(error, method: method) }
         }
+    }
+
+    private func endRequest() {
+        openRequests -= 1
+        setRequestBytes(0)
+        session.resumeLater()
+    }
+
+    private func setRequestBytes(_ bytes: Int) {
+        session.inputState.requestBytes += bytes - requestBytes
+        requestBytes = bytes
     }
 
     /// Like `awaitResult`, but a refusal closes the channel.
@@ -194,9 +219,9 @@ final class Channel {
         session.settleDeliveries()
         end()
         state = .ending
-        session.beginWait()
+        openRequests += 1
         queues.request(.sync) { [self] _ in
-            session.endWait()
+            endRequest()
             guard state == .ending else { return }
             state = .closed
             closedAt = gateway.hub.now

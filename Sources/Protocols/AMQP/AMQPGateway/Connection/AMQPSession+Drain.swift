@@ -13,13 +13,13 @@ extension AMQPSession {
 
     var isDraining: Bool { phase == .closing && queueSession != nil }
 
-    /// Silences the channels, and drains the deferred frames.
+    /// Silences the channels, and drains the held and deferred frames.
     func beginDrain(keepsPublishes: Bool) {
         drainEnd = link.summary.receivedBytes + Self.drainBytes
         unconfirmedChannels = Set(channels.values.filter(\.isUnconfirmed).map(\.number))
         for channel in channels.values { channel.beginDrain(keepsPublishes: keepsPublishes) }
         var abandoned = 0
-        while let frame = inputState.takeDeferred() {
+        for frame in inputState.takeAll() {
             if frame.kind == .header, channels[frame.channel]?.isDraining != true { abandoned += 1 }
             drain(frame)
         }

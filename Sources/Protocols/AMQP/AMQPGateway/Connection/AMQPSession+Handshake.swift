@@ -75,7 +75,7 @@ extension AMQPSession {
         }
         switch (phase, method) {
         case (_, .connectionClose):
-            if mayRespond(to: frame), mayClose(Array(channels.values), by: frame) { closeForClient() }
+            if mayFinish(by: frame), mayClose(Array(channels.values), by: frame) { closeForClient() }
         case (.awaitsStartOk, .connectionStartOk(let properties, let mechanism, let response, _)):
             let capabilities = properties["capabilities"]?.table
             parameters.supportsCancel = capabilities?["consumer_cancel_notify"] == .bool(true)

@@ -5,67 +5,13 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastQueueSessions
 
-/// Reasons why a session does not handle its next frame, and the frames that it has deferred.
-struct InputState {
-    /// Memory of a frame in `deferred` besides its payload, in bytes.
-    private static var frameCost: Int { 128 }
-
-    /// Number of results that the session waits for: from the leader, or from the check of a password.
-    var awaitedResults = 0
-    /// Whether the next frame waits for the commit of earlier operations.
-    var awaitsCommit = false
-    /// Whether a wait has just ended, so that `onSent` must resume the handling of frames.
-    var hasWaitEnded = false
-    /// Whether the next frame waits because of backpressure. The gateway tries it again at the end of each turn.
-    var isStalled = false
-    /// Whether publishes wait for disk space or a leader. Meanwhile frames are deferred, except some acks.
-    var isBlocked = false
-    var isRunning = false
-    /// Number of frames that may be handled before the session checks again whether it must pause.
-    var framesUntilCheck = 0
-    /// Channel whose unfinished message still refers to a receive buffer.
-    var borrower: Channel?
-    /// Frames that were parsed but not yet handled. They are handled before the frames in `AMQPSession.input`.
-    private var deferred = Deque<AMQPFrame>()
-    private(set) var deferredBytes = 0
-    /// Number of publishes, acks, nacks and rejects in `deferred`, by channel. No ack of that channel may pass them.
-    private(set) var orderedCounts: [UInt16: Int] = [:]
-
-    var isWaiting: Bool { (awaitedResults > 0 || awaitsCommit) && !isBlocked }
-
-    mutating func deferFrame(_ frame: AMQPFrame, asFirst: Bool) {
-        if asFirst { deferred.prepend(frame) } else { deferred.append(frame) }
-        deferredBytes += frame.payload.count + Self.frameCost
-        if frame.isPublish || frame.isSettlement { orderedCounts[frame.channel, default: 0] += 1 }
-    }
-
-    mutating func takeDeferred() -> AMQPFrame? {
-        guard deferredBytes > 0, let frame = deferred.popFirst() else { return nil }
-        deferredBytes -= frame.payload.count + Self.frameCost
-        if frame.isPublish || frame.isSettlement, let count = orderedCounts[frame.channel] {
-            orderedCounts[frame.channel] = count > 1 ? count - 1 : nil
-        }
-        return frame
-    }
-
-    /// Drops the deferred frames and ends all waits, because the connection ends.
-    mutating func reset() {
-        awaitedResults = 0
-        awaitsCommit = false
-        hasWaitEnded = true
-        isBlocked = false
-        borrower = nil
-        deferred = []
-        deferredBytes = 0
-        orderedCounts = [:]
-    }
-}
-
 extension AMQPSession {
     /// Maximum size of a blocked connection's deferred frames, in bytes. Beyond it, the session stops reading.
     private static let blockedBytes = 1 << 20
     /// Memory that each connection may hold even when the node is over its total limit, in bytes.
     private static let guaranteedBytes = 256 << 10
+    /// Value of `InputState.requestBytes` from which further requests wait. Decoded arguments take far more memory.
+    private static let maximumRequestBytes = 64 << 10
 
     /// Handles the received frames until none is left or the session must wait.
     func proceed() {
@@ -90,10 +36,13 @@ extension AMQPSession {
 
     func beginWait() { inputState.awaitedResults += 1 }
 
-    /// Ends the wait for a result. The next frames are handled only at the end of the event loop turn, because the
-    /// connection may be in the middle of an event now.
     func endWait() {
         inputState.awaitedResults = max(inputState.awaitedResults - 1, 0)
+        resumeLater()
+    }
+
+    /// Handles the next frames at the end of the event loop turn. The connection may be in the middle of an event now.
+    func resumeLater() {
         inputState.hasWaitEnded = true
         link.markDirty()
     }
@@ -102,9 +51,10 @@ extension AMQPSession {
         inputState.framesUntilCheck = 0
         var reading = link.hub.turns.stopwatch?()
         defer { gateway.chargeTime(since: &reading) }
+        if inputState.heldBytes > 0 { reviewHeldFrames() }
         while phase != .closed, link.isOpen, !inputState.isWaiting, !inputState.isStalled {
             if phase == .open, !gateway.hasBudget {
-                guard input.bufferedBytes + inputState.deferredBytes > 0 else { return }
+                guard hasInput else { return }
                 inputState.isStalled = true
                 return gateway.markAwaitingBudget(self)
             }
@@ -121,13 +71,28 @@ extension AMQPSession {
         }
     }
 
+    /// Starts a pass over the held frames. A blocked connection defers them instead, so that acks among them can pass.
+    private func reviewHeldFrames() {
+        guard inputState.isBlocked else { return inputState.beginPass() }
+        for frame in inputState.takeAll() {
+            channels[frame.channel]?.awaitsOutcomes = false
+            do { try handle(frame) } catch { fail(error) }
+        }
+    }
+
+    private var hasInput: Bool { input.bufferedBytes + inputState.deferredBytes + inputState.heldBytes > 0 }
+
     private var mustPause: Bool {
-        guard phase == .open, input.bufferedBytes + inputState.deferredBytes > 0 else { return false }
+        guard phase == .open, hasInput else { return false }
         return link.isMuted || unsentBytes > link.hub.settings.maximumQueuedBytes
     }
 
     private func nextFrame() -> AMQPFrame? {
         currentMethod = 0
+        if inputState.heldBytes > 0, !inputState.isBlocked {
+            if let frame = nextHeldFrame() { return frame }
+            if inputState.isFull { return nil }
+        }
         if !inputState.isBlocked, let frame = inputState.takeDeferred() { return frame }
         if inputState.isBlocked, inputState.deferredBytes >= Self.blockedBytes {
             stall()
@@ -141,6 +106,18 @@ extension AMQPSession {
         }
     }
 
+    private func nextHeldFrame() -> AMQPFrame? {
+        while let number = inputState.resumable.last {
+            let channel = channels[number]
+            if channel?.mayResume != false, let frame = inputState.takeHeld(of: number) {
+                channel?.awaitsOutcomes = false
+                return frame
+            }
+            inputState.resumable.removeLast()
+        }
+        return nil
+    }
+
     private func handle(_ frame: AMQPFrame) throws(AMQPError) {
         if phase == .awaitsStartOk { input.maximumFrame -= frame.payload.count + AMQPFrame.overhead }
         if phase == .closing { return handleWhileClosing(frame) }
@@ -148,10 +125,11 @@ extension AMQPSession {
             if frame.channel == 0 { return }
             throw AMQPError(.unexpectedFrame, "heartbeat on channel \(frame.channel)")
         }
-        if inputState.isBlocked, !mayPassBlock(frame) { return inputState.deferFrame(frame.detached(), asFirst: false) }
+        if inputState.isBlocked, !mayPassBlock(frame) { return inputState.deferFrame(frame.detached()) }
         guard frame.channel != 0, phase == .open else { return try handleOnConnection(frame) }
         if recentChannel?.number != frame.channel { recentChannel = channels[frame.channel] }
         guard let channel = recentChannel else { return try openChannel(frame) }
+        if channel.isWaiting, !inputState.isBlocked { return inputState.hold(frame.detached(), asFirst: false) }
         do {
             try channel.handle(frame)
         } catch {
@@ -203,30 +181,30 @@ extension AMQPSession {
         gateway.markStalled(self)
     }
 
-    /// Handles `frame` again in a later turn, before all others.
+    /// Stops all channels, and handles `frame` again in a later turn.
     func postpone(_ frame: AMQPFrame) {
-        inputState.deferFrame(frame, asFirst: true)
+        inputState.hold(frame, asFirst: true)
         stall()
     }
 
-    /// Whether the connection can take another message. If not, `frame` is deferred until earlier ones are committed.
+    /// Whether the connection can take another message. If not, all channels wait until earlier ones are committed.
     func mayStore(_ frame: AMQPFrame) -> Bool {
         if queueSession?.hasCapacity == true { return true }
-        awaitCommit(before: frame)
-        return false
-    }
-
-    /// Whether all earlier publishes have their outcome. If not, `frame` is deferred until then. So no response
-    /// overtakes a returned message, or the error of a publish.
-    func mayRespond(to frame: AMQPFrame) -> Bool {
-        guard let queueSession, queueSession.awaitsOutcomes || queueSession.isBacklogged else { return true }
-        awaitCommit(before: frame)
-        return false
-    }
-
-    private func awaitCommit(before frame: AMQPFrame) {
-        inputState.deferFrame(frame, asFirst: true)
+        inputState.hold(frame, asFirst: true)
         inputState.awaitsCommit = true
+        return false
+    }
+
+    /// Whether so much work waits for the leader that no channel may add a request.
+    var isBacklogged: Bool { inputState.requestBytes >= Self.maximumRequestBytes || queueSession?.isBacklogged == true }
+
+    /// Whether all earlier frames have taken effect. If not, `frame`, the `connection.close`, is held until then.
+    func mayFinish(by frame: AMQPFrame) -> Bool {
+        guard let queueSession else { return true }
+        let isBusy = queueSession.awaitsOutcomes || isBacklogged || channels.values.contains(where: \.hasOpenRequests)
+        guard isBusy || inputState.heldBytes > 0 else { return true }
+        inputState.holdClose(frame)
+        return false
     }
 
     func onProgress() {
@@ -235,14 +213,14 @@ extension AMQPSession {
         guard link.isOpen else { return transition(to: .closed, reason: "") }
         let reason = queueSession?.blockReason
         if inputState.isBlocked != (reason != nil) { setBlocked(reason) }
-        if inputState.awaitsCommit {
+        if inputState.awaitsCommit || inputState.heldBytes > 0 {
             inputState.awaitsCommit = false
             inputState.hasWaitEnded = true
         }
         link.markDirty()
     }
 
-    /// Whether the user has memory for a message of `bytes`. If not, `frame` is deferred until memory is free.
+    /// Whether the user has memory for a message of `bytes`. If not, `frame` is postponed until memory is free.
     func mayHold(_ bytes: Int, _ frame: AMQPFrame) -> Bool {
         guard heldBytes + bytes > Self.guaranteedBytes, isOverQuota, phase == .open else { return true }
         postpone(frame)
@@ -264,8 +242,9 @@ extension AMQPSession {
     /// no publish of their own channel, because a deferred publish is lost if the connection ends. On a transactional
     /// channel, no frame overtakes another. A message that has begun is finished first.
     private func mayPassBlock(_ frame: AMQPFrame) -> Bool {
-        if inputState.deferredBytes == 0, channels[frame.channel]?.incoming != nil { return true }
-        guard inputState.deferredBytes == 0 || queueSession?.blockReason == .lowDisk else { return false }
+        let isFirst = inputState.deferredBytes + inputState.heldBytes == 0
+        if isFirst, channels[frame.channel]?.incoming != nil { return true }
+        guard isFirst || queueSession?.blockReason == .lowDisk else { return false }
         return frame.isSettlement && inputState.orderedCounts[frame.channel] == nil
             && channels[frame.channel]?.allowsAcksToOvertake == true
     }

@@ -6,7 +6,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueueSessions
 
-/// One AMQP connection. It handles frames in order, and pauses while it waits for a result from the leader.
+/// One AMQP connection. It handles the frames of each channel in order. A channel that waits delays no other.
 final class AMQPSession: ClientSession, QueueSessionDelegate {
     enum Phase {
         case awaitsHeader, awaitsStartOk, awaitsTuneOk, awaitsOpen
@@ -117,9 +117,11 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     }
 
     var backlog: SessionBacklog {
-        let isFull = (inputState.isWaiting || inputState.isStalled) && hasEnoughInput
+        let isFull = (inputState.isWaiting || inputState.isStalled || inputState.isFull) && hasEnoughInput
         return SessionBacklog(isEmpty: !inputState.isWaiting, isFull: isFull, bytes: output.count)
     }
+
+    var needsTimeForInput: Bool { phase == .open && !inputState.isBlocked && inputState.heldBytes > 0 }
 
     /// Whether the link of a paused session must stop reading.
     private var hasEnoughInput: Bool {

@@ -67,7 +67,7 @@ extension ByteSlice {
     /// The rest of the handshake, and `channel.open`.
     static func opening(host: ByteString = "/", heartbeat: UInt16 = 0) -> ByteSlice {
         let size = UInt32(AMQPClient.maximumFrame)
-        let tune = AMQPMethod.connectionTuneOk(channelMax: 16, frameMax: size, heartbeat: heartbeat)
+        let tune = AMQPMethod.connectionTuneOk(channelMax: 32, frameMax: size, heartbeat: heartbeat)
         return joined([methods(tune, .connectionOpen(host: host), on: 0), methods(.channelOpen)])
     }
 }
