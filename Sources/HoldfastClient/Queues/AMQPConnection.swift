@@ -202,7 +202,7 @@ package final class AMQPConnection: StreamHandler {
         let secret = ByteString("\0\(user ?? "guest")\0\(exchange(&password, with: ""))")
         let capabilities: FieldTable = [
             "connection.blocked": .bool(true), "authentication_failure_close": .bool(true),
-            "consumer_cancel_notify": .bool(true),
+            "consumer_cancel_notify": .bool(true), "holdfast.delivery_count": .bool(true),
         ]
         send(
             .connectionStartOk(

@@ -91,7 +91,7 @@ final class QueueCall: QueueSessionDelegate, QueueChannelDelegate {
             request(.get(queue, options)) { [self] response in
                 guard let delivery = response.delivery?.content else { return use(nil) }
                 var message = delivery.message
-                message.properties = gateway.deliver(message, failures: delivery.failures, limit: limit)
+                message.properties = gateway.deliver(message, of: delivery, limit: limit)
                 let taken = Taken(message: message, isRedelivered: delivery.isRedelivered, remaining: response.messages)
                 charge(.consumerByteRate, bytes: taken.bytes)
                 use(taken)

@@ -244,7 +244,8 @@ def test_the_golden_files_are_read(new_cluster, scratch, source):
         assert "early" in listing and "late" in listing, listing
     for name in ("early", "late"):
         check_queues(cluster, name)
-    with Client(cluster.leader().amqp_port) as client:
+    counting = {"capabilities": {"holdfast.delivery_count": True}}
+    with Client(cluster.leader().amqp_port, client_properties=counting) as client:
         assert [client.take(f"{name} failed").headers["x-delivery-count"] for name in ("early", "late")] == [1, 1]
     assert publish_with_ids(cluster, "early", "late", "new") == 3
     assert read(cluster, "left") == [b"early", b"late"]

@@ -46,7 +46,7 @@ extension Delivery {
     package func encode(into writer: inout ByteWriter) {
         message.encode(into: &writer)
         receipt.encode(into: &writer)
-        writer.uint8(isRedelivered ? 1 : 0)
+        writer.uint8((isRedelivered ? 1 : 0) | (showsCounts ? 2 : 0))
     }
 
     /// Decodes a delivery. `last` is the message before it, whose exchange and routing key it shares if they are equal.
@@ -54,7 +54,9 @@ extension Delivery {
         try last.replace(from: &reader)
         message = last
         receipt = try Receipt(from: &reader)
-        isRedelivered = try reader.uint8() != 0
+        let flags = try reader.uint8()
+        isRedelivered = flags & 1 != 0
+        showsCounts = flags & 2 != 0
     }
 }
 

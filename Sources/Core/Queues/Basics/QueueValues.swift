@@ -49,7 +49,11 @@ package struct Delivery: Equatable, Sendable {
     package let receipt: Receipt
     /// False only if no leader has delivered this message before.
     package let isRedelivered: Bool
+    /// Whether the queue tells its consumers the numbers of earlier deliveries. It is false if there are none.
+    package var showsCounts = false
 
+    /// Number of earlier deliveries, as far as this leader knows. Only failed ones outlive a failover.
+    package var requeues: Int { Int(max(receipt.attempts.requeues, receipt.attempts.failures)) }
     /// Number of failed deliveries.
     package var failures: Int { Int(receipt.attempts.failures) }
 }

@@ -255,14 +255,15 @@ final class Dispatcher {
         if !queue.assigned.offsets.isEmpty { queue.assigned.offsets.remove(stored.offset) }
         queue.traffic.onDelivered(isRedelivered: isRedelivered, now: context.now)
         queue.assigned.deliveriesBeforeLimit = max(queue.assigned.deliveriesBeforeLimit - 1, 0)
-        // After a failed delivery, the session must decode the properties to add a header. Charge that work, too.
+        // For a requeued message, the session may have to decode the properties to add headers. Charge that work, too.
+        let wasRequeued = attempts.requeues > 0 || attempts.failures > 0
         let size = stored.message.properties.count
-        context.charge(Steps.copying(size) + (attempts.failures > 0 ? Steps.decoding(bytes: size) : 0))
+        context.charge(Steps.copying(size) + (wasRequeued ? Steps.decoding(bytes: size) : 0))
         if acknowledges { queue.unacked.count += 1 }
         return Delivery(
             message: stored.message,
             receipt: Receipt(queue: queue.id, message: summary, attempts: attempts, needsAck: acknowledges),
-            isRedelivered: isRedelivered)
+            isRedelivered: isRedelivered, showsCounts: wasRequeued && queue.showsDeliveryCounts)
     }
 
     // MARK: Pausing limits after a failover

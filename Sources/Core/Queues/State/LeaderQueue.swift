@@ -99,6 +99,11 @@ final class LeaderQueue {
 
     var name: QueueName { declaration.name }
     var settings: QueueSettings { _read { yield policy.settings } }
+    /// Whether the application expects delivery counts, which RabbitMQ has only in quorum queues. A delivery limit from
+    /// a policy does not count, because RabbitMQ applies no such policy to a classic queue.
+    var showsDeliveryCounts: Bool {
+        settings.isQuorum || settings.deliveryLimit != nil && declaration.arguments["x-delivery-limit"] != nil
+    }
     /// Partition with the messages.
     var key: PartitionKey { PartitionKey(queue: UInt32(id)) }
     var counts: QueueCounts { QueueCounts(ready: Int(messages.ready.count), consumers: consumers.count) }

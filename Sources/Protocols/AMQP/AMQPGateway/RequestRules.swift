@@ -121,12 +121,18 @@ extension AMQPGateway {
         if isReturned { metrics.returned += 1 }
     }
 
-    /// Counts a delivery, and returns the properties that its client gets. They have at most `limit` bytes.
-    package func deliver(_ message: QueueMessage, failures: Int, limit: Int) -> ByteSlice {
+    /// Counts a delivery, and returns the properties that its client gets. They have at most `limit` bytes. With
+    /// `wantsFailures`, the client gets `x-delivery-count` from every type of queue.
+    package func deliver(_ message: QueueMessage, of delivery: Delivery, limit: Int, wantsFailures: Bool = false)
+        -> ByteSlice
+    {
         metrics.delivered += 1
         metrics.deliveredBytes += UInt64(message.body.count)
-        guard failures > 0 else { return message.properties }
-        let properties = Channel.adding("x-delivery-count", Int64(failures), to: message.properties)
+        guard delivery.showsCounts || wantsFailures && delivery.failures > 0 else { return message.properties }
+        var counts = FieldTable()
+        if delivery.showsCounts { counts["x-acquired-count"] = .int64(Int64(delivery.requeues)) }
+        if delivery.failures > 0 { counts["x-delivery-count"] = .int64(Int64(delivery.failures)) }
+        let properties = Channel.adding(counts, to: message.properties)
         return properties.count > limit ? message.properties : properties
     }
 }

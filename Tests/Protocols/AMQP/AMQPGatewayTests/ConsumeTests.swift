@@ -98,19 +98,41 @@ struct ConsumeTests {
     }
 
     @Test func onlyRejectsAndLostChannelsCountAsFailures() throws {
-        let client = try AMQPCluster().connect(declaring: "q")
+        let client = try AMQPCluster().connect()
+        try client.declare("q", .durable, ["x-queue-type": .text("quorum")])
         try client.call(.publish("a") { $0.headers = ["k": .void] }, .get)
         let returns: [(ByteSlice, count: Int64?)] = [
             (.methods(.nack(tag: 1, multiple: false, requeue: true)), nil), (.methods(.recover(requeue: true)), nil),
             (.methods(.reject(tag: 3, requeue: true)), 1), (.methods(.channelClose(CloseReply()), .channelOpen), 2),
         ]
-        for (input, count) in returns {
+        for (position, (input, count)) in returns.enumerated() {
             let reply = try #require(try client.call(input, .get).last)
             guard case .getOk(_, true, "", "q", 0) = reply.method else { throw TestError("\(reply.method)") }
             #expect(reply.properties.headers?["x-delivery-count"]?.integer == count)
+            #expect(reply.properties.headers?["x-acquired-count"] == .int64(Int64(position + 1)))
             #expect(reply.properties.headers?["k"] == .void)
         }
         #expect(try client.ending(after: .ack(1), .ack(1)) == "channel 406")
+    }
+
+    @Test func aClassicQueueAddsNoHeaderUnlessTheClientAsksForIt() throws {
+        let cluster = try AMQPCluster(count: 3)
+        let client = try cluster.connect(to: cluster.follower, declaring: "q")
+        try client.call(.publish("a") { $0.headers = ["k": .text("v")] }, .get)
+        let again = try client.call(.methods(.reject(tag: 1, requeue: true)), .consume()).last
+        #expect(again?.body == "a" && again?.properties.headers == ["k": .text("v")])
+        client.disconnect()
+        let other = cluster.dial()
+        try other.call(.login(capability: "holdfast.delivery_count"), .opening())
+        #expect(try other.call(.get).last?.properties.headers == ["k": .text("v"), "x-delivery-count": .int64(2)])
+    }
+
+    @Test func aDeclaredDeliveryLimitAddsTheCounts() throws {
+        let cluster = try AMQPCluster(count: 3)
+        let client = try cluster.connect(to: cluster.follower)
+        try client.declare("q", [], ["x-delivery-limit": .int8(5)])
+        let again = try client.call(.publish("a"), .get, .methods(.reject(tag: 1, requeue: true)), .get).last
+        #expect(again?.properties.headers == ["x-acquired-count": .int64(1), "x-delivery-count": .int64(1)])
     }
 
     @Test func deliveriesOfACancelledConsumerCanStillBeAcked() throws {

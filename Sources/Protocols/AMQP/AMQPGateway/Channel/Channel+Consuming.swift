@@ -144,20 +144,21 @@ extension Channel {
 
     private func sendContent(_ message: QueueMessage, of delivery: ChannelDelivery) {
         updateConsumerBytes()
-        let failures = delivery.content.failures
-        let properties = gateway.deliver(message, failures: failures, limit: session.maximumPropertyBytes)
+        let properties = gateway.deliver(
+            message, of: delivery.content, limit: session.maximumPropertyBytes,
+            wantsFailures: session.parameters.wantsFailures)
         session.output.content(properties: properties, body: message.body, channel: number)
         if delivery.content.receipt.needsAck { return }
         if session.unwritten.isEmpty { session.link.limitUnsent() }
         session.unwritten.add(tag: delivery.tag, of: queues, end: session.link.summary.sentBytes + session.output.count)
     }
 
-    /// Returns the properties with a header added, or unchanged if they cannot be decoded.
-    static func adding(_ header: ByteString, _ number: Int64, to bytes: ByteSlice) -> ByteSlice {
+    /// Returns the properties with headers added, or unchanged if they cannot be decoded.
+    static func adding(_ added: FieldTable, to bytes: ByteSlice) -> ByteSlice {
         do {
             var properties = try MessageProperties(bytes)
             var headers = properties.headers ?? [:]
-            headers[header] = .int64(number)
+            for field in added.fields { headers[field.name] = field.value }
             properties.headers = headers
             return properties.encode()
         } catch {

@@ -60,7 +60,7 @@ extension Channel {
     func streamProperties(of delivery: Delivery) -> ByteSlice {
         let stored = delivery.message.properties
         let offset = delivery.receipt.offset
-        let whole = Self.adding(Self.streamOffset, offset, to: stored)
+        let whole = Self.adding([Self.streamOffset: .int64(offset)], to: stored)
         if whole.count <= session.maximumPropertyBytes { return whole }
         var short = MessageProperties()
         short.headers = [Self.streamOffset: .int64(offset), "x-omitted-property-bytes": .int64(Int64(stored.count))]

@@ -26,6 +26,8 @@ struct ConnectionParameters {
     var supportsBlocked = false
     /// Whether the client expects `connection.close` if its login is refused. Others expect only a closed socket.
     var supportsAuthenticationFailure = false
+    /// Whether the client asks for `x-delivery-count` on all types of queues, as Holdfast's Swift client does.
+    var wantsFailures = false
     /// Whether `basic.qos` without `global` also applies to running consumers. py-amqp expects that of every broker
     /// that is not called RabbitMQ, and Celery raises its prefetch in this way.
     var changesRunningPrefetch = false
@@ -81,6 +83,7 @@ extension AMQPSession {
             parameters.supportsCancel = capabilities?["consumer_cancel_notify"] == .bool(true)
             parameters.supportsBlocked = capabilities?["connection.blocked"] == .bool(true)
             parameters.supportsAuthenticationFailure = capabilities?["authentication_failure_close"] == .bool(true)
+            parameters.wantsFailures = capabilities?["holdfast.delivery_count"] == .bool(true)
             parameters.changesRunningPrefetch = properties["product"]?.text == "py-amqp"
             parameters.clientProperties = PackedTable(properties)
             link.summary.setName((properties["connection_name"] ?? properties["product"])?.text)

@@ -51,12 +51,14 @@ extension ByteSlice {
 
     /// The protocol header and `connection.start-ok`.
     static func login(
-        _ mechanism: ByteString = "PLAIN", _ response: ByteString = "\0guest\0guest", product: ByteString = ""
+        _ mechanism: ByteString = "PLAIN", _ response: ByteString = "\0guest\0guest", product: ByteString = "",
+        capability: ByteString? = nil
     ) -> ByteSlice {
-        let capabilities: FieldTable = [
+        var capabilities: FieldTable = [
             "consumer_cancel_notify": .bool(true), "connection.blocked": .bool(true),
             "authentication_failure_close": .bool(true),
         ]
+        if let capability { capabilities[capability] = .bool(true) }
         var properties: FieldTable = ["capabilities": .table(capabilities)]
         if !product.isEmpty { properties["product"] = .text(product) }
         let start = AMQPMethod.connectionStartOk(
