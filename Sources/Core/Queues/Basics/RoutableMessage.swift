@@ -61,6 +61,8 @@ package struct DeadLetterEvent {
     /// Exchange and routing keys with which the message had reached `queue`.
     package let exchange: ByteString
     package let routingKeys: [ByteString]
+    /// Whether this is the first such event since the message was published or redriven.
+    package let isFirst: Bool
 }
 
 /// Reason why a message leaves its queue without an acknowledgement.

@@ -39,6 +39,7 @@ struct DeadLetter {
     /// Records that the message leaves `queue`, and addresses it to the queue's dead-letter exchange. `time` is in
     /// milliseconds since 1970.
     mutating func leave(_ queue: LeaderQueue, _ reason: DeadLetterReason, time: Int64) {
+        let isFirst = history.origin == nil
         history.origin = MessageHistory.Origin(
             queue: queue.name.name, exchange: message.exchange, routingKey: message.routingKey,
             keysAreDenied: history.keysAreDenied)
@@ -50,7 +51,8 @@ struct DeadLetter {
             history.visited.append(queue.name.name)
         }
         let event = DeadLetterEvent(
-            queue: queue.name.name, reason: reason, time: time, exchange: message.exchange, routingKeys: keys)
+            queue: queue.name.name, reason: reason, time: time, exchange: message.exchange, routingKeys: keys,
+            isFirst: isFirst)
         isAnnotated = properties.record(event)
         message.properties = properties.encoded
         if let key = queue.settings.deadLetterKey {

@@ -136,12 +136,12 @@ package struct AMQPProperties: ProtocolProperties {
         encodeIfFitting()
     }
 
-    /// Records the event in the `x-death` header. If a client has republished the message with that header, counting
-    /// continues from the header's value.
+    /// Records the event in the `x-death` header. As in RabbitMQ 4, the first event replaces the headers that a
+    /// client has published.
     private mutating func addDeath(_ event: DeadLetterEvent) {
         let queue = FieldValue.text(event.queue)
         let reason = FieldValue.text(Self.name(of: event.reason))
-        var earlier = decoded.headers?[Self.deathsHeader]?.array?.compactMap(\.table) ?? []
+        var earlier = event.isFirst ? [] : decoded.headers?[Self.deathsHeader]?.array?.compactMap(\.table) ?? []
         var death: FieldTable = [
             "count": .int64(0), "reason": reason, "queue": queue,
             "time": .timestamp(UInt64(max(event.time, 0).converted(from: .milliseconds, to: .seconds))),
@@ -153,7 +153,7 @@ package struct AMQPProperties: ProtocolProperties {
         }
         death["count"] = .int64(min(death["count"]?.integer ?? 0, .max - 1) + 1)
         var headers = decoded.headers.take() ?? FieldTable()
-        for prefix in (headers["x-first-death-reason"] == nil ? ["x-first-death"] : []) + ["x-last-death"] {
+        for prefix in (event.isFirst || headers["x-first-death-reason"] == nil ? ["x-first-death"] : []) + ["x-last-death"] {
             headers[ByteString(prefix + "-reason")] = reason
             headers[ByteString(prefix + "-queue")] = queue
             headers[ByteString(prefix + "-exchange")] = .text(event.exchange)

@@ -21,12 +21,13 @@ struct DeadLetterTests {
         try rig.declare("work")
         try rig.declare("second", .deadLetters(to: "work", ["x-message-ttl": .int32(10)]))
         try rig.declare("first", .deadLetters(to: "second", ["x-message-ttl": .int32(10)]))
-        var headers: FieldTable?
-        for round in 1...3 {
+        var headers: FieldTable? = ["x-first-death-reason": .text("rejected"), "x-first-death-queue": .text("old")]
+        for _ in 1...3 {
             try rig.publish("job", to: "first", headers: headers)
             rig.cluster.run(milliseconds: 200)
             headers = try #require(try rig.get("work", acknowledges: false)).headers
-            #expect(headers?["x-death"]?.array?.map { $0.table?["count"]?.integer } == [Int64(round), Int64(round)])
+            #expect(headers?["x-death"]?.array?.map { $0.table?["count"]?.integer } == [1, 1])
+            #expect(headers?["x-first-death-queue"] == .text("first"))
         }
     }
 
