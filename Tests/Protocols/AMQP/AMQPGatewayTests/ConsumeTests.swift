@@ -135,6 +135,16 @@ struct ConsumeTests {
         #expect(again?.properties.headers == ["x-acquired-count": .int64(1), "x-delivery-count": .int64(1)])
     }
 
+    @Test func aDirectReplyArrivesWithItsRoutingKeyAndWithoutBCC() throws {
+        let client = try AMQPCluster().connect(declaring: "q")
+        let replies: ByteString = "amq.rabbitmq.reply-to"
+        let request = try client.call(.consume(replies, .noAck), .publish("a") { $0.replyTo = replies }, .get).last
+        let key = try #require(request?.properties.replyTo)
+        let reply = try client.call(.publish("b", to: key) { $0.headers = ["BCC": .array([]), "k": .void] }).last
+        #expect(reply?.method == .deliver(consumer: replies, tag: 2, isRedelivered: false, exchange: "", key: key))
+        #expect(reply?.properties.headers == ["k": .void])
+    }
+
     @Test func deliveriesOfACancelledConsumerCanStillBeAcked() throws {
         let client = try AMQPCluster().connect(declaring: "q")
         try client.call(.publish("a"), .consume())

@@ -134,12 +134,18 @@ extension Channel {
 
     func onDelivery(_ delivery: ChannelDelivery, for subscription: ChannelConsumer) {
         var message = delivery.content.message
+        if replyAddress != nil { restoreReplyKey(of: &message, for: subscription) }
         if subscription.readsStream { message.properties = streamProperties(of: delivery.content) }
         send(
             .deliver(
                 consumer: subscription.tag, tag: delivery.tag, isRedelivered: delivery.content.isRedelivered,
                 exchange: message.exchange, key: message.routingKey))
         sendContent(message, of: delivery)
+    }
+
+    /// Gives a direct reply the routing key with which it was published. The log has only that key's hash.
+    private func restoreReplyKey(of message: inout QueueMessage, for subscription: ChannelConsumer) {
+        if let replyAddress, subscription.queueName.name == replyAddress.queue { message.routingKey = replyAddress.key }
     }
 
     private func sendContent(_ message: QueueMessage, of delivery: ChannelDelivery) {

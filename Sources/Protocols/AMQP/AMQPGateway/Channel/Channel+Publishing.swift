@@ -147,6 +147,11 @@ extension Channel {
         guard isReply(message) else { return nil }
         var message = message
         message.routingKey = QueueName.replyQueue(forKey: message.routingKey)
+        if properties.headers?["BCC"] != nil {
+            var visible = properties
+            visible.headers?["BCC"] = nil
+            message.properties = visible.encode()
+        }
         var reply = RoutableMessage(message)
         reply.attributes = properties.attributes
         return reply
