@@ -23,6 +23,21 @@ def tool(cluster):
 
 
 @pytest.mark.slow
+def test_a_modulus_hash_exchange_is_declared_and_exported(amqp, tool):
+    queues = [amqp.queue(), amqp.queue()]
+    name = f"{queues[0]}-shards"
+    tool("exchange", "declare", name, "--type", "x-modulus-hash")
+    for queue in queues:
+        amqp.channel.queue_bind(queue, name, "")
+    for _ in range(3):
+        amqp.channel.basic_publish(name, "key", b"x")
+    assert sorted(amqp.ready(queue) for queue in queues) == [0, 3]
+    exported = json.loads(tool("definitions", "export", "-"))["exchanges"]
+    assert [one["type"] for one in exported if one["name"] == name] == ["x-modulus-hash"]
+    amqp.channel.exchange_delete(name)
+
+
+@pytest.mark.slow
 def test_a_queue_is_shown_purged_and_deleted(amqp, cluster, tool):
     name = amqp.queue(message_ttl=3_600_000)
     amqp.channel.queue_bind(name, "amq.topic", "order.#")

@@ -6,12 +6,32 @@ extension Binding {
     var weight: UInt32? { key.count > 15 ? nil : UInt32(key).flatMap { $0 > 0 ? $0 : nil } }
 }
 
-/// Weighted rendezvous hashing (Schindelhauer and Schomaker, "Weighted Distributed Hash Tables", 2005). It needs no
-/// stored ring, and a change of one binding moves only keys from or to that binding.
-///
 /// Never change these hashes: leaders of different builds must choose the same queue.
 extension BindingIndex {
+    /// Finds the one destination for all `keys` together: their hash, modulo the number of bindings. A destination
+    /// with several bindings gets several shares. The queues in `deleting` are left out.
+    func find(
+        modulusOf keys: [ByteString], from source: Endpoint, deleting: Set<QueueID>, _ search: inout BindingSearch
+    ) {
+        var destinations: [Binding.Destination] = []
+        search.steps += 2 * BindingSearch.lookUpSteps + keys.count
+        for entry in entries(from: source) {
+            search.steps += 4
+            if search.isOverBudget { return }
+            if isLive(entry), !deleting.contains(entry.target) { destinations.append(entry.binding.destination) }
+        }
+        if destinations.isEmpty { return }
+        // The order of the index depends on binding keys, and on ids that differ between nodes.
+        destinations.sort()
+        var hash = UInt64.zero
+        for key in keys { hash = Self.mix(hash ^ Self.hash(key, &search)) }
+        search.found.append(destinations[Int(hash % UInt64(destinations.count))])
+    }
+
     /// Finds the one destination for `value`. The queues in `deleting` are left out.
+    ///
+    /// This is weighted rendezvous hashing (Schindelhauer and Schomaker, "Weighted Distributed Hash Tables", 2005). It
+    /// needs no stored ring, and a change of one binding moves only keys from or to that binding.
     func find(hashOf value: FieldValue, from source: Endpoint, deleting: Set<QueueID>, _ search: inout BindingSearch) {
         var writer = ByteWriter(capacity: 64)
         value.normalized.encode(into: &writer)

@@ -7,6 +7,7 @@ package enum ExchangeType: UInt8, CaseIterable, Sendable, BinaryCodable {
     case consistentHash
     /// Keeps a message for its `RoutingProperties.delay`, and then routes it like the type in `x-delayed-type`.
     case delayed
+    case modulusHash
 
     package var name: ByteString {
         switch self {
@@ -16,6 +17,7 @@ package enum ExchangeType: UInt8, CaseIterable, Sendable, BinaryCodable {
         case .headers: "headers"
         case .consistentHash: "x-consistent-hash"
         case .delayed: "x-delayed-message"
+        case .modulusHash: "x-modulus-hash"
         }
     }
 }

@@ -125,6 +125,7 @@ package struct Router: Sendable {
                 value = arguments.hashesHeader ? headers?.valueOfName[name] : properties?.hashable[name]
             }
             table.bindings.find(hashOf: value ?? .void, from: source, deleting: deleting, &search)
+        case .modulusHash: table.bindings.find(modulusOf: keys, from: source, deleting: deleting, &search)
         case .topic:
             for key in keys where !search.isOverBudget {
                 find(CacheKey(exchange: exchange.name, key: key), from: source, table, &search)

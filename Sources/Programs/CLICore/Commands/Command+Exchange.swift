@@ -34,7 +34,8 @@ extension Command {
         flags: [
             exchangeFlag,
             Flag(
-                "type", "TYPE", "direct, fanout, topic, headers, x-consistent-hash or x-delayed-message",
+                "type", "TYPE",
+                "direct, fanout, topic, headers, x-consistent-hash, x-modulus-hash or x-delayed-message",
                 default: "direct"),
             Flag(switch: "internal", "accept messages only from other exchanges"), .argument,
         ] + exchangeFlags,

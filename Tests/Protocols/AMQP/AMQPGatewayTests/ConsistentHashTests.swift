@@ -39,6 +39,17 @@ struct ConsistentHashTests {
         #expect(try zip(before, routes()).count { $0 == 1 ? $1 != 1 : $0 == $1 } == 1000)
     }
 
+    @Test func aModulusHashGivesEachBindingOneShare() throws {
+        let client = try AMQPCluster().connect(declaring: "a", "b")
+        try client.call(.methods(.exchangeDeclare(name: "e", type: "x-modulus-hash")))
+        #expect(try client.call(.publish("none", by: "e", isMandatory: true)).map(\.body) == ["none"])
+        try client.call(Self.bind("b", "first"), Self.bind("a", "second"), Self.bind("b", "third"))
+        try client.call(.joined((0..<12).map { .publish("\($0)", to: ByteString("\($0)"), by: "e") }))
+        // The keys are exact, because no build may change the hash.
+        #expect(try client.drain("a") == ["3", "8", "10"])
+        #expect(try client.drain("b") == ["0", "1", "2", "4", "5", "6", "7", "9", "11"])
+    }
+
     @Test(.slow, arguments: ["user", "message_id", "correlation_id", "timestamp"] as [ByteString])
     func aHeaderOrPropertyReplacesTheKey(name: ByteString) throws {
         let client = try AMQPCluster().connect(declaring: "a", "b")
