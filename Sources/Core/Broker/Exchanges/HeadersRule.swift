@@ -23,7 +23,7 @@ struct HeadersRule {
     func matches(_ headers: MessageHeaders) -> Bool {
         for field in conditions {
             let value = headers.valueOfName[field.name]
-            let isMet = value.map { field.value == .void || $0.isEquivalent(to: field.value) } ?? false
+            let isMet = value.map { field.value == .void || $0.meets(field.value) } ?? false
             if isMet != needsAll { return isMet }
         }
         return needsAll
@@ -44,6 +44,18 @@ struct HeadersRule {
     }
 }
 
+extension FieldValue {
+    /// A timestamp as an integer of milliseconds, which RabbitMQ compares with bindings; nil for other values.
+    fileprivate var timestampMilliseconds: FieldValue? {
+        guard case .timestamp(let seconds) = self else { return nil }
+        return .int64(Int64(clamping: seconds).converted(from: .seconds, to: .milliseconds))
+    }
+
+    fileprivate func meets(_ condition: FieldValue) -> Bool {
+        isEquivalent(to: condition) || timestampMilliseconds?.isEquivalent(to: condition) == true
+    }
+}
+
 /// The headers of one message, hashed once for all headers exchanges that route the message.
 struct MessageHeaders {
     /// Value of each header. If a name is repeated, its last value counts, as in RabbitMQ.
@@ -56,6 +68,7 @@ struct MessageHeaders {
             valueOfName[field.name] = field.value
             hashes.append(HeadersRule.hash(field.name, .void))
             hashes.append(HeadersRule.hash(field.name, field.value))
+            if let time = field.value.timestampMilliseconds { hashes.append(HeadersRule.hash(field.name, time)) }
         }
         hashes.sort()
     }

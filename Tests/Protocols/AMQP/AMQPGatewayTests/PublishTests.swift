@@ -67,6 +67,16 @@ struct PublishTests {
         #expect(try client.drain() == ["a"])
     }
 
+    @Test func aTimestampHeaderMatchesItsMilliseconds() throws {
+        let client = try AMQPCluster().connect(declaring: "q")
+        try client.call(
+            .methods(.queueBind(queue: "q", exchange: "amq.match", key: "", arguments: ["t": .int32(5000)])))
+        for seconds in [5, 5000, .max] as [UInt64] {
+            try client.call(.publish("\(seconds)", by: "amq.match") { $0.headers = ["t": .timestamp(seconds)] })
+        }
+        #expect(try client.drain() == ["5"])
+    }
+
     @Test func messagesOfTwoChannelsMayBeInterleavedAndCutAnywhere() throws {
         let client = try AMQPCluster().connect(declaring: "q")
         let large = String(repeating: "0123456789", count: 5000)
