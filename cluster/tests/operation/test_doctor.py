@@ -234,6 +234,12 @@ def test_the_events_name_only_what_the_user_may_see(new_cluster):
     assert names(Api(node, login="eve:secret")("/events")) == {"shown"}
 
 
+def test_a_client_of_an_unsupported_amqp_feature_is_named(cluster, api):
+    with connect(api.node, "random") as client, pytest.raises(pika.exceptions.ChannelClosedByBroker):
+        client.channel().exchange_declare("random", "x-local-random")
+    assert ("unsupported-feature", "random") in doctor(cluster, api.node)
+
+
 def test_a_discarded_publish_is_a_loss_and_an_alarm(api):
     with connect(api.node, "shipper") as shipper:
         shipper.channel().basic_publish("missing", "", b"x")

@@ -7,12 +7,14 @@ package struct QueueRefusal: Error, Equatable, Sendable {
         case notFound = 1
         /// The queue is exclusive to another connection.
         case locked
-        /// The request contradicts the state or a limit, or has invalid arguments.
+        /// The request contradicts the state.
         case conflict
         case forbidden
         case notLeading
         /// Too few nodes answer at the moment. The client should try again.
         case unavailable
+        /// The request exceeds a limit, or has an argument that the broker does not accept.
+        case unsupported
     }
 
     package let kind: Kind

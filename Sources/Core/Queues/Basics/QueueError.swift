@@ -102,6 +102,10 @@ package enum QueueError: Error, Equatable, Sendable {
         case .exclusiveConsumer, .defaultExchange, .reservedName, .standardExchange, .internalExchange: .forbidden
         case .accessRefused, .deletionDenied, .reservedArgument: .forbidden
         case .notEnoughReplicas, .notEnoughReplicasAfterCommit: .unavailable
+        case .invalidArgument, .argumentsTooLarge, .nameTakenByTopic, .outOfMemory, .tooManyConsumers,
+            .tooManyExclusiveQueues, .tooCostlyToRoute, .copiesTooLarge, .excessiveDelay, .tooCostlyToKeep,
+            .transactionTooLarge, .tooManyMessagesInTransaction, .tooManyQueuesInTransaction, .costlyPolicies:
+            .unsupported
         default: .conflict
         }
     }

@@ -130,7 +130,7 @@ extension AdminError {
         }
         switch refusal.kind {
         case .notFound: self.init(404, "not-found", refusal.text)
-        case .locked, .conflict: self.init(409, "conflict", refusal.text)
+        case .locked, .conflict, .unsupported: self.init(409, "conflict", refusal.text)
         case .forbidden: self.init(403, "forbidden", refusal.text)
         case .notLeading, .unavailable: self = .outcomeUnknown
         }

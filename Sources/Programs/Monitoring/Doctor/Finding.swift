@@ -36,6 +36,7 @@ package struct Finding: JSONConvertible {
         case oneway
         case refusedVersion = "refused-version"
         case discarded, unroutable
+        case unsupportedFeature = "unsupported-feature"
         case asyncFlush = "async-flush"
         case volatileData = "volatile-data"
         case leaderAcks = "leader-acks"
@@ -44,6 +45,7 @@ package struct Finding: JSONConvertible {
         case nearRetention = "near-retention"
         case missed
         case autoAck = "auto-ack"
+        case lateAcks = "late-acks"
         case skipped
         case noBackup = "no-backup"
 
@@ -55,6 +57,8 @@ package struct Finding: JSONConvertible {
             case .queueDrops, .nearRetention, .missed: .retention
             case .autoAck, .skipped: .consumer
             case .noBackup: .cluster
+            case .unsupportedFeature: .producer
+            case .lateAcks: .consumer
             }
         }
     }
@@ -119,6 +123,16 @@ extension ClientRisk.Kind {
                 "Set acks=all, or remove the topic's setting holdfast.acks.leader=allow."
             )
         case .noConfirms: (.noConfirms, "publishes without confirms", "Turn on publisher confirms (confirm.select).")
+        case .unsupportedFeature:
+            (
+                .unsupportedFeature, "uses an AMQP feature that Holdfast lacks, or exceeds a limit",
+                "Search the log of its node for 'AMQP client error', which has the reason."
+            )
+        case .lateAcks:
+            (
+                .lateAcks, "holds deliveries beyond a consumer timeout, or so many that it gets no more",
+                "Set a prefetch count and acknowledge sooner, or raise x-consumer-timeout."
+            )
         case .oneway: (.oneway, "sends oneway", "Use a synchronous send, and wait for SEND_OK.")
         case .refusedVersion:
             (

@@ -93,9 +93,7 @@ package struct AMQPProperties: ProtocolProperties {
     private static func keys(in header: ByteString, of headers: FieldTable) throws(AMQPError) -> [ByteString] {
         guard let value = headers[header] else { return [] }
         guard let list = value.array, list.count <= maximumKeys else {
-            throw AMQPError(
-                .preconditionFailed,
-                "invalid message: header \(header) must be an array of at most \(maximumKeys) texts")
+            throw .unsupported("invalid message: header \(header) must be an array of at most \(maximumKeys) texts")
         }
         return keys(in: list)
     }
@@ -153,7 +151,9 @@ package struct AMQPProperties: ProtocolProperties {
         }
         death["count"] = .int64(min(death["count"]?.integer ?? 0, .max - 1) + 1)
         var headers = decoded.headers.take() ?? FieldTable()
-        for prefix in (event.isFirst || headers["x-first-death-reason"] == nil ? ["x-first-death"] : []) + ["x-last-death"] {
+        for prefix in (event.isFirst || headers["x-first-death-reason"] == nil ? ["x-first-death"] : []) + [
+            "x-last-death"
+        ] {
             headers[ByteString(prefix + "-reason")] = reason
             headers[ByteString(prefix + "-queue")] = queue
             headers[ByteString(prefix + "-exchange")] = .text(event.exchange)

@@ -10,6 +10,11 @@ import HoldfastRecords
 /// RabbitMQ's rules for the requests of one client in one virtual host. AMQP channels and the management API both
 /// follow them. The leader checks the permissions to queues and exchanges.
 package struct RequestRules {
+    /// Exchanges to which RabbitMQ itself publishes.
+    private static let missingExchanges: [ByteString] = [
+        "amq.rabbitmq.trace", "amq.rabbitmq.event", "amq.rabbitmq.log",
+    ]
+
     let gateway: AMQPGateway
     let permissions: Permissions
     let host: ByteString
@@ -42,7 +47,8 @@ package struct RequestRules {
         _ name: ByteString, type: ByteString, options: ExchangeOptions, arguments: FieldTable
     ) throws(AMQPError) -> ExchangeDeclaration {
         guard let type = ExchangeType.allCases.first(where: { ByteString($0.name) == type }) else {
-            throw AMQPError(.preconditionFailed, "unknown exchange type '\(type)'")
+            let known = ExchangeType.allCases.map(\.name.description).joined(separator: ", ")
+            throw .unsupported("unknown exchange type '\(type)'; the types are \(known)")
         }
         return ExchangeDeclaration(
             name: named(name), type: type, isDurable: options.contains(.durable),
@@ -65,7 +71,11 @@ package struct RequestRules {
         from source: ByteString, to target: BindingRequest.Target, named destination: ByteString, key: ByteString,
         arguments: FieldTable
     ) throws(AMQPError) -> BindingRequest {
-        BindingRequest(
+        if Self.missingExchanges.contains(source) {
+            let text = "no \(QueueResource.exchange(named(source))); Holdfast publishes no traces, events or logs"
+            throw AMQPError(.notFound, text, isUnsupported: true)
+        }
+        return BindingRequest(
             source: named(source), target: target, destination: destination, key: key,
             arguments: try checked(arguments, of: .exchange(named(source))))
     }
@@ -102,8 +112,7 @@ package struct RequestRules {
 extension AMQPGateway {
     func checkBodySize(_ size: UInt64) throws(AMQPError) {
         if size <= UInt64(maximumBodyBytes) { return }
-        throw AMQPError(
-            .preconditionFailed, "message size \(size) is larger than configured max size \(maximumBodyBytes)")
+        throw .unsupported("message size \(size) is larger than configured max size \(maximumBodyBytes)")
     }
 
     func countPublished(_ message: QueueMessage) {

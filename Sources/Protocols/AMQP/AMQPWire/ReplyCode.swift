@@ -47,10 +47,13 @@ package enum ReplyCode: UInt16, Sendable {
 package struct AMQPError: Error, Equatable, Sendable, CustomStringConvertible {
     package let code: ReplyCode
     package let text: String
+    /// Whether the cause is a missing feature or a limit of this broker, so that the client may work with another.
+    package let isUnsupported: Bool
 
-    package init(_ code: ReplyCode, _ text: String) {
+    package init(_ code: ReplyCode, _ text: String, isUnsupported: Bool = false) {
         self.code = code
         self.text = text
+        self.isUnsupported = isUnsupported
     }
 
     package var description: String { "\(code.name) - \(text)" }

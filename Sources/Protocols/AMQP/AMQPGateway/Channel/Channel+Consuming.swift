@@ -185,6 +185,7 @@ extension Channel {
     func onTimedOut(milliseconds: Int64) {
         guard state == .open else { return }
         gateway.metrics.consumerTimeouts += 1
+        session.link.note(.lateAcks)
         let text = "delivery acknowledgement on channel \(number) timed out. Timeout value used: \(milliseconds) ms"
         fail(AMQPError(.preconditionFailed, text), method: 0)
     }
@@ -196,7 +197,9 @@ extension Channel {
     }
 
     func updateConsumerBytes() {
-        let bytes = consumers.count * Self.consumerCost + queues.unackedCount * Self.deliveryCost
+        let unacked = queues.unackedCount
+        if unacked >= Int(UInt16.max) { session.link.note(.lateAcks) }
+        let bytes = consumers.count * Self.consumerCost + unacked * Self.deliveryCost
         session.heldBytes += bytes - consumerBytes
         consumerBytes = bytes
     }

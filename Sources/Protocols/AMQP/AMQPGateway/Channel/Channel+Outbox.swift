@@ -145,6 +145,7 @@ extension Channel {
     }
 
     private static func unsupportedInSpool(_ subject: String) -> AMQPError {
-        AMQPError(.accessRefused, "this is a spool, which only accepts messages; connect to the cluster for \(subject)")
+        let text = "this is a spool, which only accepts messages; connect to the cluster for \(subject)"
+        return AMQPError(.accessRefused, text, isUnsupported: true)
     }
 }

@@ -121,6 +121,9 @@ extension Channel {
         if gateway.settings.isSpool {
             queues.publish(Outbox.record(of: message, isMandatory ? .mandatory : .publish), options)
         } else if let reply = Self.reply(message, properties) {
+            if properties.headers?["CC"] != nil || properties.headers?["BCC"] != nil {
+                session.reportUnsupported("a direct reply is not copied to the keys in its headers CC and BCC")
+            }
             // A reply needs no permission. If it came back, a user without permissions would learn a key that it can
             // write to.
             queues.publish(

@@ -28,7 +28,7 @@ extension Channel {
     /// Reads a consumer's filter. Refuses all other kinds of filters, because the consumer would get every message.
     func streamFilter(in arguments: FieldTable) throws(AMQPError) -> StreamFilter? {
         func invalid(_ name: ByteString, _ expected: String) -> AMQPError {
-            AMQPError(.preconditionFailed, "invalid arg '\(name)': expected \(expected)")
+            .unsupported("invalid arg '\(name)': expected \(expected)")
         }
         if let other = arguments.fields.first(where: { Self.isUnsupportedFilter($0.name) }) {
             throw invalid(other.name, "x-stream-filter, which is the only kind of filter")

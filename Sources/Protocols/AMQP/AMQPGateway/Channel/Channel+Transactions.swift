@@ -25,7 +25,7 @@ extension Channel {
         let count = gateway.settings.maximumTransactionOperations
         let size = gateway.settings.maximumTransactionBytes
         guard let open = transaction, open.operations < count, open.bytes + bytes <= size else {
-            throw AMQPError(.preconditionFailed, "a transaction may have at most \(count) operations and \(size) bytes")
+            throw .unsupported("a transaction may have at most \(count) operations and \(size) bytes")
         }
         transaction?.operations += 1
     }

@@ -210,6 +210,7 @@ final class Channel {
     func fail(_ error: AMQPError, method: UInt32) {
         guard error.code.isSoft else { return session.fail(error) }
         gateway.metrics.channelErrors += 1
+        if error.isUnsupported { session.reportUnsupported(error.description) }
         close(with: .channelClose(CloseReply(error, method: method)))
     }
 

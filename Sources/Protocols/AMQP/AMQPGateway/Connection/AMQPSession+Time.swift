@@ -1,6 +1,7 @@
 import HoldfastAMQPWire
 import HoldfastBytes
 import HoldfastGatewayCore
+import HoldfastQueueSessions
 
 /// Heartbeats of one connection. Any bytes count as a heartbeat.
 struct Heartbeats {
@@ -33,6 +34,9 @@ extension AMQPSession {
         }
         guard phase == .open else { return }
         updateCredit()
+        if !hasMemoryForDeliveries, channels.values.contains(where: { $0.queues.unackedCount > 0 }) {
+            link.note(.lateAcks)
+        }
         if heartbeats.intervalMilliseconds > 0 { checkHeartbeats(after: milliseconds) }
     }
 

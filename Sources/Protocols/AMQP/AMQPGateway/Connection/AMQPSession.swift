@@ -153,11 +153,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     /// Room for deliveries, in bytes. It shrinks when the user's clients together have much unread output. Otherwise
     /// `GatewayHub` would close slow consumers to free memory.
     var deliveryCapacity: Int {
-        guard phase == .open, !link.isMuted, link.isOpen,
-            heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3
-        else {
-            return 0
-        }
+        guard phase == .open, !link.isMuted, link.isOpen, hasMemoryForDeliveries else { return 0 }
         return max((link.isOutputMemoryLow ? 16 << 10 : 1 << 20) - unsentBytes, 0)
     }
 
@@ -172,6 +168,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     /// Whether the connections of the client's user hold more than its memory quota.
     var isOverQuota: Bool { link.quotaUsage.room(for: .amqpMemory) < 0 }
 
+    var hasMemoryForDeliveries: Bool { heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3 }
+
     /// Charges `bytes` of memory to the connection. Throws if that would exceed the connection's limit.
     func hold(_ bytes: Int) throws(AMQPError) {
         try requireMemory(bytes)
@@ -182,11 +180,18 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
         let limit = gateway.settings.maximumHeldBytesPerConnection
         guard heldBytes + bytes <= limit else {
             throw AMQPError(
-                .resourceError, "unfinished messages, transactions, consumers and deliveries exceed \(limit) bytes")
+                .resourceError, "unfinished messages, transactions, consumers and deliveries exceed \(limit) bytes",
+                isUnsupported: true)
         }
     }
 
     // MARK: Closing
+
+    /// Tells the operator that the client needs a feature that Holdfast lacks, or exceeds one of its limits.
+    func reportUnsupported(_ reason: String) {
+        gateway.onWarning?(link.client.host, reason)
+        link.note(.unsupportedFeature)
+    }
 
     /// Closes the connection with an error. `canRead` is false if the input cannot be split into frames any more.
     func fail(_ error: AMQPError, canRead: Bool = true) {
@@ -195,6 +200,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
             if isClientError {
                 gateway.metrics.connectionErrors += 1
                 gateway.onWarning?(link.client.host, error.description)
+                if error.isUnsupported { link.note(.unsupportedFeature) }
             }
             if phase == .awaitsStartOk, error.code == .accessRefused, !parameters.supportsAuthenticationFailure {
                 transition(to: .closed, reason: error.description)
