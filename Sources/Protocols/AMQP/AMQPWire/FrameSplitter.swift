@@ -26,6 +26,9 @@ package struct FrameSplitter {
         gather(AMQPFrame.protocolHeader.count) ? take(AMQPFrame.protocolHeader.count) : nil
     }
 
+    /// Takes all buffered bytes, for a client that uses other frames.
+    package mutating func takeAll() -> ByteSlice { gather(bufferedBytes) ? take(bufferedBytes) : .empty }
+
     /// The next frame; nil if more bytes must arrive first. After an error, the stream cannot be read any further.
     package mutating func next() throws(AMQPError) -> AMQPFrame? {
         guard gather(AMQPFrame.headSize) else { return nil }

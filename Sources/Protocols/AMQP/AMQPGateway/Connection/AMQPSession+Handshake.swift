@@ -43,14 +43,11 @@ extension AMQPSession {
     /// Protocol header of AMQP 0-9. Some clients send it although they speak 0-9-1, and RabbitMQ serves them.
     private static let olderHeader = ByteSlice(Array("AMQP".utf8) + [1, 1, 0, 9])
 
-    /// Replies to the protocol header. A client of another protocol gets the header that this server expects.
-    func handleProtocolHeader(_ header: ByteSlice) {
-        guard header == AMQPFrame.protocolHeader || header == Self.olderHeader else {
-            gateway.metrics.connectionErrors += 1
-            output.protocolHeader()
-            transition(to: .closed, reason: "the client does not speak AMQP 0-9-1: it began with \(header.array)")
-            return closeLink()
-        }
+    /// Replies to the protocol header, once it has arrived.
+    func handleProtocolHeader() {
+        guard refusal == nil else { return refuseVersion1() }
+        guard let header = input.protocolHeader() else { return }
+        guard header == AMQPFrame.protocolHeader || header == Self.olderHeader else { return refuseProtocol(header) }
         var capabilities = FieldTable()
         for name in Self.capabilities { capabilities[name] = .bool(true) }
         let properties: FieldTable = [

@@ -19,7 +19,7 @@ extension AMQPSession {
         inputState.isRunning = true
         inputState.hasWaitEnded = false
         link.beginRateQuotas(clientID: nil)
-        if phase == .awaitsHeader, let header = input.protocolHeader() { handleProtocolHeader(header) }
+        if phase == .awaitsHeader { handleProtocolHeader() }
         if phase != .awaitsHeader { handleFrames() }
         currentMethod = 0
         lend(to: nil)

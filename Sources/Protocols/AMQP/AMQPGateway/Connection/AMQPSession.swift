@@ -28,6 +28,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     let link: ClientLink
     var phase = Phase.awaitsHeader
     var parameters = ConnectionParameters()
+    /// Handshake with a client of AMQP 1.0; nil for other clients. The phase stays `awaitsHeader` meanwhile.
+    var refusal: Version1Refusal?
     /// The connection's way to the queues; nil before `connection.open`, and after the connection has ended.
     var queueSession: QueueSession?
     /// Whether the client waits for `connection.close-ok`.
