@@ -44,6 +44,7 @@ package struct Finding: JSONConvertible {
         case nearRetention = "near-retention"
         case missed, compacted
         case autoAck = "auto-ack"
+        case lateAcks = "late-acks"
         case skipped
         case noBackup = "no-backup"
 
@@ -53,7 +54,7 @@ package struct Finding: JSONConvertible {
             case .asyncFlush, .volatileData: .sync
             case .leaderAcks, .tooFewNodes: .disk
             case .queueDrops, .nearRetention, .missed, .compacted: .retention
-            case .autoAck, .skipped: .consumer
+            case .autoAck, .lateAcks, .skipped: .consumer
             case .noBackup: .cluster
             }
         }
@@ -120,6 +121,11 @@ extension ClientRisk.Kind {
                 "Set acks=all, or remove the topic's setting holdfast.acks.leader=allow."
             )
         case .noConfirms: (.noConfirms, "publishes without confirms", "Turn on publisher confirms (confirm.select).")
+        case .lateAcks:
+            (
+                .lateAcks, "holds deliveries beyond a consumer timeout, or so many that it gets no more",
+                "Set a prefetch count and acknowledge sooner, or raise x-consumer-timeout."
+            )
         case .oneway: (.oneway, "sends oneway", "Use a synchronous send, and wait for SEND_OK.")
         case .refusedVersion:
             (

@@ -10,6 +10,11 @@ import HoldfastRecords
 /// RabbitMQ's rules for the requests of one client in one virtual host. AMQP channels and the management API both
 /// follow them. The leader checks the permissions to queues and exchanges.
 package struct RequestRules {
+    /// Exchanges to which RabbitMQ itself publishes.
+    private static let missingExchanges: [ByteString] = [
+        "amq.rabbitmq.trace", "amq.rabbitmq.event", "amq.rabbitmq.log",
+    ]
+
     let gateway: AMQPGateway
     let permissions: Permissions
     let host: ByteString
@@ -42,7 +47,8 @@ package struct RequestRules {
         _ name: ByteString, type: ByteString, options: ExchangeOptions, arguments: FieldTable
     ) throws(AMQPError) -> ExchangeDeclaration {
         guard let type = ExchangeType.allCases.first(where: { ByteString($0.name) == type }) else {
-            throw AMQPError(.preconditionFailed, "unknown exchange type '\(type)'")
+            let known = ExchangeType.allCases.map(\.name.description).joined(separator: ", ")
+            throw .unsupported("unknown exchange type '\(type)'; the types are \(known)")
         }
         return ExchangeDeclaration(
             name: named(name), type: type, isDurable: options.contains(.durable),
@@ -65,7 +71,11 @@ package struct RequestRules {
         from source: ByteString, to target: BindingRequest.Target, named destination: ByteString, key: ByteString,
         arguments: FieldTable
     ) throws(AMQPError) -> BindingRequest {
-        BindingRequest(
+        if Self.missingExchanges.contains(source) {
+            let text = "no \(QueueResource.exchange(named(source))); Holdfast publishes no traces, events or logs"
+            throw AMQPError(.notFound, text, isUnsupported: true)
+        }
+        return BindingRequest(
             source: named(source), target: target, destination: destination, key: key,
             arguments: try checked(arguments, of: .exchange(named(source))))
     }
@@ -102,8 +112,7 @@ package struct RequestRules {
 extension AMQPGateway {
     func checkBodySize(_ size: UInt64) throws(AMQPError) {
         if size <= UInt64(maximumBodyBytes) { return }
-        throw AMQPError(
-            .preconditionFailed, "message size \(size) is larger than configured max size \(maximumBodyBytes)")
+        throw .unsupported("message size \(size) is larger than configured max size \(maximumBodyBytes)")
     }
 
     func countPublished(_ message: QueueMessage) {
@@ -121,12 +130,18 @@ extension AMQPGateway {
         if isReturned { metrics.returned += 1 }
     }
 
-    /// Counts a delivery, and returns the properties that its client gets. They have at most `limit` bytes.
-    package func deliver(_ message: QueueMessage, failures: Int, limit: Int) -> ByteSlice {
+    /// Counts a delivery, and returns the properties that its client gets. They have at most `limit` bytes. With
+    /// `wantsFailures`, the client gets `x-delivery-count` from every type of queue.
+    package func deliver(_ message: QueueMessage, of delivery: Delivery, limit: Int, wantsFailures: Bool = false)
+        -> ByteSlice
+    {
         metrics.delivered += 1
         metrics.deliveredBytes += UInt64(message.body.count)
-        guard failures > 0 else { return message.properties }
-        let properties = Channel.adding("x-delivery-count", Int64(failures), to: message.properties)
+        guard delivery.showsCounts || wantsFailures && delivery.failures > 0 else { return message.properties }
+        var counts = FieldTable()
+        if delivery.showsCounts { counts["x-acquired-count"] = .int64(Int64(delivery.requeues)) }
+        if delivery.failures > 0 { counts["x-delivery-count"] = .int64(Int64(delivery.failures)) }
+        let properties = Channel.adding(counts, to: message.properties)
         return properties.count > limit ? message.properties : properties
     }
 }

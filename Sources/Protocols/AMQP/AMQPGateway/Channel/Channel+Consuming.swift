@@ -134,6 +134,7 @@ extension Channel {
 
     func onDelivery(_ delivery: ChannelDelivery, for subscription: ChannelConsumer) {
         var message = delivery.content.message
+        if replyAddress != nil { restoreReplyKey(of: &message, for: subscription) }
         if subscription.readsStream { message.properties = streamProperties(of: delivery.content) }
         send(
             .deliver(
@@ -142,22 +143,28 @@ extension Channel {
         sendContent(message, of: delivery)
     }
 
+    /// Gives a direct reply the routing key with which it was published. The log has only that key's hash.
+    private func restoreReplyKey(of message: inout QueueMessage, for subscription: ChannelConsumer) {
+        if let replyAddress, subscription.queueName.name == replyAddress.queue { message.routingKey = replyAddress.key }
+    }
+
     private func sendContent(_ message: QueueMessage, of delivery: ChannelDelivery) {
         updateConsumerBytes()
-        let failures = delivery.content.failures
-        let properties = gateway.deliver(message, failures: failures, limit: session.maximumPropertyBytes)
+        let properties = gateway.deliver(
+            message, of: delivery.content, limit: session.maximumPropertyBytes,
+            wantsFailures: session.parameters.wantsFailures)
         session.output.content(properties: properties, body: message.body, channel: number)
         if delivery.content.receipt.needsAck { return }
         if session.unwritten.isEmpty { session.link.limitUnsent() }
         session.unwritten.add(tag: delivery.tag, of: queues, end: session.link.summary.sentBytes + session.output.count)
     }
 
-    /// Returns the properties with a header added, or unchanged if they cannot be decoded.
-    static func adding(_ header: ByteString, _ number: Int64, to bytes: ByteSlice) -> ByteSlice {
+    /// Returns the properties with headers added, or unchanged if they cannot be decoded.
+    static func adding(_ added: FieldTable, to bytes: ByteSlice) -> ByteSlice {
         do {
             var properties = try MessageProperties(bytes)
             var headers = properties.headers ?? [:]
-            headers[header] = .int64(number)
+            for field in added.fields { headers[field.name] = field.value }
             properties.headers = headers
             return properties.encode()
         } catch {
@@ -178,6 +185,7 @@ extension Channel {
     func onTimedOut(milliseconds: Int64) {
         guard state == .open else { return }
         gateway.metrics.consumerTimeouts += 1
+        session.link.note(.lateAcks)
         let text = "delivery acknowledgement on channel \(number) timed out. Timeout value used: \(milliseconds) ms"
         fail(AMQPError(.preconditionFailed, text), method: 0)
     }
@@ -189,7 +197,9 @@ extension Channel {
     }
 
     func updateConsumerBytes() {
-        let bytes = consumers.count * Self.consumerCost + queues.unackedCount * Self.deliveryCost
+        let unacked = queues.unackedCount
+        if unacked >= Int(UInt16.max) { session.link.note(.lateAcks) }
+        let bytes = consumers.count * Self.consumerCost + unacked * Self.deliveryCost
         session.heldBytes += bytes - consumerBytes
         consumerBytes = bytes
     }

@@ -121,6 +121,9 @@ extension Channel {
         if gateway.settings.isSpool {
             queues.publish(Outbox.record(of: message, isMandatory ? .mandatory : .publish), options)
         } else if let reply = Self.reply(message, properties) {
+            if properties.headers?["CC"] != nil || properties.headers?["BCC"] != nil {
+                session.reportUnsupported("a direct reply is not copied to the keys in its headers CC and BCC")
+            }
             // A reply needs no permission. If it came back, a user without permissions would learn a key that it can
             // write to.
             queues.publish(
@@ -147,6 +150,11 @@ extension Channel {
         guard isReply(message) else { return nil }
         var message = message
         message.routingKey = QueueName.replyQueue(forKey: message.routingKey)
+        if properties.headers?["BCC"] != nil {
+            var visible = properties
+            visible.headers?["BCC"] = nil
+            message.properties = visible.encode()
+        }
         var reply = RoutableMessage(message)
         reply.attributes = properties.attributes
         return reply

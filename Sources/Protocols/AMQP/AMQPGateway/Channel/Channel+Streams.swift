@@ -28,7 +28,7 @@ extension Channel {
     /// Reads a consumer's filter. Refuses all other kinds of filters, because the consumer would get every message.
     func streamFilter(in arguments: FieldTable) throws(AMQPError) -> StreamFilter? {
         func invalid(_ name: ByteString, _ expected: String) -> AMQPError {
-            AMQPError(.preconditionFailed, "invalid arg '\(name)': expected \(expected)")
+            .unsupported("invalid arg '\(name)': expected \(expected)")
         }
         if let other = arguments.fields.first(where: { Self.isUnsupportedFilter($0.name) }) {
             throw invalid(other.name, "x-stream-filter, which is the only kind of filter")
@@ -60,7 +60,7 @@ extension Channel {
     func streamProperties(of delivery: Delivery) -> ByteSlice {
         let stored = delivery.message.properties
         let offset = delivery.receipt.offset
-        let whole = Self.adding(Self.streamOffset, offset, to: stored)
+        let whole = Self.adding([Self.streamOffset: .int64(offset)], to: stored)
         if whole.count <= session.maximumPropertyBytes { return whole }
         var short = MessageProperties()
         short.headers = [Self.streamOffset: .int64(offset), "x-omitted-property-bytes": .int64(Int64(stored.count))]

@@ -26,6 +26,8 @@ struct ConnectionParameters {
     var supportsBlocked = false
     /// Whether the client expects `connection.close` if its login is refused. Others expect only a closed socket.
     var supportsAuthenticationFailure = false
+    /// Whether the client asks for `x-delivery-count` on all types of queues, as Holdfast's Swift client does.
+    var wantsFailures = false
     /// Whether `basic.qos` without `global` also applies to running consumers. py-amqp expects that of every broker
     /// that is not called RabbitMQ, and Celery raises its prefetch in this way.
     var changesRunningPrefetch = false
@@ -41,14 +43,11 @@ extension AMQPSession {
     /// Protocol header of AMQP 0-9. Some clients send it although they speak 0-9-1, and RabbitMQ serves them.
     private static let olderHeader = ByteSlice(Array("AMQP".utf8) + [1, 1, 0, 9])
 
-    /// Replies to the protocol header. A client of another protocol gets the header that this server expects.
-    func handleProtocolHeader(_ header: ByteSlice) {
-        guard header == AMQPFrame.protocolHeader || header == Self.olderHeader else {
-            gateway.metrics.connectionErrors += 1
-            output.protocolHeader()
-            transition(to: .closed, reason: "the client does not speak AMQP 0-9-1: it began with \(header.array)")
-            return closeLink()
-        }
+    /// Replies to the protocol header, once it has arrived.
+    func handleProtocolHeader() {
+        guard refusal == nil else { return refuseVersion1() }
+        guard let header = input.protocolHeader() else { return }
+        guard header == AMQPFrame.protocolHeader || header == Self.olderHeader else { return refuseProtocol(header) }
         var capabilities = FieldTable()
         for name in Self.capabilities { capabilities[name] = .bool(true) }
         let properties: FieldTable = [
@@ -75,12 +74,13 @@ extension AMQPSession {
         }
         switch (phase, method) {
         case (_, .connectionClose):
-            if mayRespond(to: frame), mayClose(Array(channels.values), by: frame) { closeForClient() }
+            if mayFinish(by: frame), mayClose(Array(channels.values), by: frame) { closeForClient() }
         case (.awaitsStartOk, .connectionStartOk(let properties, let mechanism, let response, _)):
             let capabilities = properties["capabilities"]?.table
             parameters.supportsCancel = capabilities?["consumer_cancel_notify"] == .bool(true)
             parameters.supportsBlocked = capabilities?["connection.blocked"] == .bool(true)
             parameters.supportsAuthenticationFailure = capabilities?["authentication_failure_close"] == .bool(true)
+            parameters.wantsFailures = capabilities?["holdfast.delivery_count"] == .bool(true)
             parameters.changesRunningPrefetch = properties["product"]?.text == "py-amqp"
             parameters.clientProperties = PackedTable(properties)
             link.summary.setName((properties["connection_name"] ?? properties["product"])?.text)

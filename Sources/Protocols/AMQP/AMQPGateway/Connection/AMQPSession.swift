@@ -6,7 +6,7 @@ import HoldfastGatewayCore
 import HoldfastNode
 import HoldfastQueueSessions
 
-/// One AMQP connection. It handles frames in order, and pauses while it waits for a result from the leader.
+/// One AMQP connection. It handles the frames of each channel in order. A channel that waits delays no other.
 final class AMQPSession: ClientSession, QueueSessionDelegate {
     enum Phase {
         case awaitsHeader, awaitsStartOk, awaitsTuneOk, awaitsOpen
@@ -28,6 +28,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     let link: ClientLink
     var phase = Phase.awaitsHeader
     var parameters = ConnectionParameters()
+    /// Handshake with a client of AMQP 1.0; nil for other clients. The phase stays `awaitsHeader` meanwhile.
+    var refusal: Version1Refusal?
     /// The connection's way to the queues; nil before `connection.open`, and after the connection has ended.
     var queueSession: QueueSession?
     /// Whether the client waits for `connection.close-ok`.
@@ -117,9 +119,11 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     }
 
     var backlog: SessionBacklog {
-        let isFull = (inputState.isWaiting || inputState.isStalled) && hasEnoughInput
+        let isFull = (inputState.isWaiting || inputState.isStalled || inputState.isFull) && hasEnoughInput
         return SessionBacklog(isEmpty: !inputState.isWaiting, isFull: isFull, bytes: output.count)
     }
+
+    var needsTimeForInput: Bool { phase == .open && !inputState.isBlocked && inputState.heldBytes > 0 }
 
     /// Whether the link of a paused session must stop reading.
     private var hasEnoughInput: Bool {
@@ -151,11 +155,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     /// Room for deliveries, in bytes. It shrinks when the user's clients together have much unread output. Otherwise
     /// `GatewayHub` would close slow consumers to free memory.
     var deliveryCapacity: Int {
-        guard phase == .open, !link.isMuted, link.isOpen,
-            heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3
-        else {
-            return 0
-        }
+        guard phase == .open, !link.isMuted, link.isOpen, hasMemoryForDeliveries else { return 0 }
         return max((link.isOutputMemoryLow ? 16 << 10 : 1 << 20) - unsentBytes, 0)
     }
 
@@ -170,6 +170,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     /// Whether the connections of the client's user hold more than its memory quota.
     var isOverQuota: Bool { link.quotaUsage.room(for: .amqpMemory) < 0 }
 
+    var hasMemoryForDeliveries: Bool { heldBytes < gateway.settings.maximumHeldBytesPerConnection / 4 * 3 }
+
     /// Charges `bytes` of memory to the connection. Throws if that would exceed the connection's limit.
     func hold(_ bytes: Int) throws(AMQPError) {
         try requireMemory(bytes)
@@ -180,11 +182,18 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
         let limit = gateway.settings.maximumHeldBytesPerConnection
         guard heldBytes + bytes <= limit else {
             throw AMQPError(
-                .resourceError, "unfinished messages, transactions, consumers and deliveries exceed \(limit) bytes")
+                .resourceError, "unfinished messages, transactions, consumers and deliveries exceed \(limit) bytes",
+                isUnsupported: true)
         }
     }
 
     // MARK: Closing
+
+    /// Tells the operator that the client needs a feature that Holdfast lacks, or exceeds one of its limits.
+    func reportUnsupported(_ reason: String) {
+        gateway.onWarning?(link.client.host, reason)
+        link.note(.refused, reason: reason)
+    }
 
     /// Closes the connection with an error. `canRead` is false if the input cannot be split into frames any more.
     func fail(_ error: AMQPError, canRead: Bool = true) {
@@ -193,6 +202,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
             if isClientError {
                 gateway.metrics.connectionErrors += 1
                 gateway.onWarning?(link.client.host, error.description)
+                if error.isUnsupported { link.note(.refused, reason: error.description) }
             }
             if phase == .awaitsStartOk, error.code == .accessRefused, !parameters.supportsAuthenticationFailure {
                 transition(to: .closed, reason: error.description)
