@@ -101,14 +101,18 @@ struct KeptRecordTests {
             }
         }
 
-        /// Commits a record for each topic. The spool misses the response, and "spooled" then needs four nodes.
+        /// Commits a record for each topic while a follower is down. The spool misses the response, and "spooled" then
+        /// needs all three nodes.
         func commitWithoutCopies() throws {
+            let follower = run.simulation.machines.last { $0.isUp && !$0.isLeader }
+            run.simulation.crash(try #require(follower), .killed)
+            work()
             try write(to: "spooled")
             work()
             try #require(count("spooled") == 0)
             breakConnections { [unowned self] in
                 guard cluster?.broker.topic(named: "spooled")?.partitions[0].lastStableOffset == 4 else { return false }
-                setMinimum(4)
+                setMinimum(3)
                 return true
             }
             for topic in ["spooled", "narrow"] as [ByteString] { try write(to: topic) }
@@ -126,7 +130,7 @@ struct KeptRecordTests {
             rig.run.crash()
             rig.work()
             #expect(rig.count("spooled") == 1)
-            rig.setMinimum(3)
+            rig.setMinimum(2)
             rig.work()
             #expect(rig.count("spooled") == 0)
             #expect(try rig.delivered("spooled") == 2, "the kept record is not delivered again")
@@ -163,7 +167,7 @@ struct KeptRecordTests {
                 rig.work()
             }
             rig.run.crash()
-            rig.setMinimum(3)
+            rig.setMinimum(2)
             for _ in 0..<2 { rig.work() }
             #expect(try rig.delivered("spooled") == 2 + 3)
         }
@@ -192,7 +196,7 @@ struct KeptRecordTests {
             rig.work()
             #expect(rig.refusalCount - before < 20, "the spool checks once a second")
             rig.run.crash()
-            rig.setMinimum(3)
+            rig.setMinimum(2)
             rig.work()
             #expect(rig.count("spooled") == 1 && rig.problems.contains("records of topic 'spooled'"))
             rig.submit(.access(.remove([binding])))
@@ -210,7 +214,7 @@ struct KeptRecordTests {
             #expect(rig.count("narrow") == 2 && rig.count(Backlog.deadLetterTopic) == 1)
             rig.breakConnections { true }
             rig.work()
-            rig.setMinimum(3)
+            rig.setMinimum(2)
             rig.work()
             #expect(rig.count("narrow") == 0 && rig.count(Backlog.deadLetterTopic) == 1)
         }

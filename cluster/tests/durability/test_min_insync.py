@@ -232,15 +232,15 @@ def test_a_new_leader_waits_for_a_node_that_has_not_replied_yet(new_cluster):
 
 
 @pytest.mark.slow
-def test_more_copies_than_voters_are_an_alarm(new_cluster):
-    def alarms():
-        return run("alarm", "list", "--admin", cluster.leader().admin)[1]
+def test_the_voters_cap_the_minimum_and_doctor_says_so(new_cluster):
+    def capped():
+        return run("doctor", "--admin", cluster.leader().admin)[1].count("capped-copies")
 
     cluster = new_cluster()
     create(cluster, "three", 3)
     create(cluster, "four", 4)
-    wait_until(lambda: "1 topic is refusing acks=all, because the cluster has only 3" in alarms(), SECONDS, "the alarm")
+    await_reachable(cluster, 3)
+    assert send(cluster, "four", b"x") == 0 and capped() == 1
     cluster.shrink(followers(cluster)[0])
-    wait_until(
-        lambda: "2 topics are refusing acks=all, because the cluster has only 2" in alarms(), SECONDS, "the alarm"
-    )
+    wait_until(lambda: capped() == 2, SECONDS, "a finding for each topic")
+    assert send(cluster, "three", b"x") == 0

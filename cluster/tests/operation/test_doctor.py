@@ -200,6 +200,17 @@ def test_doctor_names_each_unsafe_example_and_no_safe_one(new_cluster, rocketmq,
             assert not tab.problems
 
 
+def test_a_minimum_of_copies_above_the_voters_is_a_finding_and_no_alarm(new_cluster):
+    cluster = new_cluster(nodes=1)
+    api = Api(cluster.node(1))
+    create(cluster, "orders", "min.insync.replicas=2")
+    create(cluster, "plain")
+    produce(cluster, "orders", 1)
+    (finding,) = [one for one in api("/doctor")["findings"] if one["code"] == "capped-copies"]
+    assert finding["subject"]["name"] == "orders" and "acknowledged with 1 copy" in finding["text"]
+    assert "too-few-copies" not in [one["code"] for one in api("/overview")["alarms"]]
+
+
 def test_a_single_node_is_a_risk_and_a_user_sees_only_its_topics(new_cluster):
     cluster = new_cluster(nodes=1, serve_options=("--authorization", "true", "--super-users", "User:ANONYMOUS"))
     node = cluster.node(1)

@@ -16,7 +16,7 @@ from holdfast_cluster.spools import Spool
 from holdfast_cluster.testing.amqp_client import Client, bodies, refused
 from holdfast_cluster.testing.backups import damage, restored
 from holdfast_cluster.testing.clients import CODECS
-from holdfast_cluster.testing.clusters import addresses, amqp_addresses, start_all
+from holdfast_cluster.testing.clusters import addresses, amqp_addresses, follower, start_all
 from holdfast_cluster.testing.commands import allow, holdfast, run, tool
 from holdfast_cluster.testing.spooling import SECONDS, Writer, numbered, read, restart, values, write
 from holdfast_cluster.waiting import wait_until
@@ -350,7 +350,8 @@ def test_refused_records_become_dead_letters_and_the_others_go_on(cluster, topic
 
 @pytest.mark.slow
 def test_one_topic_or_record_does_not_hold_up_the_others(new_cluster, spool):
-    cluster = new_cluster(nodes=2, serve_options=("--max-request-bytes", str(1 << 20)))
+    cluster = new_cluster(serve_options=("--max-request-bytes", str(1 << 20)))
+    follower(cluster).kill()
     holdfast(
         cluster, "topic", "create", "strict", "--config", "min.insync.replicas=3", "--bootstrap", cluster.bootstrap
     )

@@ -120,7 +120,8 @@ package enum ConfigCatalog {
             name: "min.insync.replicas", type: .int, defaultValue: "1", rule: .integer(1...2_147_483_647),
             documentation: """
                 Number of nodes that must have a record on disk before acks=all, a publisher confirm or a RocketMQ \
-                send succeeds. A majority is always required. Queues use the value of their policy or the cluster.
+                send succeeds: at least a majority, and at most all voters. Queues use the value of their policy or \
+                the cluster.
                 """),
         ConfigDefinition(
             name: "remote.log.copy.disable", type: .boolean, defaultValue: "false", rule: .boolean,

@@ -52,8 +52,14 @@ extension MembershipManager {
     /// Number of nodes that must have a record before it is acknowledged, if the topic's `min.insync.replicas`
     /// (`minimum`) exceeds a majority, even after the removal of a voter. Otherwise 0: the commit is enough.
     package func copiesBeyondMajority(_ minimum: Int) -> Int {
-        minimum > 1 && minimum > Quorum.size(voters: consensus.raft.membership.voters.count - 1) ? minimum : 0
+        guard minimum > 1 else { return 0 }
+        let copies = cappedCopies(minimum)
+        return copies > 1 && copies > Quorum.size(voters: consensus.raft.membership.voters.count - 1) ? copies : 0
     }
+
+    /// As in Kafka, `min.insync.replicas` never asks for more copies than there are voters. A voter that is down still
+    /// counts.
+    package func cappedCopies(_ minimum: Int) -> Int { min(minimum, consensus.raft.membership.voters.count) }
 
     /// Element N is the highest log index that at least N voters have flushed, as far as this leader knows.
     package var flushedIndexByCopies: [UInt64] {

@@ -152,7 +152,8 @@ extension Command {
         var text = "topic '\(topic.name)', id \(topic.id), \(NumberText.count(rows.count, "partition"))\n\n"
         text += TextTable(rows: [titles] + rows).text
         if let voters = topic.partitions.first?.replicas.count {
-            let minimum = configs.first { $0.name == "min.insync.replicas" }?.value.flatMap(Int.init) ?? 1
+            let configured = configs.first { $0.name == "min.insync.replicas" }?.value.flatMap(Int.init) ?? 1
+            let minimum = min(configured, voters)
             let isAsync = configs.contains { $0.name == "holdfast.flush" && $0.value == "async" }
             let medium = isAsync && minimum <= voters / 2 + 1 ? "in memory" : "on disk"
             text += "\nacks=all: \(max(minimum, voters / 2 + 1)) of \(voters) nodes must have a record \(medium)\n"

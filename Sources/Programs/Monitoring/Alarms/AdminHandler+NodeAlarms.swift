@@ -101,7 +101,7 @@ extension AdminHandler {
         }
     }
 
-    /// Alarms about topics and queues that need more copies than the voters can store.
+    /// Alarms about topics and queues that need a copy on a voter that is down or behind.
     var copyAlarms: [Alarm] {
         guard replica.isLeader else { return [] }
         let status = node.status
@@ -111,37 +111,23 @@ extension AdminHandler {
         }
         let reachableVoters = replica.membership.activeVoterCount
         let storing = reachableVoters - lagging - (replica.areDiskWritesStalled ? 1 : 0)
-        // A wrong setting of one user's topic or policy must not turn a healthy cluster red.
-        let level: Alarm.Level = broker.configs.minimumInsyncReplicas > voters ? .red : .yellow
-        let impossible = copyAlarms(
-            because: "the cluster has only \(voters == 1 ? "1 voter" : "\(voters) voters")", remedy: "Add nodes",
-            level: level
-        ) { $0 > voters }
-        guard storing < voters else { return impossible }
+        guard storing < voters else { return [] }
         let cause = reachableVoters < voters ? "too few nodes are reachable" : "too few nodes are keeping up"
         let remedy = reachableVoters < voters ? "Start the missing nodes" : "Check the disks and the network"
-        return impossible
-            + copyAlarms(because: cause, remedy: remedy, level: .red) {
-                replica.membership.copiesBeyondMajority($0) > storing
-            }
-    }
-
-    private func copyAlarms(because cause: String, remedy: String, level: Alarm.Level, isUnmet: (Int) -> Bool)
-        -> [Alarm]
-    {
+        let isUnmet = { [replica] in replica.membership.copiesBeyondMajority($0) > storing }
         var alarms: [Alarm] = []
         let count = broker.topicCount(whereMinimumCopies: isUnmet)
         if count > 0 {
             let topics = count == 1 ? "1 topic is refusing" : "\(count) topics are refusing"
             alarms.append(
                 Alarm(
-                    code: .tooFewCopies, level: level, text: "\(topics) acks=all, because \(cause).",
+                    code: .tooFewCopies, level: .red, text: "\(topics) acks=all, because \(cause).",
                     advice: "\(remedy), or lower min.insync.replicas of these topics."))
         }
         if let queues = blockedQueues(isUnmet: isUnmet) {
             alarms.append(
                 Alarm(
-                    code: .tooFewCopies, level: level,
+                    code: .tooFewCopies, level: .red,
                     text: "\(queues) are refusing confirmed publishes, because \(cause).",
                     advice: "\(remedy), or lower that setting."))
         }

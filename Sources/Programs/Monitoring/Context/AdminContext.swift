@@ -148,7 +148,8 @@ extension AdminHandler {
 
     /// Number of nodes that must have a record of the topic before a write with acks=all is acknowledged.
     package func requiredCopies(of topic: Topic) -> Int {
-        max(replica.minimumCopies(ofTopic: topic.number, topic.settings), replica.raft.membership.voters.count / 2 + 1)
+        let voters = replica.raft.membership.voters.count
+        return max(min(replica.minimumCopies(ofTopic: topic.number, topic.settings), voters), voters / 2 + 1)
     }
 
     /// Traffic of all clients of this node, in all protocols.

@@ -32,6 +32,7 @@ package final class Doctor: AdminHandler {
                 // Each step of the scan looks at one item, because the sequences are lazy.
                 let steps: [AnySequence<[Finding]>] = [
                     AnySequence([clusterFindings, exchangeFindings(manager), retentionFindings(for: caller)]),
+                    cappedCopyFindings(manager),
                     AnySequence(reported.lazy.map { Finding(decoding: $0).map { [$0] } ?? [] }),
                     AnySequence(broker.losses.recent.entries.lazy.map { self.findings(of: $0, for: caller) }),
                     AnySequence(Array(broker.topicNumbers).lazy.map { self.findings(ofTopic: $0, manager) }),

@@ -40,6 +40,7 @@ package struct Finding: JSONConvertible {
         case volatileData = "volatile-data"
         case leaderAcks = "leader-acks"
         case tooFewNodes = "too-few-nodes"
+        case cappedCopies = "capped-copies"
         case queueDrops = "queue-drops"
         case nearRetention = "near-retention"
         case missed
@@ -51,7 +52,7 @@ package struct Finding: JSONConvertible {
             switch self {
             case .acksZero, .noConfirms, .oneway, .refusedVersion, .discarded, .unroutable: .producer
             case .asyncFlush, .volatileData: .sync
-            case .leaderAcks, .tooFewNodes: .disk
+            case .leaderAcks, .tooFewNodes, .cappedCopies: .disk
             case .queueDrops, .nearRetention, .missed: .retention
             case .autoAck, .skipped: .consumer
             case .noBackup: .cluster

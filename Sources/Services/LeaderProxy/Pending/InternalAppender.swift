@@ -94,7 +94,8 @@ package final class InternalAppender {
             respond(replica.broker.hasTopic(call.topic) ? .success(EmptyResponse()) : .failure(.unknownTopic))
         }
         proxy.serve(CopiesCall.self) { [unowned self] call, _, respond in
-            let count = Int(call.count)
+            // The caller's list of voters may be stale, so the leader applies the cap.
+            let count = replica.membership.cappedCopies(Int(call.count))
             guard replica.membership.activeVoterCount >= count else {
                 return respond(.failure(call.waits ? .notEnoughReplicasAfterAppend : .notEnoughReplicas))
             }

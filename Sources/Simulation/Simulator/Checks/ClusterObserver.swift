@@ -85,6 +85,8 @@ final class ClusterObserver {
     }
     /// Chain checksum of each entry that was ever the last one in a log.
     private var written: [EntryID: UInt64] = [:]
+    /// Highest commit index at which any node has had a number of voters, by that number.
+    private var lastCommitByVoterCount: [Int: UInt64] = [:]
     private var newLeader: Int?
     private(set) var elections = 0
     /// Number of commits made before a majority had the entry on disk. `holdfast.flush=async` allows such commits.
@@ -96,6 +98,12 @@ final class ClusterObserver {
 
     /// Number of machines that have had the log up to `index` on disk at some time.
     func machineCount(thatHaveFlushed index: UInt64) -> Int { observed.count { $0.highestFlushed >= index } }
+
+    /// Number of copies that a `min.insync.replicas` of `minimum` guarantees to a message that is sent when `index` is
+    /// committed. The smallest number of voters since then caps it.
+    func guaranteedCopies(_ minimum: Int, since index: UInt64) -> Int {
+        (1..<minimum).first { lastCommitByVoterCount[$0].map { $0 >= index } == true } ?? minimum
+    }
 
     /// Forgets the terms, votes and entries of a machine, because an empty disk has replaced its old one.
     func diskReplaced(_ machine: Machine) {
@@ -148,6 +156,8 @@ final class ClusterObserver {
         if let wrong = checkDurableCommit(replica, view) { return wrong }
         observed[number].update(view, isLossUnknown: replica.isLossUnknown)
         let earlier = exchange(&observed[number].voters, with: replica.voters)
+        let voterCount = replica.voters.count
+        lastCommitByVoterCount[voterCount] = max(lastCommitByVoterCount[voterCount] ?? 0, view.commitIndex)
         guard view.commitIndex > commit, view.isLeader, let wrong = checkQuorum(replica, view, among: replica.voters)
         else { return nil }
         // In one turn, a leader may commit with the earlier voters, and then append a change of the voters.

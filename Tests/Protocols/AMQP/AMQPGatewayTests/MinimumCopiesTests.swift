@@ -94,6 +94,18 @@ struct MinimumCopiesTests {
         #expect(try rig.client.drain("strict") == ["unconfirmed"] && rig.client.drain() == ["a", "b"])
     }
 
+    @Test(.slow) func aPolicyAboveTheNumberOfVotersAsksForAllOfThem() throws {
+        let rig = try Rig()
+        rig.setPolicy(minimum: 6)
+        try rig.client.call(.methods(.confirmSelect(noWait: false)))
+        rig.client.send(.publish("a", to: "strict"))
+        rig.wait()
+        rig.loseLastNode()
+        rig.client.send(.publish("refused", to: "strict"))
+        rig.wait()
+        #expect(try rig.confirms() == [true, false])
+    }
+
     @Test(.slow) func aJobComesAgainIfTooFewNodesRefuseItsResult() throws {
         let rig = try Rig()
         rig.loseLastNode()

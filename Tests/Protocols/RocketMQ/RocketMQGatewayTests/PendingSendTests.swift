@@ -199,9 +199,10 @@ struct PendingSendTests {
         #expect(clients[20].gateway.transactions.producers.sessions(of: .init("p", of: .anonymous)).count == 1)
     }
 
-    @Test func pendingMessagesNeedTheCopiesThatTheirTopicWants() throws {
+    /// A value above the three voters asks for all of them.
+    @Test(arguments: ["3", "4"]) func pendingMessagesNeedTheCopiesThatTheirTopicWants(minimum: ByteString) throws {
         let cluster = try Self.cluster()
-        try cluster.createTopic("all", ["min.insync.replicas": "3"])
+        try cluster.createTopic("all", ["min.insync.replicas": minimum])
         let client = try cluster.connect()
         let delayed = RemotingCommand.send("m", to: "all", ["DELAY": "2"])
         #expect(try client.code(delayed) == .success)

@@ -234,14 +234,16 @@ package final class MixedWorkload {
     private func checkCopies(of number: Int) -> String? {
         guard let index = strictMessages[number], let minimumCopies, !strictStores.isEmpty else { return nil }
         let copies = simulation.observer.machineCount(thatHaveFlushed: index)
-        return copies >= minimumCopies ? nil : "M8: message \(number) is confirmed with \(copies) copies at most"
+        let needed = simulation.observer.guaranteedCopies(minimumCopies, since: index)
+        return copies >= needed ? nil : "M8: message \(number) is confirmed with \(copies) copies at most"
     }
 
     /// Checks that enough nodes have reached the part of the log in which an acknowledged commit must be.
     func checkCommit(of number: Int) -> String? {
         guard let index = strictCommits[number], let minimumCopies, !strictStores.isEmpty else { return nil }
         let copies = simulation.observer.machineCount(thatHaveFlushed: index)
-        return copies >= minimumCopies ? nil : "M8: the commit of message \(number) has \(copies) copies at most"
+        let needed = simulation.observer.guaranteedCopies(minimumCopies, since: index)
+        return copies >= needed ? nil : "M8: the commit of message \(number) has \(copies) copies at most"
     }
 
     // MARK: Receiving

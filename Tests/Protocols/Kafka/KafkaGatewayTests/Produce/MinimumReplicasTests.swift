@@ -95,9 +95,24 @@ struct MinimumReplicasTests {
         #expect(try client.produce(batch(0), to: "t").errorCode == .none)
     }
 
-    @Test func aValueAboveTheNumberOfNodesRefusesAllRecords() throws {
-        let (_, _, client) = try begin(4)
-        #expect(try client.produce(batch(0), to: "t").errorCode == .notEnoughReplicas)
+    @Test func aValueAboveTheNumberOfVotersAsksForAllOfThem() throws {
+        let (cluster, leader, client) = try begin(4)
+        try client.send(.one(batch(0), to: "t"))
+        settle(cluster, withoutDiskOf: (leader + 1) % 3)
+        #expect(client.connection.isSilent)
+        cluster.settle()
+        #expect(try client.receive(ProduceResponse.self).partitions[0].errorCode == .none)
+        cluster.isolate((leader + 1) % 3)
+        cluster.run(milliseconds: 2000)
+        #expect(try client.produce(batch(1), to: "t").errorCode == .notEnoughReplicas, "a lost voter still counts")
+    }
+
+    @Test func aSingleNodeAcceptsRecordsAndCommitsWithAnyValue() throws {
+        let cluster = try TestCluster.ready()
+        let client = try cluster.connect()
+        try client.create("t", configs: [.init(name: "min.insync.replicas", value: "2")])
+        #expect(try client.produce(.batch(["a"]), to: "t").errorCode == .none)
+        #expect(try openTransaction(cluster).end(commits: true) == .none)
     }
 
     @Test func aCrashedNodeDoesNotCount() throws {
