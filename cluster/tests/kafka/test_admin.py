@@ -117,7 +117,7 @@ def test_incremental_alter_configs_changes_only_the_named_settings(confluent, to
     assert refused(altered(confluent, name, [("no.such.setting", SET, "1")])) == 40
     assert refused(altered(confluent, name, [("retention.ms", SET, "soon")])) == 40
     assert refused(altered(confluent, name, [("retention.ms", APPEND, "5")])) == 40
-    assert refused(altered(confluent, name, [("unclean.leader.election.enable", SET, "true")])) == 40
+    assert refused(altered(confluent, name, [("message.timestamp.difference.max.ms", SET, "1")])) == 40
     assert refused(altered(confluent, "missing", [("retention.ms", SET, "5")])) == 3
     assert settings(confluent, name) == {"cleanup.policy": ""}
 

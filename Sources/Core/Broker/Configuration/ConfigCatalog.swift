@@ -137,7 +137,7 @@ package enum ConfigCatalog {
                 streams.
                 """),
         ConfigDefinition(
-            name: "retention.bytes", type: .long, defaultValue: "-1", rule: .integer(-1...Int64.max),
+            name: "retention.bytes", type: .long, defaultValue: "-1", rule: .integer(Int64.min...Int64.max),
             documentation: "Size of a partition above which its oldest records are deleted; -1 for no limit."),
         ConfigDefinition(
             name: "retention.ms", type: .long, defaultValue: "604800000", rule: .integer(-1...Int64.max),
@@ -170,9 +170,11 @@ package enum ConfigCatalog {
         ("log.message.timestamp.after.max.ms", "message.timestamp.after.max.ms"),
         ("log.message.timestamp.before.max.ms", "message.timestamp.before.max.ms"),
         ("log.message.timestamp.type", "message.timestamp.type"), ("log.preallocate", "preallocate"),
+        ("log.remote.copy.lag.bytes", "remote.copy.lag.bytes"), ("log.remote.copy.lag.ms", "remote.copy.lag.ms"),
         ("log.retention.bytes", "retention.bytes"), ("log.retention.ms", "retention.ms"),
         ("log.roll.jitter.ms", "segment.jitter.ms"), ("log.roll.ms", "segment.ms"),
         ("log.segment.bytes", "segment.bytes"), ("log.segment.delete.delay.ms", "file.delete.delay.ms"),
+        ("max.decompressed.message.bytes", "max.decompressed.message.bytes"),
         ("message.max.bytes", "max.message.bytes"), ("min.insync.replicas", "min.insync.replicas"),
         ("unclean.leader.election.enable", "unclean.leader.election.enable"),
     ]

@@ -109,7 +109,7 @@ package struct TopicSettings: Hashable, Sendable {
         case "message.timestamp.after.max.ms": timestampLimits.after = Int64(value) ?? timestampLimits.after
         case "message.timestamp.before.max.ms": timestampLimits.before = Int64(value) ?? timestampLimits.before
         case "retention.ms": retentionMilliseconds = Int64(value) ?? retentionMilliseconds
-        case "retention.bytes": retentionBytes = Int64(value) ?? retentionBytes
+        case "retention.bytes": retentionBytes = max(Int64(value) ?? retentionBytes, -1)
         case ConfigCatalog.keepUnreadName: keepsUnread = value == "true"
         case ConfigCatalog.remoteStorageName: storesRemotely = value == "true"
         case "remote.log.copy.disable": isCopyDisabled = value == "true"

@@ -38,6 +38,7 @@ extension ConfigCatalog {
         let storedAsSent = "Batches are stored as the producer compressed them."
         let notThrottled = "Replication is never throttled."
         let sharedLog = "Segments belong to the log that all topics share."
+        let movedOnce = "Records move to tiered storage when their local retention ends."
         let gzipLevels: [ByteString] = ["-1"] + (1...9).map { "\($0)" }
         let codecs: [ByteString] = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]
         return [
@@ -45,6 +46,9 @@ extension ConfigCatalog {
             unused("compression.lz4.level", .int, "9", .integer(1...17), storedAsSent),
             unused("compression.type", .string, "producer", .oneOf(codecs), storedAsSent),
             unused("compression.zstd.level", .int, "3", .integer(-131_072...22), storedAsSent),
+            unused(
+                "errors.deadletterqueue.group.enable", .boolean, "false", .boolean,
+                "Each share group has its own dead-letter topic."),
             unused(
                 "file.delete.delay.ms", .long, "60000", .integer(0...Int64.max),
                 "Files belong to the shared log and are removed by its own rules."),
@@ -54,6 +58,9 @@ extension ConfigCatalog {
                 "The index has an entry for each run of batches in the log."),
             unused("leader.replication.throttled.replicas", .list, "", .replicas, notThrottled),
             unused(
+                "max.decompressed.message.bytes", .int, "2147483639", .integer(1...2_147_483_639),
+                "A node always limits the memory that it uses for decompression."),
+            unused(
                 "message.downconversion.enable", .boolean, "true", .boolean,
                 "Clients get records in the format they are stored in."),
             unused(
@@ -62,11 +69,13 @@ extension ConfigCatalog {
                 "message.timestamp.difference.max.ms", .long, "9223372036854775807",
                 reason: "message.timestamp.before.max.ms and message.timestamp.after.max.ms have replaced it"),
             unused("preallocate", .boolean, "false", .boolean, "Log files are always preallocated."),
+            unused("remote.copy.lag.bytes", .long, "-1", .integer(-1...Int64.max), movedOnce),
+            unused("remote.copy.lag.ms", .long, "0", .integer(-1...Int64.max), movedOnce),
             unused("segment.index.bytes", .int, "10485760", .integer(4...2_147_483_647), sharedLog),
             unused("segment.jitter.ms", .long, "0", .integer(0...Int64.max), sharedLog),
-            fixed(
-                "unclean.leader.election.enable", .boolean, "false",
-                reason: "a node that lacks acknowledged records cannot become leader"),
+            unused(
+                "unclean.leader.election.enable", .boolean, "false", .boolean,
+                "A node that lacks acknowledged records never becomes leader."),
         ]
     }()
 }

@@ -81,7 +81,8 @@ struct ConfigAlteration {
         guard !resource.name.isEmpty else { throw ApiError(.invalidRequest, "a group name must not be empty") }
         let configs = view.configs(ofGroup: resource.name)
         let owner = ConfigOwner.group(resource.name)
-        let changes = try resolved(ConfigCatalog.ofGroups, configs, refusing: RefusedSettings.ofGroups)
+        let changes = try resolved(
+            ConfigCatalog.ofGroups, configs, refusing: RefusedSettings.ofGroups, ignoring: RefusedSettings.groupDefaults)
         let kept = replacesAll ? [] : configs.filter { entry in !changes.contains { $0.name == entry.name } }
         let set = changes.compactMap { change in change.value.map { ConfigEntry(name: change.name, value: $0) } }
         let next = gateway.settings.groups.applying(kept + set)
@@ -100,7 +101,8 @@ struct ConfigAlteration {
     /// Validates the changes and computes each setting's new value. `current` has the settings in force; if a name
     /// occurs twice there, the last value counts.
     private func resolved(
-        _ definitions: [ConfigDefinition], _ current: [ConfigEntry], refusing refused: [RefusedSettings] = []
+        _ definitions: [ConfigDefinition], _ current: [ConfigEntry], refusing refused: [RefusedSettings] = [],
+        ignoring defaults: [ByteString: ByteString] = [:]
     ) throws(ApiError) -> [ConfigChange] {
         var named: Set<ByteString> = []
         var resolved: [ConfigChange] = []
@@ -111,6 +113,7 @@ struct ConfigAlteration {
             // As in Kafka, an unknown setting can be deleted. Tools delete all settings that they may have set.
             let isUnknown = definitions.definition(of: change.name) == nil
             if isUnknown, change.operation == Operation.delete.rawValue { continue }
+            if let value = defaults[change.name], value == change.value { continue }
             if isUnknown, let message = RefusedSettings.message(for: change.name, in: refused) {
                 throw ApiError(.invalidConfig, message)
             }

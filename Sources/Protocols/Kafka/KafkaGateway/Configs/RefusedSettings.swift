@@ -1,6 +1,6 @@
 import HoldfastBytes
 
-/// Settings that Kafka 4.3 has and Holdfast refuses, with the reason for users. The catalogs come first, and then the
+/// Settings that Kafka 4.4 has and Holdfast refuses, with the reason for users. The catalogs come first, and then the
 /// first match in a list. The handbook's page "Kafka's settings" has the same rows, and a test compares the two.
 struct RefusedSettings {
     /// Names of settings. A final `*` stands for any text.
@@ -42,6 +42,9 @@ struct RefusedSettings {
         Self(
             "group.share.*",
             reason: "set share.* for each group instead"),
+        Self(
+            "errors.deadletterqueue.*",
+            reason: "each share group has its own dead-letter topic, .DLQ.<group>"),
         Self(
             "group.streams.*",
             reason: "the Streams group protocol is not supported; use group.protocol=classic"),
@@ -88,6 +91,17 @@ struct RefusedSettings {
         Self(
             "errors.deadletterqueue.*",
             reason: "each share group has its own dead-letter topic, .DLQ.<group>"),
+    ]
+
+    /// Kafka's defaults of the refused group settings. They ask for nothing, so a tool that copies all settings of a
+    /// group may send them.
+    static let groupDefaults: [ByteString: ByteString] = [
+        "errors.deadletterqueue.copy.record.enable": "false", "errors.deadletterqueue.topic.name": "",
+        "streams.acceptable.recovery.lag": "10000", "streams.assignment.interval.ms": "1000",
+        "streams.assignor.offload.enable": "true", "streams.heartbeat.interval.ms": "5000",
+        "streams.initial.rebalance.delay.ms": "3000", "streams.num.standby.replicas": "0",
+        "streams.num.warmup.replicas": "2", "streams.rack.aware.assignment.tags": "",
+        "streams.session.timeout.ms": "45000", "streams.task.offset.interval.ms": "60000",
     ]
 
     static let ofClients = [

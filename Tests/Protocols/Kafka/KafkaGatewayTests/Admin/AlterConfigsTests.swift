@@ -129,7 +129,7 @@ struct AlterConfigsTests {
             ([set("retention.ms", "-2")], .invalidConfig),
             ([set("max.message.bytes", "2147483648")], .invalidConfig),
             // The value is fixed, because a node that lacks acknowledged records is never elected.
-            ([set("unclean.leader.election.enable", "true")], .invalidConfig),
+            ([set("message.timestamp.difference.max.ms", "1")], .invalidConfig),
             ([set("retention.ms", nil)], .invalidRequest),
             ([set("retention.ms", "8"), set("retention.ms", "9")], .invalidRequest),
             ([Change(name: "retention.ms", operation: 4, value: "8")], .invalidRequest),

@@ -28,7 +28,7 @@ struct ConfigCatalogTests {
             ("cleanup.policy", "compact,", false), ("cleanup.policy", "", true), ("cleanup.policy", ",", false),
             ("preallocate", "TRUE", false), ("retention.ms", "9223372036854775808", false),
             ("retention.ms", "-1", true), ("retention.ms", "-2", false), ("min.insync.replicas", "0", false),
-            ("unclean.leader.election.enable", "true", false), ("message.timestamp.type", "logappendtime", false),
+            ("unclean.leader.election.enable", "true", true), ("message.timestamp.type", "logappendtime", false),
             ("compression.gzip.level", "9", true), ("compression.gzip.level", "0", false),
             ("message.format.version", "2.8", true), ("message.format.version", "3.0-IV1", true),
             ("message.format.version", "3.0-", false), ("message.format.version", "newest", false),
