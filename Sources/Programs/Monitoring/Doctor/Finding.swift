@@ -35,6 +35,7 @@ package struct Finding: JSONConvertible {
         case noConfirms = "no-confirms"
         case oneway
         case refusedVersion = "refused-version"
+        case tooManyItems = "too-many-items"
         case discarded, unroutable
         case asyncFlush = "async-flush"
         case volatileData = "volatile-data"
@@ -54,7 +55,7 @@ package struct Finding: JSONConvertible {
             case .asyncFlush, .volatileData: .sync
             case .leaderAcks, .tooFewNodes, .cappedCopies: .disk
             case .queueDrops, .nearRetention, .missed: .retention
-            case .autoAck, .skipped: .consumer
+            case .tooManyItems, .autoAck, .skipped: .consumer
             case .noBackup: .cluster
             }
         }
@@ -125,6 +126,11 @@ extension ClientRisk.Kind {
             (
                 .refusedVersion, "sends requests that are refused because of their version",
                 "Upgrade its library, or set its protocol version to Kafka 0.11 or later."
+            )
+        case .tooManyItems:
+            (
+                .tooManyItems, "sends requests that are refused because they name too many items",
+                "Spread its partitions over more consumers or producers, or split its admin requests."
             )
         case .autoAck: (.autoAck, "consumes with auto-ack", "Turn off auto-ack (no-ack), and ack after processing.")
         }

@@ -22,8 +22,7 @@ extension KafkaSession {
         failure: @escaping (ApiError) -> Body?
     ) {
         let isFlexible = SupportedApis[header.apiKey].isFlexible(header.apiVersion)
-        let isWholeList = header.apiKey == .listGroups || header.apiKey == .listConfigResources
-        let limit = isWholeList ? gateway.settings.maximumListBytes : gateway.settings.maximumResponseBytes
+        let limit = maximumBytes(ofResponseTo: header.apiKey)
         var rest = Items.Iterator?.none
         var rows = [Row]()
         var bytes = 0
@@ -49,18 +48,30 @@ extension KafkaSession {
         }
     }
 
+    private func maximumBytes(ofResponseTo key: ApiKey) -> Int {
+        switch key {
+        case .listGroups, .listConfigResources, .listTransactions: gateway.settings.maximumListBytes
+        // These responses about a full cluster exceed the usual limit, but fit into the memory for unread responses.
+        case .describeConfigs where !link.isForwarded, .describeProducers:
+            max(gateway.settings.maximumResponseBytes, link.responseBudget)
+        default: gateway.settings.maximumResponseBytes
+        }
+    }
+
     /// Counts a row of `size` bytes, with which the response has `total` bytes.
     private func reserve(_ size: Int, of total: Int, limit: Int, for ticket: ResponseQueue.Ticket) throws(ApiError) {
         scans.charge(size / Self.bytesPerStep)
         guard total <= limit else {
             gateway.metrics.oversizedResponses += 1
+            link.note(.tooManyItems)
             throw ApiError(.policyViolation, "the response would exceed \(limit) bytes; ask for less")
         }
         responses.grow(ticket, by: size)
         link.markDirty()
     }
 
-    private func encode(
+    /// Encodes a response of about `bytes` bytes, on a worker thread if it is large.
+    func encode(
         _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, bytes: Int,
         _ body: @escaping @Sendable () -> some KafkaResponseBody
     ) {

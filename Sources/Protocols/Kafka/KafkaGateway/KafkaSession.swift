@@ -55,7 +55,9 @@ package final class KafkaSession: ClientSession {
     private static let largeFrameBytesWhenBusy = 8 << 10
     /// Number of items above which a request waits for a turn with budget, and its memory is counted.
     static let manyItems = 256
-    private static let bytesPerItem = 64
+    static let bytesPerItem = 64
+    /// Maximum number of names that a request looks up in one turn to decide whether the leader must serve it.
+    static let maximumLookups = 10_000
 
     init(_ gateway: KafkaGateway, _ link: ClientLink) {
         self.gateway = gateway
@@ -89,8 +91,7 @@ package final class KafkaSession: ClientSession {
                 if let request = try decode(frame) { receive(request, frame: frame) }
             }
         } catch {
-            gateway.metrics.requests += 1
-            refuse(error)
+            refuse(error, frame: frame)
         }
         body.removeAll()
         gateway.spareProduce = body
@@ -281,8 +282,14 @@ package final class KafkaSession: ClientSession {
     ]
 
     /// Handles a request that cannot be decoded. An ApiVersions request of an unknown version gets a version 0 response
-    /// with UNSUPPORTED_VERSION (KIP-511). Any other request closes the connection, as in Kafka.
-    private func refuse(_ error: KafkaRequestError) {
+    /// with UNSUPPORTED_VERSION (KIP-511), and a request with too many items gets POLICY_VIOLATION. Any other request
+    /// closes the connection, as in Kafka.
+    private func refuse(_ error: KafkaRequestError, frame: ByteSlice) {
+        if case .tooManyItems(let header, let body) = error {
+            if begin(header) { refuseForSize(header, body, frameBytes: frame.count) }
+            return link.endRateQuotas()
+        }
+        gateway.metrics.requests += 1
         gateway.metrics.malformedRequests += 1
         if case .unsupportedVersion(let header) = error, header.apiKey == .apiVersions {
             var writer = ByteWriter()

@@ -18,13 +18,14 @@ package struct KafkaSettings: Sendable {
     package var maximumFetchBytes = 56 << 20
     /// Maximum size of a response that lists or describes, in bytes.
     package var maximumResponseBytes = 64 << 20
-    /// Maximum size of a response to ListGroups or ListConfigResources, in bytes. Their clients cannot ask for less, so
-    /// it has room for all that the ledger allows.
+    /// Maximum size of a response that lists groups, transactions or resources, in bytes. Clients cannot ask for less,
+    /// so it has room for all that the ledger allows.
     package var maximumListBytes = 128 << 20
     /// Maximum number of partitions in all fetch sessions of the node. Each takes about 300 bytes.
     package var maximumSessionPartitions = 200_000
-    /// Maximum number of topics or other items in one administrative request. Items beyond it are refused.
-    package var maximumItemsPerRequest = 5000
+    /// Maximum number of topics or other items whose metadata one request changes, as in Kafka's controller. Items
+    /// beyond it are refused.
+    package var maximumItemsPerRequest = 10_000
     /// Kafka broker id of node 1. Node N has the id `firstBrokerID + N - 1`.
     package var firstBrokerID: Int32 = 1
 

@@ -37,18 +37,18 @@ package struct OffsetOperations {
         }
     }
 
+    package typealias GroupPositions = LazyMapSequence<[ByteString], ChunkedArray<CommittedOffset>>
+
     /// Fetches the positions of each group, sorted by partition. Leadership is confirmed first, because a deposed
-    /// leader may lack the newest commits.
+    /// leader may lack the newest commits. A group is read when its element is accessed, so that a caller can spread
+    /// many groups over several turns.
     package func fetch(
         groups: [ByteString], for permissions: Permissions,
-        completion: @escaping (Result<[ChunkedArray<CommittedOffset>], OperationError>) -> Void
+        completion: @escaping (Result<GroupPositions, OperationError>) -> Void
     ) {
         replica.readBarrier { isCurrent in
             guard isCurrent else { return completion(.failure(.notLeader)) }
-            // A request may repeat the name of a large group.
-            let found = Dictionary(
-                uniqueKeysWithValues: Set(groups).map { ($0, permissions.view.nextOffsets(ofGroup: $0)) })
-            completion(.success(groups.compactMap { found[$0] }))
+            completion(.success(groups.lazy.map { permissions.view.nextOffsets(ofGroup: $0) }))
         }
     }
 

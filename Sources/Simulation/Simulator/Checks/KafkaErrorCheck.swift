@@ -37,7 +37,13 @@ package enum KafkaErrorCheck {
     /// Permitted codes of each request of producers and consumers, and whether all retriable codes are permitted, too.
     /// The admin client takes any code: it retries, or passes the error to the application.
     private static let table: [ApiKey: (codes: Set<KafkaErrorCode>, takesRetriable: Bool)] = [
-        .fetch: (ofPartitions.union([.offsetOutOfRange, .fetchSessionIdNotFound, .invalidFetchSessionEpoch]), false),
+        // POLICY_VIOLATION is meant to end the poll: a retry would name too many partitions again.
+        .fetch: (
+            ofPartitions.union([
+                .offsetOutOfRange, .fetchSessionIdNotFound, .invalidFetchSessionEpoch, .policyViolation,
+            ]),
+            false
+        ),
         .produce: (
             ofTransactions.union([
                 .topicAuthorizationFailed, .clusterAuthorizationFailed, .invalidTopicException, .invalidRequiredAcks,

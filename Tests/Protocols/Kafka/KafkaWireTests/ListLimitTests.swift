@@ -5,32 +5,34 @@ import Testing
 @testable import HoldfastKafkaWire
 
 struct ListLimitTests {
-    private static let zeros = ByteSlice([UInt8](repeating: 0, count: 8 << 20))
+    private static let zeros = ByteSlice([UInt8](repeating: 0, count: 8_000))
 
-    /// Each list of each request gets a count just above its limit, and enough bytes for so many elements.
-    @Test(.slow, arguments: ApiCase.all) func everyListOfARequestIsLimited(_ api: ApiCase) {
+    /// Each list of each request has a limit. To see that the decoder counts it, the list exceeds a small limit.
+    @Test(.slow, arguments: ApiCase.all) func everyListOfARequestIsLimited(_ api: ApiCase) throws {
         for version in [api.versions.lowerBound, api.versions.upperBound] {
-            for start in 0..<2 { checkLists(api.request, version: version, TestValues(counting: start)) }
+            for start in 0..<2 { try checkLists(api.request, version: version, TestValues(counting: start)) }
         }
     }
 
-    private func checkLists<Body: KafkaBody & Sampled>(_ type: Body.Type, version: Int16, _ values: TestValues) {
+    private func checkLists<Body: KafkaBody & Sampled>(_ type: Body.Type, version: Int16, _ values: TestValues) throws {
         var body = Body.encoded(values, version: version).sample
         var finder = ListFinder(version: version, isFlexible: SupportedApis[Body.apiKey].isFlexible(version))
         body.code(with: &finder)
         let bytes = finder.encoder.finish()
-        let header = KafkaRequestHeader(apiKey: Body.apiKey, apiVersion: version, correlationId: 1, clientId: nil)
         for list in finder.lists {
-            let limit = Body.apiKey.listLimits(version: version)[list.depth]
-            #expect((1...200_000).contains(limit), "\(type) version \(version), depth \(list.depth)")
+            let limits = Body.apiKey.listLimits(version: version)
+            let limit =
+                list.hasIDs ? limits.room(for: Int64.self, depth: 0) : limits.room(for: Int32.self, depth: list.depth)
+            let highest = list.hasIDs ? ListLimits.allProducers : ListLimits.allGroups
+            #expect((1...highest).contains(limit), "\(type) version \(version), depth \(list.depth)")
             var writer = ByteWriter()
-            header.encode(into: &writer)
             writer.bytes(bytes.slice(0, list.position))
-            writer.kafkaCount(limit + 1, flexible: finder.isFlexible)
-            writer.bytes(Self.zeros.slice(0, 40 * (limit + 1)))
-            let frame = writer.finish()
-            let error = #expect(throws: KafkaRequestError.self) { try KafkaRequest.decode(frame: frame) }
-            #expect(error?.description.contains("number of items") == true, "\(type) version \(version), \(list)")
+            writer.kafkaCount(101, flexible: finder.isFlexible)
+            writer.bytes(Self.zeros)
+            var (reader, decoded) = (ByteReader(writer.finish()), Body())
+            let small = ListLimits(100, 100, 100, 100, producerIDs: 100)
+            let isComplete = try decoded.read(from: &reader, version: version, limits: small)
+            #expect(!isComplete, "\(type) version \(version), \(list)")
         }
     }
 
@@ -83,7 +85,7 @@ private struct ListFinder: KafkaCoder {
     var version: Int16
     var isFlexible: Bool
     var encoder: KafkaEncoder
-    private(set) var lists: [(position: Int, depth: Int)] = []
+    private(set) var lists: [(position: Int, depth: Int, hasIDs: Bool)] = []
     private var depth = 0
 
     init(version: Int16, isFlexible: Bool) {
@@ -91,14 +93,14 @@ private struct ListFinder: KafkaCoder {
         encoder = KafkaEncoder(version: version, isFlexible: isFlexible)
     }
 
-    private mutating func beginList(count: Int?) {
-        lists.append((encoder.writer.count, depth))
+    private mutating func beginList(count: Int?, hasIDs: Bool = false) {
+        lists.append((encoder.writer.count, depth, hasIDs))
         encoder.writer.kafkaCount(count, flexible: isFlexible)
         depth += 1
     }
 
     mutating func array<Element: KafkaElement>(_ elements: inout [Element]?, nullable: Bool) {
-        beginList(count: elements?.count)
+        beginList(count: elements?.count, hasIDs: Element.self == Int64.self)
         for var element in elements ?? [] { element.code(with: &self) }
         depth -= 1
     }

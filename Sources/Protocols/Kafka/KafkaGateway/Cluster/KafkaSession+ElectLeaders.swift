@@ -9,10 +9,10 @@ extension KafkaSession {
     /// ElectLeaders (key 43). One node leads all partitions, so a single leadership transfer serves the whole request.
     func electLeaders(_ header: KafkaRequestHeader, _ request: ElectLeadersRequest, frame: ByteSlice) {
         if let refusal = permissions.error(.alter) {
-            return respond(header, LeaderElection.failing(request, refusal))
+            return respond(header, request.failing(refusal))
         }
         guard let type = LeaderElection.Kind(rawValue: request.electionType) else {
-            return respond(header, LeaderElection.failing(request, ApiError(.invalidRequest, "type must be 0 or 1")))
+            return respond(header, request.failing(ApiError(.invalidRequest, "type must be 0 or 1")))
         }
         runOnLeader(
             header, frame: frame, timeoutMs: request.timeoutMs,
@@ -22,7 +22,7 @@ extension KafkaSession {
                 guard election.namesPartitions else { return call.respond(election.response(nil)) }
                 elect(type, for: call) { call.respond(election.response($0)) }
             },
-            refusal: { call in call.respond(LeaderElection.failing(request, call.reason)) })
+            refusal: { call in call.respond(request.failing(call.reason)) })
     }
 
     /// Serves a request for all partitions. The response leaves out those that need no election.
@@ -39,7 +39,7 @@ extension KafkaSession {
             } response: { topics in
                 ElectLeadersResponse.with { $0.replicaElectionResults = topics }
             } failure: {
-                LeaderElection.failing(request, $0)
+                request.failing($0)
             }
         }
     }
@@ -107,11 +107,13 @@ private struct LeaderElection {
             }
         }
     }
+}
 
-    static func failing(_ request: ElectLeadersRequest, _ refusal: ApiError) -> ElectLeadersResponse {
+extension ElectLeadersRequest {
+    func failing(_ refusal: ApiError) -> ElectLeadersResponse {
         ElectLeadersResponse.with {
             $0.errorCode = refusal.code
-            $0.replicaElectionResults = (request.topicPartitions ?? []).map { topic in
+            $0.replicaElectionResults = (topicPartitions ?? []).map { topic in
                 topic.mapPartitions { .init($0, refusal) }
             }
         }

@@ -11,24 +11,27 @@ extension KafkaSession {
     /// because this node's state may be stale. The leader also creates missing topics, if that is allowed.
     func metadata(_ header: KafkaRequestHeader, _ request: MetadataRequest, frame: ByteSlice) {
         if shouldRedirect() { return link.close(reason: "no leader known here; the other nodes may know one") }
-        let (missing, refused) = topicsToCreate(request)
         let describer = MetadataDescriber(for: self, header, request)
         // Without a leader, respond from this node's state. Clients soon retry.
         guard mayBeStale(request), replica.leaderID != nil else {
-            return describer.respond(reserve(holding: 0), errors: refused, isAuthoritative: false)
+            return describer.respond(reserve(holding: 0), errors: [:], isAuthoritative: false)
         }
         runOnLeader(
             header, frame: frame, timeoutMs: nil, expecting: request.topics == nil ? Self.expectedBytes : 0,
             execute: { [unowned self] call in
-                if missing.isEmpty { return describer.respond(call.ticket, errors: refused, isAuthoritative: true) }
-                gateway.beforeCreating(missing) { call.session.createMissing(missing, refused, for: call, describer) }
+                findTopicsToCreate(request) { [self] missing, refused in
+                    if missing.isEmpty { return describer.respond(call.ticket, errors: refused, isAuthoritative: true) }
+                    gateway.beforeCreating(missing) {
+                        call.session.createMissing(missing, refused, for: call, describer)
+                    }
+                }
             },
-            refusal: { describer.respond($0.ticket, errors: refused, isAuthoritative: false) })
+            refusal: { describer.respond($0.ticket, errors: [:], isAuthoritative: false) })
     }
 
     private func mayBeStale(_ request: MetadataRequest) -> Bool {
         // A nil list requests all topics. Any node may lack some topics, even a leader that was deposed unknowingly.
-        guard let topics = request.topics else { return true }
+        guard let topics = request.topics, topics.count <= Self.maximumLookups else { return true }
         return topics.contains { topic in
             guard let name = topic.wantedName else {
                 return view.topicNumber(id: TopicID(topic.topicId)) == nil
@@ -88,33 +91,30 @@ extension KafkaSession {
         }
     }
 
-    /// Finds the requested topics that do not exist yet. Returns the topics to create (`missing`),
-    /// and the errors for topics that the client may not create (`refused`).
-    private func topicsToCreate(
-        _ request: MetadataRequest
-    ) -> (missing: [ByteString], refused: [ByteString: KafkaErrorCode]) {
+    /// Finds the requested topics that do not exist yet, in steps. `completion` gets the topics to create, and the
+    /// errors for topics that the client may not create. It is not called if the connection closes first.
+    private func findTopicsToCreate(
+        _ request: MetadataRequest,
+        _ completion: @escaping (_ missing: [ByteString], _ refused: [ByteString: KafkaErrorCode]) -> Void
+    ) {
         guard gateway.settings.autoCreateTopics, request.allowAutoTopicCreation, let topics = request.topics else {
-            return ([], [:])
+            return completion([], [:])
         }
         var refused: [ByteString: KafkaErrorCode] = [:]
-        var unknown = 0
+        var room = gateway.settings.maximumItemsPerRequest
         var missing: [ByteString] = []
-        for topic in topics {
-            guard let name = topic.wantedName, isUnknownHere(name) else { continue }
-            unknown += 1
-            if unknown > gateway.settings.maximumItemsPerRequest { break }
-            guard permissions.allow(.describe, .topic, name) else { continue }
+        scans.run(for: link, topics) { [self] topic in
+            guard room > 0, let name = topic.wantedName, isUnknownHere(name) else { return }
+            room -= 1
+            guard permissions.allow(.describe, .topic, name) else { return }
             // The leader is about to create this topic itself.
-            if name == OffsetsPublisher.topic, gateway.settings.publishesOffsets { continue }
+            if name == OffsetsPublisher.topic, gateway.settings.publishesOffsets { return }
             // Another protocol creates this topic with its own settings. With the defaults, dead letters would expire.
-            if gateway.hub.gateways.contains(where: { $0.owner(ofTopic: name) != nil }) { continue }
-            if let code = InternalTopics.contains(name) ? .invalidTopicException : permissions.creationError(name)?.code
-            {
-                refused[name] = code
-                continue
-            }
-            missing.append(name)
+            if gateway.hub.gateways.contains(where: { $0.owner(ofTopic: name) != nil }) { return }
+            let code = InternalTopics.contains(name) ? .invalidTopicException : permissions.creationError(name)?.code
+            if let code { refused[name] = code } else { missing.append(name) }
+        } then: { isComplete in
+            if isComplete { completion(missing, refused) }
         }
-        return (missing, refused)
     }
 }

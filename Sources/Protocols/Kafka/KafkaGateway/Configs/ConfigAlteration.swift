@@ -82,7 +82,8 @@ struct ConfigAlteration {
         let configs = view.configs(ofGroup: resource.name)
         let owner = ConfigOwner.group(resource.name)
         let changes = try resolved(
-            ConfigCatalog.ofGroups, configs, refusing: RefusedSettings.ofGroups, ignoring: RefusedSettings.groupDefaults)
+            ConfigCatalog.ofGroups, configs, refusing: RefusedSettings.ofGroups, ignoring: RefusedSettings.groupDefaults
+        )
         let kept = replacesAll ? [] : configs.filter { entry in !changes.contains { $0.name == entry.name } }
         let set = changes.compactMap { change in change.value.map { ConfigEntry(name: change.name, value: $0) } }
         let next = gateway.settings.groups.applying(kept + set)

@@ -10,10 +10,17 @@ import HoldfastOperations
 struct ConfigDescriber {
     let session: KafkaSession
     let request: DescribeConfigsRequest
+    /// Settings of the last topic, and what they were built from. Most topics have the same ones, and share the array.
+    private var last: (sources: [[ConfigEntry]], keys: [ByteString]?, configs: [DescribeConfigsResponse.Config])?
+
+    init(session: KafkaSession, request: DescribeConfigsRequest) {
+        self.session = session
+        self.request = request
+    }
 
     private var gateway: KafkaGateway { session.gateway }
 
-    func describe(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
+    mutating func describe(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
         let refusal = session.permissions.error(
             .describeConfigs, ofConfigs: resource.resourceType, resource.resourceName)
         if let refusal { return Self.refused(resource, refusal) }
@@ -34,7 +41,9 @@ struct ConfigDescriber {
         }
     }
 
-    private func describeTopic(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {
+    private mutating func describeTopic(
+        _ resource: DescribeConfigsRequest.Resource
+    ) -> DescribeConfigsResponse.Resource {
         let topic: Topic
         do {
             topic = try gateway.hub.topics.findConfigurable(resource.resourceName)
@@ -42,8 +51,14 @@ struct ConfigDescriber {
             return Self.refused(resource, ApiError(error))
         }
         let own = gateway.hub.replica.ownSettings(of: topic)
+        let sources = [own, session.view.brokerConfigs]
+        if let last, last.sources == sources, last.keys == resource.configurationKeys {
+            var result = described(resource, [])
+            result.configs = last.configs
+            return result
+        }
         let configs = TopicConfig.all(overrides: own, brokers: session.view.brokerConfigs)
-        return described(
+        let result = described(
             resource,
             configs.map { config in
                 describe(
@@ -52,6 +67,8 @@ struct ConfigDescriber {
                         .init(name: $0.name, value: $0.value, source: $0.source.rawValue)
                     })
             })
+        last = (sources, resource.configurationKeys, result.configs)
+        return result
     }
 
     private func describeGroup(_ resource: DescribeConfigsRequest.Resource) -> DescribeConfigsResponse.Resource {

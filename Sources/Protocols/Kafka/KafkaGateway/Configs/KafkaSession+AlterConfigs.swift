@@ -18,20 +18,12 @@ extension KafkaSession {
         _ header: KafkaRequestHeader, _ request: ConfigAlterationRequest<Kind>, _ alterations: [ConfigAlteration],
         frame: ByteSlice
     ) {
-        func reply(_ call: DispatchedRequest, _ errors: [ApiError?]) {
-            var response = ConfigAlterationResponse<Kind>()
-            response.responses = zip(alterations, errors).map { alteration, error in
-                .with(error: error) {
-                    $0.resourceType = alteration.resource.type
-                    $0.resourceName = alteration.resource.name
-                }
-            }
-            call.respond(response)
-        }
         runOnLeader(header, frame: frame, timeoutMs: nil) { [self] call in
-            alter(alterations, validateOnly: request.validateOnly, for: call) { reply(call, $0) }
+            alter(alterations, validateOnly: request.validateOnly, for: call) { errors in
+                call.respond(request.response { errors[$0] })
+            }
         } refusal: { call in
-            reply(call, alterations.map { _ in call.reason })
+            call.respond(request.response { _ in call.reason })
         }
     }
 
@@ -52,5 +44,19 @@ extension KafkaSession {
                 completion(plans.errors(from: outcomes))
             }
         }
+    }
+}
+
+extension ConfigAlterationRequest {
+    /// Builds the response. `error` gets the position of each resource.
+    func response(_ error: (Int) -> ApiError?) -> ConfigAlterationResponse<Kind> {
+        var response = ConfigAlterationResponse<Kind>()
+        response.responses = resources.enumerated().map { position, resource in
+            .with(error: error(position)) {
+                $0.resourceType = resource.resourceType
+                $0.resourceName = resource.resourceName
+            }
+        }
+        return response
     }
 }

@@ -6,8 +6,11 @@ import HoldfastOperations
 
 extension KafkaSession {
     /// DescribeConfigs (key 32). Requests about topics and groups go to the leader, which has the newest settings.
+    /// This node serves a request about very many of them, because the response may not fit into a peer frame.
     func describeConfigs(_ header: KafkaRequestHeader, _ request: DescribeConfigsRequest, frame: ByteSlice) {
-        guard request.resources.allSatisfy({ $0.resourceType != ConfigResource.broker }) else {
+        guard request.resources.count <= Self.maximumLookups,
+            request.resources.allSatisfy({ $0.resourceType != ConfigResource.broker })
+        else {
             return describeConfigs(header, request, reserve(holding: 0))
         }
         let reply = { (call: DispatchedRequest) in call.session.describeConfigs(header, request, call.ticket) }
@@ -17,11 +20,8 @@ extension KafkaSession {
     private func describeConfigs(
         _ header: KafkaRequestHeader, _ request: DescribeConfigsRequest, _ ticket: ResponseQueue.Ticket
     ) {
-        let describer = ConfigDescriber(session: self, request: request)
-        fill(ticket, header, from: request.resources.enumerated()) { [self] position, resource in
-            guard position < gateway.settings.maximumItemsPerRequest else {
-                return ConfigDescriber.refused(resource, .tooManyItems)
-            }
+        var describer = ConfigDescriber(session: self, request: request)
+        fill(ticket, header, from: request.resources) { [self] resource in
             // All settings are built and compared with the keys, however few the response has.
             scans.charge(Steps.command + Steps.item * (resource.configurationKeys?.count ?? 0))
             return describer.describe(resource)

@@ -3,6 +3,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaWire
+import HoldfastNode
 import HoldfastOperations
 
 extension KafkaSession {
@@ -101,24 +102,32 @@ extension KafkaSession {
     }
 
     private func delete(_ names: [ByteString], _ call: DispatchedRequest) {
-        let limit = gateway.settings.maximumItemsPerRequest
-        let codes = names.enumerated().map { number, name -> KafkaErrorCode in
-            if number >= limit { return .policyViolation }
-            if let refusal = permissions.refusal(.delete, .group, name) { return refusal }
-            if name.isEmpty { return .invalidGroupId }
-            let exists = gateway.coordinator.findAny(name) != nil || gateway.state(ofShareGroup: name) != nil
-            guard exists else { return .groupIdNotFound }
-            return gateway.hub.offsets.hasMembers(name) ? .nonEmptyGroup : .none
-        }
-        let deleted = zip(names, codes).filter { $0.1 == .none }.map(\.0)
-        for name in deleted { permissions.auditChange("delete group", AclResourceType.group.label(name)) }
-        gateway.hub.offsets.deleteEmptyGroups(deleted, for: permissions, deadline: call.deadline) { errors in
-            let tried = Dictionary(uniqueKeysWithValues: zip(deleted, errors.map { $0?.coordinatorCode ?? .none }))
-            let results = zip(names, codes).map { name, code in
-                DeleteGroupsResponse.Group(groupId: name, errorCode: tried[name] ?? code)
+        var results: [DeleteGroupsResponse.Group] = []
+        var deleted: [ByteString] = []
+        scans.run(for: link, names) { [self] name in
+            let code = refusal(ofDeleting: name)
+            results.append(.init(groupId: name, errorCode: code))
+            guard code == .none else { return }
+            scans.charge(Steps.command)
+            permissions.auditChange("delete group", AclResourceType.group.label(name))
+            deleted.append(name)
+        } then: { [self] isComplete in
+            guard isComplete else { return }
+            gateway.hub.offsets.deleteEmptyGroups(deleted, for: permissions, deadline: call.deadline) { errors in
+                let proposed = results.indices.filter { results[$0].errorCode == .none }
+                for (slot, error) in zip(proposed, errors) { results[slot].errorCode = error?.coordinatorCode ?? .none }
+                call.respond(DeleteGroupsResponse.with { $0.results = results })
             }
-            call.respond(DeleteGroupsResponse.with { $0.results = results })
         }
+    }
+
+    private func refusal(ofDeleting name: ByteString) -> KafkaErrorCode {
+        if let refusal = permissions.refusal(.delete, .group, name) { return refusal }
+        if name.isEmpty { return .invalidGroupId }
+        guard gateway.hub.isActiveLeader else { return .notCoordinator }
+        let exists = gateway.coordinator.findAny(name) != nil || gateway.state(ofShareGroup: name) != nil
+        guard exists else { return .groupIdNotFound }
+        return gateway.hub.offsets.hasMembers(name) ? .nonEmptyGroup : .none
     }
 }
 

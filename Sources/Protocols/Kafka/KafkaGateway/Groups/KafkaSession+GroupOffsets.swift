@@ -100,13 +100,7 @@ extension KafkaSession {
     }
 
     func offsetFetch(_ header: KafkaRequestHeader, _ request: OffsetFetchRequest) {
-        let failing = { (code: KafkaErrorCode) in
-            OffsetFetchResponse.with {
-                $0.groups = request.groups.map {
-                    .init(groupId: $0.groupId, topics: $0.failing(code, version: header.apiVersion), errorCode: code)
-                }
-            }
-        }
+        let failing = { request.failing($0, withPartitions: header.apiVersion < 8) }
         if let refusal = gateway.coordinator.refusal { return respond(header, failing(refusal)) }
         let ticket = reserve(holding: Self.expectedBytes)
         gateway.hub.offsets.fetch(groups: request.groups.map(\.groupId), for: permissions) { [weak self] result in
@@ -168,17 +162,15 @@ extension KafkaSession {
     /// Builds an OffsetFetch response. `committed` has the committed offsets of each group, in the request's order.
     private func respond(
         _ ticket: ResponseQueue.Ticket, _ header: KafkaRequestHeader, _ request: OffsetFetchRequest,
-        _ committed: [ChunkedArray<CommittedOffset>], failing: @escaping (KafkaErrorCode) -> OffsetFetchResponse
+        _ committed: OffsetOperations.GroupPositions, failing: @escaping (KafkaErrorCode) -> OffsetFetchResponse
     ) {
-        // Both are read in the same turn. A transaction that commits between two rows would else leave a stale offset.
-        var unstable: [ByteString: Tally<PartitionKey>] = [:]
-        for group in request.groups where request.requireStable {
-            let counts = view.unstableOffsets(ofGroup: group.groupId)
-            if counts.total > 0 { unstable[group.groupId] = counts }
-        }
         let rulesChangedAt = view.rulesChangedAt
-        let parts = zip(request.groups, committed).lazy.flatMap { $0.parts(committed: $1) }
-        fill(ticket, header, from: parts) { [self] part, committed in
+        let parts = zip(request.groups, committed).lazy.flatMap { [view] group, committed in
+            // `committed` is read in this turn, too. Else a transaction that commits in between leaves a stale offset.
+            let unstable = request.requireStable ? view.unstableOffsets(ofGroup: group.groupId) : Tally()
+            return group.parts(committed: committed).lazy.map { ($0, $1, unstable) }
+        }
+        fill(ticket, header, from: parts) { [self] part, committed, unstable in
             try requireCoordinator()
             // The view may have hidden the offsets from a client that has got the permission since.
             if committed.isEmpty, !permissions.areUnlimited, view.rulesChangedAt != rulesChangedAt {
@@ -186,7 +178,7 @@ extension KafkaSession {
             }
             // Offsets that the client may not see cost time, too.
             if part.topics == nil { scans.charge(committed.count * Steps.item) }
-            return offsets(part, committed, unstable: unstable[part.groupId] ?? Tally())
+            return offsets(part, committed, unstable: unstable)
         } response: { parts in
             OffsetFetchResponse.with { $0.groups = parts.joiningParts { $0.join($1) } }
         } failure: {
@@ -311,20 +303,27 @@ extension OffsetFetchRequest.Group {
                 }
             })
     }
+}
 
-    /// Repeats the error for every partition. Version 1 has no other field for it. Versions 2 to 7 have one, but the
-    /// Python client aiokafka ignores that field, and would believe that no offsets are committed.
-    fileprivate func failing(_ code: KafkaErrorCode, version: Int16) -> [OffsetFetchResponse.Topic] {
-        guard version < 8 else { return [] }
-        return (topics ?? []).map { topic in
-            .init(name: topic.name, partitions: topic.partitions.map { .failed($0, code) })
+extension OffsetFetchRequest {
+    /// Fails all groups. `withPartitions` repeats the error for every partition. Version 1 has no other field for it.
+    /// Versions 2 to 7 have one, but the Python client aiokafka ignores that field, and would believe that no offsets
+    /// are committed.
+    func failing(_ code: KafkaErrorCode, withPartitions: Bool) -> OffsetFetchResponse {
+        let results = groups.map { group in
+            let topics = (withPartitions ? group.topics ?? [] : []).map { topic in
+                OffsetFetchResponse.Topic(
+                    name: topic.name, topicId: topic.topicId, partitions: topic.partitions.map { .failed($0, code) })
+            }
+            return OffsetFetchResponse.Group(groupId: group.groupId, topics: topics, errorCode: code)
         }
+        return .with { $0.groups = results }
     }
 }
 
 extension OffsetCommitRequest {
     /// Builds the response. `codes` has one error code for each partition, in the order of the request.
-    fileprivate func response(_ codes: [KafkaErrorCode]) -> OffsetCommitResponse {
+    func response(_ codes: [KafkaErrorCode]) -> OffsetCommitResponse {
         var codes = codes.makeIterator()
         return OffsetCommitResponse.with {
             $0.topics = topics.map { topic in

@@ -43,7 +43,7 @@ extension KafkaSession {
         return Write.error(on: replica).map { KafkaErrorCode($0) }
     }
 
-    private func refuse(_ header: KafkaRequestHeader, _ request: ProduceRequest, _ code: KafkaErrorCode) {
+    func refuse(_ header: KafkaRequestHeader, _ request: ProduceRequest, _ code: KafkaErrorCode) {
         guard request.acks == 0 else { return respond(header, failing(request, code)) }
         link.hub.metrics.discardedAcksZero += request.recordCount
         link.close(reason: "a produce request with acks=0 failed: \(code)")

@@ -68,7 +68,7 @@ extension KafkaSession {
 
 extension AlterClientQuotasRequest {
     /// Builds the response. `error` gets the position of each entry.
-    fileprivate func response(_ error: (Int) -> ApiError?) -> AlterClientQuotasResponse {
+    func response(_ error: (Int) -> ApiError?) -> AlterClientQuotasResponse {
         let results = entries.enumerated().map { position, entry in
             AlterClientQuotasResponse.Entry.with(error: error(position)) { $0.entity = entry.entity }
         }

@@ -20,10 +20,23 @@ extension KafkaSession {
             guard isCurrent, !isClosed, gateway.hub.isActiveLeader else {
                 return fill(ticket, header, DeleteRecordsResponse(failing: request, .notLeaderOrFollower))
             }
-            let deletion = RecordDeletion(request, gateway, permissions)
-            deletion.commands.forEach(audit)
-            gateway.hub.submit(deletion.commands, for: permissions, deadline: deadline) { [self] outcomes in
-                fill(ticket, header, deletion.response(outcomes))
+            let parts = request.topics.lazy.flatMap { topic in
+                topic.partitions.parts(of: 512).lazy.map { KafkaTopic(name: topic.name, partitions: $0) }
+            }
+            var deletion = RecordDeletion()
+            scans.run(for: link, parts) { [self] part in
+                scans.charge(part.partitions.count * Steps.item)
+                deletion.add(part, permissions)
+            } then: { [self] isComplete in
+                guard isComplete else { return }
+                gateway.hub.proposer.submitInParts(
+                    deletion.commands, for: permissions, deadline: deadline, willPropose: audit
+                ) { [self] outcomes in
+                    let response = deletion.response(outcomes)
+                    // A partition takes 15 bytes.
+                    let bytes = response.topics.reduce(0) { $0 + $1.name.count + 15 * $1.partitions.count }
+                    encode(ticket, header, bytes: bytes) { response }
+                }
             }
         }
     }
@@ -40,20 +53,20 @@ private struct RecordDeletion {
     private var topics: [(name: ByteString, steps: [Step])] = []
     private(set) var commands: [Command] = []
 
-    init(_ request: DeleteRecordsRequest, _ gateway: KafkaGateway, _ permissions: Permissions) {
-        var named = 0
-        for topic in request.topics {
-            let refusal =
-                permissions.refusal(.delete, .topic, topic.name)
-                ?? (InternalTopics.contains(topic.name) ? .invalidTopicException : nil)
-            let found = refusal == nil ? permissions.view.topic(named: topic.name) : nil
-            var steps: [Step] = []
-            for requested in topic.partitions {
-                named += 1
-                let code = refusal ?? (named > gateway.settings.maximumItemsPerRequest ? .policyViolation : nil)
-                steps.append(
-                    code.map { .ready(.init(failing: requested.partitionIndex, $0)) } ?? step(requested, of: found))
-            }
+    /// Adds a topic of the request, or a part of one.
+    mutating func add(_ topic: DeleteRecordsRequest.Topic, _ permissions: Permissions) {
+        let refusal =
+            permissions.refusal(.delete, .topic, topic.name)
+            ?? (InternalTopics.contains(topic.name) ? .invalidTopicException : nil)
+        let found = refusal == nil ? permissions.view.topic(named: topic.name) : nil
+        var steps: [Step] = []
+        for requested in topic.partitions {
+            steps.append(
+                refusal.map { .ready(.init(failing: requested.partitionIndex, $0)) } ?? step(requested, of: found))
+        }
+        if topics.last?.name == topic.name {
+            topics[topics.count - 1].steps += steps
+        } else {
             topics.append((topic.name, steps))
         }
     }
@@ -106,7 +119,7 @@ private struct RecordDeletion {
 }
 
 extension DeleteRecordsResponse {
-    fileprivate init(failing request: DeleteRecordsRequest, _ code: KafkaErrorCode) {
+    init(failing request: DeleteRecordsRequest, _ code: KafkaErrorCode) {
         self.init()
         topics = request.topics.map { $0.mapPartitions { .init(failing: $0.partitionIndex, code) } }
     }

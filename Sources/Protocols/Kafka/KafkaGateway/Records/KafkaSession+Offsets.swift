@@ -9,12 +9,7 @@ extension KafkaSession {
     /// ListOffsets (key 2). Confirms leadership first: a deposed leader may lack newer records, and report an end
     /// offset that is too low.
     func listOffsets(_ header: KafkaRequestHeader, _ request: ListOffsetsRequest) {
-        if request.replicaId == KafkaGateway.debuggingReplica {
-            let ticket = reserve(holding: 0)
-            return OffsetLookup(for: self, version: header.apiVersion, request: request) { response in
-                self.fill(ticket, header, response)
-            }.run()
-        }
+        if request.replicaId == KafkaGateway.debuggingReplica { return lookUp(header, request, reserve(holding: 0)) }
         guard gateway.hub.isActiveLeader else {
             return respond(header, OffsetLookup.failing(request, .notLeaderOrFollower))
         }
@@ -23,10 +18,16 @@ extension KafkaSession {
             guard isCurrent, !isClosed else {
                 return fill(ticket, header, OffsetLookup.failing(request, .notLeaderOrFollower))
             }
-            OffsetLookup(for: self, version: header.apiVersion, request: request) { response in
-                self.fill(ticket, header, response)
-            }.run()
+            lookUp(header, request, ticket)
         }
+    }
+
+    private func lookUp(_ header: KafkaRequestHeader, _ request: ListOffsetsRequest, _ ticket: ResponseQueue.Ticket) {
+        OffsetLookup(for: self, version: header.apiVersion, request: request) { response in
+            // A partition takes 27 bytes.
+            let bytes = response.topics.reduce(0) { $0 + $1.name.count + 27 * $1.partitions.count }
+            self.encode(ticket, header, bytes: bytes) { response }
+        }.run()
     }
 
     /// OffsetForLeaderEpoch (key 23). Confirms leadership first: a deposed leader may report an end offset that is too
@@ -48,8 +49,8 @@ extension KafkaSession {
                     })
             } response: { parts in
                 OffsetForLeaderEpochResponse.with { $0.topics = parts.joiningParts() }
-            } failure: { _ in
-                nil
+            } failure: {
+                request.failing($0.code)
             }
         }
     }
@@ -64,6 +65,12 @@ extension KafkaSession {
             return .init(
                 partition: partition.partition, leaderEpoch: end?.epoch ?? -1, endOffset: end?.offset ?? -1)
         }
+    }
+}
+
+extension OffsetForLeaderEpochRequest {
+    func failing(_ code: KafkaErrorCode) -> OffsetForLeaderEpochResponse {
+        .with { $0.topics = topics.map { $0.mapPartitions { .init(errorCode: code, partition: $0.partition) } } }
     }
 }
 

@@ -10,18 +10,17 @@ import HoldfastQueues
 /// Requests of Kafka's tools about share groups. They run on the leader.
 extension KafkaSession {
     private static let unknownShareGroup = ApiError(.groupIdNotFound, "no share group has this name")
-    private static let tooLarge = ApiError(.policyViolation, "the response would have too many members or partitions")
+    private static let tooLarge = ApiError(.policyViolation, "the group has too many members or partitions")
 
     /// ShareGroupDescribe (key 77).
     func shareGroupDescribe(_ header: KafkaRequestHeader, _ request: ShareGroupDescribeRequest, frame: ByteSlice) {
         runOnShareCoordinator(header, frame: frame) { [self] ticket in
-            var room = 16 << 20
             let failed = { (name: ByteString, error: ApiError) in
                 DescribedShareGroup.with(error: error) { $0.groupId = name }
             }
             fill(ticket, header, from: request.groupIds) { [self] name -> DescribedShareGroup? in
                 do throws(ApiError) {
-                    var group = try describe(shareGroup: name, room: &room)
+                    var group = try describe(shareGroup: name)
                     if request.includeAuthorizedOperations {
                         group.authorizedOperations = permissions.groupOperations(name)
                     }
@@ -37,8 +36,9 @@ extension KafkaSession {
         }
     }
 
-    /// Describes a group. `room` is the size that the response may still grow by, in bytes.
-    private func describe(shareGroup name: ByteString, room: inout Int) throws(ApiError) -> DescribedShareGroup {
+    /// Describes a group. That takes one turn, so the size of the description is limited.
+    private func describe(shareGroup name: ByteString) throws(ApiError) -> DescribedShareGroup {
+        var room = 16 << 20
         try check(.describe, shareGroup: name)
         try requireShareCoordinator()
         guard let state = gateway.state(ofShareGroup: name) else { throw Self.unknownShareGroup }
@@ -77,22 +77,22 @@ extension KafkaSession {
     ) {
         runOnShareCoordinator(header, frame: frame) { [self] ticket in
             replica.readBarrier { [self] isCurrent in
-                var room = 100_000
                 let failed = { (query: ShareOffsetsQuery, error: ApiError) in
                     ShareGroupOffsets.with(error: error) { $0.groupId = query.groupId }
                 }
-                fill(ticket, header, from: request.groups) { [self] query -> ShareGroupOffsets? in
+                let parts = request.groups.lazy.flatMap { [self] in self.parts(of: $0) }
+                fill(ticket, header, from: parts) { [self] query -> ShareGroupOffsets? in
                     do throws(ApiError) {
                         let grant = try check(.describe, shareGroup: query.groupId)
                         guard isCurrent else { throw ApiError(ofCoordinator: .notLeader) }
                         var group = ShareGroupOffsets.with { $0.groupId = query.groupId }
-                        group.topics = try offsets(query, grant, room: &room)
+                        group.topics = offsets(query.topics ?? [], grant)
                         return group
                     } catch {
                         return failed(query, error)
                     }
-                } response: { groups in
-                    DescribeShareGroupOffsetsResponse.with { $0.groups = groups }
+                } response: { parts in
+                    DescribeShareGroupOffsetsResponse.with { $0.groups = parts.joiningParts { $0.join($1) } }
                 } failure: { error in
                     DescribeShareGroupOffsetsResponse.with { $0.groups = request.groups.map { failed($0, error) } }
                 }
@@ -100,24 +100,30 @@ extension KafkaSession {
         }
     }
 
-    /// Answers one query. `room` is the number of topics and partitions that the response may still get.
-    private func offsets(
-        _ query: ShareOffsetsQuery, _ group: Grant, room: inout Int
-    ) throws(ApiError) -> [NamedShareTopic<SharePartitionOffset>] {
-        if room < 0 { throw Self.tooLarge }
+    /// Splits a query into at least one small query. A query for all topics gets the topics of its group.
+    private func parts(of query: ShareOffsetsQuery) -> AnySequence<ShareOffsetsQuery> {
         let isListed = query.topics == nil && view.isShareGroup(query.groupId)
-        let known = isListed ? view.record(ofGroup: query.groupId)?.topics : nil
-        let topics =
-            query.topics
-            ?? (known ?? []).compactMap { number in
-                scans.charge(Steps.item)
-                return view.summary(ofTopic: number, for: .describe).map {
-                    KafkaTopicIndexes(name: $0.name, partitions: Array(0..<Int32($0.partitionCount)))
-                }
+        let numbers = isListed ? view.record(ofGroup: query.groupId)?.topics ?? [] : []
+        let known = numbers.lazy.map { [view] number in
+            view.summary(ofTopic: number, for: .describe).map {
+                KafkaTopicIndexes(name: $0.name, partitions: Array(0..<Int32($0.partitionCount)))
             }
-        room -= topics.reduce(0) { $0 + 1 + $1.partitions.count }
-        if room < 0 { throw Self.tooLarge }
-        return topics.map { topic in
+        }
+        let named = (query.topics ?? []).lazy.flatMap { topic in
+            topic.partitions.parts(of: 512).lazy.map { KafkaTopicIndexes?(.init(name: topic.name, partitions: $0)) }
+        }
+        let topics = [AnySequence([KafkaTopicIndexes?.none]), AnySequence(known), AnySequence(named)].joined()
+        return AnySequence(
+            topics.lazy.map { topic in
+                ShareOffsetsQuery.with {
+                    $0.groupId = query.groupId
+                    $0.topics = topic.map { [$0] }
+                }
+            })
+    }
+
+    private func offsets(_ topics: [KafkaTopicIndexes], _ group: Grant) -> [NamedShareTopic<SharePartitionOffset>] {
+        topics.map { topic in
             let grant = permissions.grant(.describe, .topic, topic.name)
             let refusal = grant == nil ? permissions.denialOnTopic(.describe) : nil
             return NamedShareTopic(
@@ -240,5 +246,22 @@ extension KafkaSession {
                 fill(ticket, header, response)
             }
         }
+    }
+}
+
+extension ShareGroupOffsets {
+    /// Adds the next part of this group. Returns false if `part` belongs to another group.
+    fileprivate mutating func join(_ part: Self) -> Bool {
+        guard part.groupId == groupId else { return false }
+        if part.errorCode.isError { self = part }
+        if errorCode.isError { return true }
+        for topic in part.topics {
+            if topics.last?.name == topic.name {
+                topics[topics.count - 1].partitions += topic.partitions
+            } else {
+                topics.append(topic)
+            }
+        }
+        return true
     }
 }

@@ -24,7 +24,7 @@ extension KafkaSession {
 
     private func mayBeStale(_ request: DescribeTopicPartitionsRequest) -> Bool {
         if request.topics.isEmpty { return !replica.isLeader }
-        return request.topics.contains { isUnknownHere($0.name) }
+        return request.topics.count > Self.maximumLookups || request.topics.contains { isUnknownHere($0.name) }
     }
 
     /// DescribeLogDirs (key 35). All partitions share one directory. Deleted batches count towards a partition's size

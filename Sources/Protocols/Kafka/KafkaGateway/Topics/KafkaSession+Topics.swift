@@ -37,7 +37,7 @@ extension KafkaSession {
         }
     }
 
-    private static func refused(_ name: ByteString, _ refusal: ApiError) -> CreateTopicsResponse.Topic {
+    static func refused(_ name: ByteString, _ refusal: ApiError) -> CreateTopicsResponse.Topic {
         .with(error: refusal) { $0.name = name }
     }
 
@@ -119,7 +119,7 @@ extension KafkaSession {
         return .success(TopicReference(topic))
     }
 
-    private static func refused(_ requested: DeleteTopicsRequest.Topic, _ refusal: ApiError)
+    static func refused(_ requested: DeleteTopicsRequest.Topic, _ refusal: ApiError)
         -> DeleteTopicsResponse.Topic
     {
         .with(error: refusal) {

@@ -32,14 +32,14 @@ final class PartitionPages {
     /// Builds the page in steps: the client may have permission to see only a few of very many topics.
     func build(_ completion: @escaping (DescribeTopicPartitionsResponse) -> Void) {
         let start = request.cursor?.topicName ?? ""
-        let requested = request.topics.map(\.name)
-        if let cursor = request.cursor, cursor.partitionIndex < 0 || !requested.isEmpty && !requested.contains(start) {
-            return completion(failing(.invalidRequest))
+        let requested = request.topics
+        var named = requested[requested.lowerBound { $0.name < start }...]
+        if let cursor = request.cursor, cursor.partitionIndex < 0 || !requested.isEmpty && named.first?.name != start {
+            return completion(request.failing(.invalidRequest))
         }
-        var names = requested.filter { $0 >= start }.sorted()[...]
         var numbers = requested.isEmpty ? permissions.view.topicNumbers(from: start) : []
         session.scans.run(for: session.link) { [self] in
-            if let name = names.popFirst() { return visit(name) }
+            if let topic = named.popFirst() { return visit(topic.name) }
             guard let number = numbers.popFirst() else { return false }
             guard let topic = permissions.view.summary(ofTopic: number, for: .describe) else { return true }
             return visit(topic.name)
@@ -101,10 +101,10 @@ final class PartitionPages {
             $0.offlineReplicas = replicas.offline
         }
     }
+}
 
-    private func failing(_ code: KafkaErrorCode) -> DescribeTopicPartitionsResponse {
-        DescribeTopicPartitionsResponse.with {
-            $0.topics = request.topics.map { .init(errorCode: code, name: $0.name, partitions: []) }
-        }
+extension DescribeTopicPartitionsRequest {
+    func failing(_ code: KafkaErrorCode) -> DescribeTopicPartitionsResponse {
+        .with { $0.topics = topics.map { .init(errorCode: code, name: $0.name, partitions: []) } }
     }
 }

@@ -17,7 +17,6 @@ extension KafkaSession {
         }
         let unknown = request.stateFilters.filter { !Transaction.kafkaStates.contains($0) }
         let known = Set(request.stateFilters.filter { Transaction.kafkaStates.contains($0) })
-        let producers = Set(request.producerIdFilters)
         let now = gateway.hub.agreedMilliseconds
         let pattern: NamePattern?
         do throws(NamePatternError) {
@@ -32,7 +31,7 @@ extension KafkaSession {
         fill(reserve(holding: 0), header, from: self.view.describableTransactions) {
             [self] transaction -> ListTransactionsResponse.State? in
             guard let transaction, known.isEmpty || known.contains(transaction.kafkaState),
-                producers.isEmpty || producers.contains(transaction.producer.id),
+                request.selects(producer: transaction.producer.id),
                 request.durationFilter < 0
                     || (transaction.isOngoing && now - transaction.startedAt > request.durationFilter),
                 try matches(transaction.name, pattern)
@@ -61,13 +60,10 @@ extension KafkaSession {
 
     func describeTransactions(_ header: KafkaRequestHeader, _ request: DescribeTransactionsRequest) {
         let names = request.transactionalIds
-        let limit = gateway.settings.maximumItemsPerRequest
-        fill(reserve(holding: 0), header, from: names.enumerated()) {
-            [self] number, name -> DescribeTransactionsResponse.State? in
+        fill(reserve(holding: 0), header, from: names) { [self] name -> DescribeTransactionsResponse.State? in
             if let refusal = permissions.refusal(.describe, .transactionalID, name) ?? gateway.coordinator.refusal {
                 return .failed(name, refusal)
             }
-            if number >= limit { return .failed(name, .policyViolation) }
             if name.isEmpty { return .failed(name, .invalidRequest) }
             guard let transaction = view.transaction(named: name) else {
                 return .failed(name, .transactionalIdNotFound)
@@ -110,38 +106,57 @@ extension KafkaSession {
 
     /// DescribeProducers (key 61). Each node describes its own copy, as in Kafka.
     func describeProducers(_ header: KafkaRequestHeader, _ request: DescribeProducersRequest) {
-        var left = gateway.settings.maximumItemsPerRequest
-        let parts = request.topics.lazy.flatMap { topic in topic.partitions.parts(of: 16).lazy.map { (topic.name, $0) }
-        }
-        fill(reserve(holding: 0), header, from: parts) { [self] name, indexes -> DescribeProducersResponse.Topic? in
-            let grant = permissions.grant(.read, .topic, name)
-            return KafkaTopicIndexes(name: name, partitions: indexes).mapPartitions { index in
-                var result = DescribeProducersResponse.Partition.with { $0.partitionIndex = index }
-                left -= 1
-                if left < 0 {
-                    result.errorCode = .policyViolation
-                    return result
-                }
-                guard let grant else { return .failed(index, permissions.denialOnTopic(.read)) }
-                switch gateway.find(index, of: grant, leaderEpoch: -1, ownCopy: true) {
-                case .failed(let code): result.errorCode = code
-                case .found(let state): result.activeProducers = gateway.describeProducers(of: state)
-                }
-                return result
+        var partitions = request.topics.lazy.flatMap { topic in topic.partitions.lazy.map { (topic.name, $0) } }
+            .makeIterator()
+        // A partition with many producers takes several rows. `next` is the id at which its next row begins.
+        var unfinished: (name: ByteString, index: Int32, next: Int64)?
+        let parts = AnyIterator { unfinished.take() ?? partitions.next().map { ($0, $1, Int64.min) } }
+        fill(reserve(holding: 0), header, from: parts) {
+            [self] name, index, first -> DescribeProducersResponse.Topic? in
+            guard let grant = permissions.grant(.read, .topic, name) else {
+                return .init(name: name, partitions: [.failed(index, permissions.denialOnTopic(.read))])
             }
+            var result = DescribeProducersResponse.Partition.with { $0.partitionIndex = index }
+            switch gateway.find(index, of: grant, leaderEpoch: -1, ownCopy: true) {
+            case .failed(let code): result.errorCode = code
+            case .found(let state):
+                let all = state.producers.states
+                let rest = all[all.lowerBound { $0.id < first }...]
+                unfinished = rest.dropFirst(Self.producersPerRow).first.map { (name, index, $0.id) }
+                scans.charge(state.transactions.open.count)
+                result.activeProducers = gateway.describe(rest.prefix(Self.producersPerRow), of: state)
+            }
+            return .init(name: name, partitions: [result])
         } response: { parts in
-            DescribeProducersResponse.with { $0.topics = parts.joiningParts() }
-        } failure: { error in
-            let topics: [DescribeProducersResponse.Topic] = request.topics.map {
-                $0.mapPartitions { .failed($0, error) }
+            let topics = parts.joiningParts().map {
+                KafkaTopic(name: $0.name, partitions: $0.partitions.joiningParts { $0.join($1) })
             }
             return DescribeProducersResponse.with { $0.topics = topics }
+        } failure: {
+            request.failing($0)
         }
+    }
+
+    private static let producersPerRow = 1024
+}
+
+extension ListTransactionsRequest {
+    /// Whether the filter lets this producer pass. The decoder has sorted the ids.
+    fileprivate func selects(producer: Int64) -> Bool {
+        let ids = producerIdFilters
+        return ids.isEmpty || ids[ids.lowerBound { $0 < producer }...].first == producer
+    }
+}
+
+extension DescribeProducersRequest {
+    func failing(_ error: ApiError) -> DescribeProducersResponse {
+        let results: [DescribeProducersResponse.Topic] = topics.map { $0.mapPartitions { .failed($0, error) } }
+        return .with { $0.topics = results }
     }
 }
 
 extension WriteTxnMarkersRequest {
-    fileprivate func response(_ code: KafkaErrorCode) -> WriteTxnMarkersResponse {
+    func response(_ code: KafkaErrorCode) -> WriteTxnMarkersResponse {
         let results = markers.map { marker in
             let topics = marker.topics.map {
                 $0.mapPartitions { KafkaPartitionCode(partitionIndex: $0, errorCode: code) }
@@ -158,6 +173,13 @@ extension WriteTxnMarkersRequest {
 extension DescribeProducersResponse.Partition {
     fileprivate static func failed(_ index: Int32, _ error: ApiError) -> Self {
         .with(error: error) { $0.partitionIndex = index }
+    }
+
+    /// Adds the next part of this partition. Returns false if `part` belongs to another partition.
+    fileprivate mutating func join(_ part: Self) -> Bool {
+        guard part.partitionIndex == partitionIndex else { return false }
+        if part.errorCode.isError { self = part } else { activeProducers += part.activeProducers }
+        return true
     }
 }
 
@@ -194,9 +216,13 @@ extension BrokerView {
 }
 
 extension KafkaGateway {
-    fileprivate func describeProducers(of state: PartitionState) -> [DescribeProducersResponse.Producer] {
-        let starts = Dictionary(state.transactions.open.map { ($0.producer, $0.firstOffset) }) { first, _ in first }
-        return state.producers.states.map { producer in
+    fileprivate func describe(
+        _ producers: ArraySlice<ProducerState>, of state: PartitionState
+    ) -> [DescribeProducersResponse.Producer] {
+        guard let first = producers.first, let last = producers.last else { return [] }
+        let open = state.transactions.open.lazy.filter { (first.id...last.id).contains($0.producer) }
+        let starts = Dictionary(open.map { ($0.producer, $0.firstOffset) }) { first, _ in first }
+        return producers.map { producer in
             .with {
                 $0.producerId = producer.id
                 $0.producerEpoch = Int32(producer.epoch)

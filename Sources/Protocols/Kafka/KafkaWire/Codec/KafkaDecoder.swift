@@ -9,6 +9,8 @@ package struct KafkaDecoder: KafkaCoder {
     private var failure: DecodeError?
     /// Room that is left in the lists; nil if only the size of the message limits them.
     private var limits: ListLimits?
+    /// Whether a list has exceeded its limit. The message then ends with the last element that had room.
+    private(set) var isTruncated = false
     /// Number of lists around the current field.
     private var depth = 0
 
@@ -79,32 +81,35 @@ package struct KafkaDecoder: KafkaCoder {
     /// Reads the number of elements of an array; nil if the array is null, or after an error.
     private mutating func count<Element: KafkaElement>(of type: Element.Type, nullable: Bool) -> Int? {
         let size = KafkaLeastSize.of(type, version: version, isFlexible: isFlexible)
-        do {
-            let count = try reader.kafkaCount(flexible: isFlexible, nullable: nullable, minimumSize: size)
-            return admit(count ?? 0) ? count : nil
-        } catch {
+        do { return try reader.kafkaCount(flexible: isFlexible, nullable: nullable, minimumSize: size) } catch {
             fail(error)
             return nil
         }
     }
 
-    /// Counts the elements of a list before they are read. Fails the message if they exceed its limit.
-    private mutating func admit(_ count: Int) -> Bool {
-        guard limits?.take(count, depth: depth) == false else { return true }
+    /// Counts the elements of a list before they are read. Returns the number of those that have room.
+    private mutating func admit<Element>(_ count: Int, of type: Element.Type) -> Int {
+        let admitted = limits?.take(count, of: type, depth: depth) ?? count
+        if admitted < count { isTruncated = true }
+        return admitted
+    }
+
+    @inline(never) private mutating func truncate(listOf count: Int) {
         fail(.badValue("the number of items in one request", Int64(count)))
-        return false
     }
 
     private mutating func read<Element: KafkaElement>(_ count: Int, into elements: inout [Element]) {
-        if elements.isEmpty { elements.reserveCapacity(min(count, Self.reservedElements)) }
+        let admitted = admit(count, of: Element.self)
+        if elements.isEmpty { elements.reserveCapacity(min(admitted, Self.reservedElements)) }
         depth += 1
         defer { depth -= 1 }
-        for _ in 0..<count {
+        for _ in 0..<admitted {
             var element = Element()
             element.code(with: &self)
-            if failure != nil { return }
             elements.append(element)
+            if failure != nil { return }
         }
+        if admitted < count { truncate(listOf: count) }
     }
 
     package mutating func topics<Partition: KafkaStructure>(
@@ -116,11 +121,11 @@ package struct KafkaDecoder: KafkaCoder {
         do {
             topicCount = try reader.kafkaCount(flexible: isFlexible, minimumSize: isFlexible ? 3 : 6)
         } catch { return fail(error) }
-        guard admit(topicCount) else { return }
+        let admitted = admit(topicCount, of: KafkaTopicRange.self)
         depth += 1
         defer { depth -= 1 }
         topics.reserveCapacity(min(topicCount, 64))
-        for _ in 0..<topicCount {
+        for _ in 0..<admitted {
             var topic = KafkaTopicRange(name: .empty, partitions: 0..<0)
             if byID {
                 var id = KafkaUUID.zero
@@ -136,6 +141,7 @@ package struct KafkaDecoder: KafkaCoder {
             topic.partitions = first..<partitions.count
             topics.append(topic)
         }
+        if admitted < topicCount { truncate(listOf: topicCount) }
     }
 
     package mutating func records(_ records: inout FetchResponse.Records) {

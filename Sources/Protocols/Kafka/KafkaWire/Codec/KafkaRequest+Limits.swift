@@ -8,19 +8,32 @@ package struct ListLimits: Sendable {
     /// Maximum number of partitions that a consumer fetches or commits at once. Such a request is handled in one turn.
     package static let partitionsOfConsumer = 50_000
 
-    private var counts: SIMD4<Int>
+    /// Numbers of topics, partitions and groups in a full cluster. Queues and the topics of groups count as topics.
+    package static let allTopics = 400_000
+    package static let allPartitions = 500_000
+    package static let allGroups = 650_000
+    /// Number of producers in all partitions of a full cluster.
+    package static let allProducers = 4_000_000
 
-    init(_ first: Int = 0, _ second: Int = 0, _ third: Int = 0, _ fourth: Int = 0) {
+    private var counts: SIMD4<Int>
+    /// Room in lists of producer ids. They have a limit of their own, because an id is much cheaper than a name.
+    private var producerIDs: Int
+
+    init(_ first: Int = 0, _ second: Int = 0, _ third: Int = 0, _ fourth: Int = 0, producerIDs: Int = 0) {
         counts = SIMD4(first, second, third, fourth)
+        self.producerIDs = producerIDs
     }
 
-    package subscript(depth: Int) -> Int { depth < counts.scalarCount ? counts[depth] : 0 }
+    /// Number of elements for which a list has room. Only producer ids have the type `Int64`.
+    package func room<Element>(for type: Element.Type, depth: Int) -> Int {
+        type == Int64.self ? producerIDs : depth < counts.scalarCount ? counts[depth] : 0
+    }
 
-    /// Subtracts `count` elements. Returns false if there is no room for them.
-    mutating func take(_ count: Int, depth: Int) -> Bool {
-        guard count <= self[depth] else { return false }
-        if count > 0 { counts[depth] -= count }
-        return true
+    /// Subtracts as many of `count` elements as have room, and returns their number.
+    mutating func take<Element>(_ count: Int, of type: Element.Type, depth: Int) -> Int {
+        let taken = min(count, room(for: type, depth: depth))
+        if type == Int64.self { producerIDs -= taken } else if taken > 0 { counts[depth] -= taken }
+        return taken
     }
 }
 
@@ -28,32 +41,40 @@ extension ApiKey {
     /// Limits of the lists in a request. The first number is for the elements of all outermost lists together, the
     /// second for all lists inside these elements, and so on. Deeper lists must be empty.
     ///
-    /// A request can name all topics and partitions of a full cluster, if real tools do so. Administrative requests
-    /// have room above the items that the gateway serves, so that a client gets an error for each further item.
+    /// A request that asks about topics, partitions, groups, transactions or producers can name all those of a full
+    /// cluster. Requests that change metadata have room above the items that the gateway serves, so that a client gets
+    /// an error for each further item.
     package func listLimits(version: Int16) -> ListLimits {
-        switch self {
+        let topics = ListLimits.allTopics
+        let partitions = ListLimits.allPartitions
+        let groups = ListLimits.allGroups
+        return switch self {
         case .heartbeat, .saslHandshake, .saslAuthenticate, .apiVersions, .initProducerId, .addOffsetsToTxn, .endTxn,
             .describeAcls, .describeCluster:
             ListLimits()
         case .listGroups, .listConfigResources, .describeClientQuotas, .joinGroup: ListLimits(1_000)
+        case .listTransactions: ListLimits(1_000, producerIDs: ListLimits.allProducers)
         case .leaveGroup, .syncGroup, .createAcls, .deleteAcls, .describeUserScramCredentials,
-            .alterUserScramCredentials, .listTransactions, .shareGroupHeartbeat, .deleteShareGroupOffsets:
+            .alterUserScramCredentials, .shareGroupHeartbeat, .deleteShareGroupOffsets:
             ListLimits(20_000)
-        case .metadata, .describeTopicPartitions, .deleteTopics, .findCoordinator, .describeGroups, .deleteGroups,
-            .consumerGroupDescribe, .shareGroupDescribe, .describeTransactions:
-            ListLimits(100_000)
+        case .deleteTopics: ListLimits(100_000)
+        case .metadata, .describeTopicPartitions: ListLimits(topics)
+        case .findCoordinator, .describeGroups, .deleteGroups, .consumerGroupDescribe, .shareGroupDescribe,
+            .describeTransactions:
+            ListLimits(groups)
         case .produce, .offsetDelete: ListLimits(20_000, 50_000)
         case .addPartitionsToTxn, .txnOffsetCommit, .describeQuorum, .alterClientQuotas, .alterConfigs,
-            .incrementalAlterConfigs, .alterShareGroupOffsets, .deleteRecords:
+            .incrementalAlterConfigs, .alterShareGroupOffsets:
             ListLimits(20_000, 100_000)
         case .fetch, .offsetCommit: ListLimits(ListLimits.partitionsOfConsumer, ListLimits.partitionsOfConsumer)
-        case .listOffsets, .offsetForLeaderEpoch, .describeConfigs,
-            .describeLogDirs, .describeProducers, .electLeaders, .listPartitionReassignments:
-            ListLimits(100_000, 200_000)
+        case .electLeaders: ListLimits(100_000, 200_000)
+        case .listOffsets, .offsetForLeaderEpoch, .describeConfigs, .describeLogDirs, .describeProducers,
+            .listPartitionReassignments, .deleteRecords:
+            ListLimits(topics, partitions)
         // A member names its topics twice: as its subscription, and with the partitions that it owns.
         case .consumerGroupHeartbeat: ListLimits(2 * ListLimits.partitionsOfConsumer, ListLimits.partitionsOfConsumer)
-        case .offsetFetch: version < 8 ? ListLimits(100_000, 200_000) : ListLimits(100_000, 100_000, 200_000)
-        case .describeShareGroupOffsets: ListLimits(20_000, 100_000, 200_000)
+        case .offsetFetch where version < 8: ListLimits(topics, partitions)
+        case .offsetFetch, .describeShareGroupOffsets: ListLimits(groups, topics, partitions)
         case .writeTxnMarkers: ListLimits(1_000, 10_000, 10_000)
         case .createTopics, .createPartitions, .alterPartitionReassignments, .alterReplicaLogDirs:
             ListLimits(20_000, 100_000, 200_000)
@@ -64,8 +85,9 @@ extension ApiKey {
 
 extension KafkaRequest.Body {
     /// Removes duplicate names from the requests that get one result for each name. Other requests keep their
-    /// duplicates, because the protocol has an error for them, or one result for each entry.
-    mutating func removeDuplicates() {
+    /// duplicates, because the protocol has an error for them, or one result for each entry. Sorts the lists that the
+    /// gateway searches, because a large request is decoded outside the event loop.
+    mutating func normalize() {
         switch self {
         case .metadata(var request):
             request.topics = request.topics?.uniqued {
@@ -73,7 +95,7 @@ extension KafkaRequest.Body {
             }
             self = .metadata(request)
         case .describeTopicPartitions(var request):
-            request.topics = request.topics.uniqued(by: \.name)
+            request.topics = request.topics.uniqued(by: \.name).sorted { $0.name < $1.name }
             self = .describeTopicPartitions(request)
         case .describeLogDirs(var request):
             request.topics = request.topics?.withoutDuplicates
@@ -99,6 +121,14 @@ extension KafkaRequest.Body {
         case .describeTransactions(var request):
             request.transactionalIds = request.transactionalIds.uniqued { $0 }
             self = .describeTransactions(request)
+        case .listTransactions(var request):
+            // Release the other reference, so that millions of ids are sorted without a copy.
+            self = .listTransactions(ListTransactionsRequest())
+            request.producerIdFilters.sort()
+            self = .listTransactions(request)
+        case .describeShareGroupOffsets(var request):
+            request.groups = request.groups.uniqued(by: \.groupId)
+            self = .describeShareGroupOffsets(request)
         case .consumerGroupHeartbeat(var request):
             request.subscribedTopicNames = request.subscribedTopicNames?.uniqued { $0 }
             self = .consumerGroupHeartbeat(request)

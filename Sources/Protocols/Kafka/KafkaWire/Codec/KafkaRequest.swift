@@ -67,7 +67,7 @@ package struct KafkaRequest: Equatable, Sendable {
 
     package let header: KafkaRequestHeader
     package var body: Body
-    /// Number of elements in all lists of the request, as the client has sent them.
+    /// Number of elements in all lists of the request, as the client has sent them. Eight producer ids count as one.
     package var itemCount = 0
 
     /// Decodes one frame, without its length prefix. Ignores bytes after the last field, as Kafka does: librdkafka 2.16
@@ -75,11 +75,16 @@ package struct KafkaRequest: Equatable, Sendable {
     package static func decode(frame: ByteSlice) throws(KafkaRequestError) -> KafkaRequest {
         var reader = ByteReader(frame)
         let header = try KafkaRequestHeader(from: &reader)
+        var isComplete = true
+        var body: Body
         do {
-            var body = try Body(header.apiKey, from: &reader, version: header.apiVersion)
-            body.removeDuplicates()
-            return KafkaRequest(header: header, body: body, itemCount: .max - reader.remainingElements)
+            body = try Body(header.apiKey, &reader, version: header.apiVersion, fits: &isComplete)
         } catch { throw .malformedBody(header, error) }
+        guard isComplete else { throw .tooManyItems(header, body) }
+        var itemCount = Int.max - reader.remainingElements
+        if case .listTransactions(let request) = body { itemCount -= request.producerIdFilters.count / 8 * 7 }
+        body.normalize()
+        return KafkaRequest(header: header, body: body, itemCount: itemCount)
     }
 
     /// Like `decode`, for the most frequent request. It uses the memory of the empty `body`, so it need not allocate.
@@ -91,17 +96,21 @@ package struct KafkaRequest: Equatable, Sendable {
         var reader = ByteReader(frame)
         let header = try KafkaRequestHeader(from: &reader)
         let limits = header.apiKey.listLimits(version: header.apiVersion)
-        do { try body.read(from: &reader, version: header.apiVersion, limits: limits) } catch {
+        let isComplete: Bool
+        do { isComplete = try body.read(from: &reader, version: header.apiVersion, limits: limits) } catch {
             throw .malformedBody(header, error)
         }
+        guard isComplete else { throw .tooManyItems(header, .produce(body)) }
         return header
     }
 }
 
 extension KafkaRequest.Body {
-    fileprivate init(_ key: ApiKey, from reader: inout ByteReader, version: Int16) throws(DecodeError) {
+    fileprivate init(_ key: ApiKey, _ reader: inout ByteReader, version: Int16, fits: inout Bool) throws(DecodeError) {
         func read<Body: KafkaRequestBody>() throws(DecodeError) -> Body {
-            try Body(from: &reader, version: version, limits: key.listLimits(version: version))
+            var body = Body()
+            fits = try body.read(from: &reader, version: version, limits: key.listLimits(version: version))
+            return body
         }
         self =
             switch key {

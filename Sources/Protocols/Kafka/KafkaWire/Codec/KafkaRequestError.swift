@@ -11,6 +11,8 @@ package enum KafkaRequestError: Error, Equatable, Sendable {
     case unsupportedVersion(KafkaRequestHeader)
     /// The header is valid, but the body does not have the layout of its version.
     case malformedBody(KafkaRequestHeader, DecodeError)
+    /// A list exceeds `ApiKey.listLimits`. The body ends at that limit, so it is only good for an error response.
+    indirect case tooManyItems(KafkaRequestHeader, KafkaRequest.Body)
 }
 
 extension KafkaRequestError: CustomStringConvertible {
@@ -19,6 +21,7 @@ extension KafkaRequestError: CustomStringConvertible {
         case .malformedHeader(let error): "malformed request header; this may not be a Kafka client: \(error)"
         case .unknownApi(let key, let version, _): "unknown API key \(key) (version \(version))"
         case .unsupportedVersion(let header): "\(header.apiKey) version \(header.apiVersion) is not supported"
+        case .tooManyItems(let header, _): "the \(header.apiKey) request has too many items"
         case .malformedBody(let header, let error):
             "malformed \(header.apiKey) request, version \(header.apiVersion): \(error)"
         }

@@ -47,26 +47,27 @@ package protocol KafkaBody: KafkaStructure {
 
     // Decodes a body. This is a protocol requirement, and not only an extension method, so that the compiler
     // specialises `fields` for each body type.
-    init(from reader: inout ByteReader, version: Int16, limits: ListLimits?) throws(DecodeError)
+    mutating func read(from reader: inout ByteReader, version: Int16, limits: ListLimits?) throws(DecodeError) -> Bool
     func encode(into writer: inout ByteWriter, version: Int16)
 }
 
 extension KafkaBody {
     package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
-        try self.init(from: &reader, version: version, limits: nil)
-    }
-
-    package init(from reader: inout ByteReader, version: Int16, limits: ListLimits?) throws(DecodeError) {
         self.init()
-        try read(from: &reader, version: version, limits: limits)
+        _ = try read(from: &reader, version: version, limits: nil)
     }
 
-    mutating func read(from reader: inout ByteReader, version: Int16, limits: ListLimits?) throws(DecodeError) {
+    /// Returns false if a list exceeds `limits`. The body then has only the fields and elements up to that limit.
+    package mutating func read(
+        from reader: inout ByteReader, version: Int16, limits: ListLimits?
+    ) throws(DecodeError) -> Bool {
         let isFlexible = SupportedApis[Self.apiKey].isFlexible(version)
         var decoder = KafkaDecoder(reader, version: version, isFlexible: isFlexible, limits: limits)
         code(with: &decoder)
         reader.remainingElements = decoder.reader.remainingElements
+        if decoder.isTruncated { return false }
         reader.position = try decoder.finish()
+        return true
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {

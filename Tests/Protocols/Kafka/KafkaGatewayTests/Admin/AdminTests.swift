@@ -137,7 +137,7 @@ struct AdminTests {
             DescribeConfigsRequest(
                 resources: Array(repeating: .init(resourceType: 2, resourceName: "a", configurationKeys: nil), count: 4)
             ))
-        #expect(described.results.map(\.errorCode) == [.none, .none, .none, .policyViolation])
+        #expect(described.results.map(\.errorCode) == [.none, .none, .none, .none], "only changes are limited")
         let metadata: MetadataResponse = try client.call(
             MetadataRequest(topics: ["e", "f", "g", "h"].map { .init(name: $0) }))
         #expect(metadata.topics.map(\.errorCode) == [.none, .none, .none, .unknownTopicOrPartition])

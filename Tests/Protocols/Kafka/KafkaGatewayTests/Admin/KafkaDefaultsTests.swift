@@ -67,7 +67,8 @@ struct KafkaDefaultsTests {
         let cluster = try TestCluster.ready()
         let client = try cluster.connect()
         func alter(_ text: String) throws -> String? {
-            let resource = AlterConfigsRequest.Resource(resourceType: 32, resourceName: "g", configs: Self.settings(text))
+            let resource = AlterConfigsRequest.Resource(
+                resourceType: 32, resourceName: "g", configs: Self.settings(text))
             let request = AlterConfigsRequest(resources: [resource], validateOnly: false)
             return try client.call(request, as: AlterConfigsResponse.self).responses[0].errorMessage
         }

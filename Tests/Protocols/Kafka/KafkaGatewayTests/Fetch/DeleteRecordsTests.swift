@@ -116,11 +116,11 @@ struct DeleteRecordsTests {
         }
     }
 
-    @Test func theNumberOfPartitionsIsLimited() throws {
+    @Test func aRequestMayHaveMorePartitionsThanAChangeOfMetadata() throws {
         let (_, client) = try begin { $0.maximumItemsPerRequest = 2 }
-        let response: DeleteRecordsResponse = try client.call(request([(1, 1), (1, 2), (1, 3)]))
-        #expect(response.topics[0].partitions.map(\.lowWatermark) == [1, 2, -1])
-        #expect(response.topics[0].partitions.map(\.errorCode) == [.none, .none, .policyViolation])
+        let response: DeleteRecordsResponse = try client.call(request(Array(repeating: (1, 1), count: 600) + [(1, 3)]))
+        #expect(response.topics.count == 1)
+        #expect(response.topics[0].partitions.map(\.lowWatermark) == Array(repeating: 1, count: 600) + [3])
     }
 
     @Test(.slow) func onlyTheLeaderAcceptsADeletionAndEveryNodeAppliesIt() throws {

@@ -34,14 +34,6 @@ struct BoundedWorkTests {
         #expect(try second.beat().errorCode == .groupMaxSizeReached)
     }
 
-    @Test func aRequestWithTooManyNamesClosesTheConnection() throws {
-        let cluster = try TestCluster.ready()
-        let client = try cluster.connect()
-        try client.send(DescribeGroupsRequest(groups: Array(repeating: "g", count: 100_001)))
-        cluster.settle()
-        #expect(client.connection.closeReason?.contains("number of items") == true)
-    }
-
     @Test(.slow) func manyRefusalsAreBuiltInStepsAndLoggedOnce() throws {
         let cluster = try TestCluster.ready(clients: { $0.access.isEnforced = true })
         let (hub, client, other) = (cluster.gateways[0].hub, try cluster.connect(), try cluster.connect())
