@@ -36,6 +36,7 @@ package struct Finding: JSONConvertible {
         case oneway
         case refusedVersion = "refused-version"
         case tooManyItems = "too-many-items"
+        case internalTopic = "internal-topic"
         case discarded, unroutable
         case asyncFlush = "async-flush"
         case volatileData = "volatile-data"
@@ -55,7 +56,7 @@ package struct Finding: JSONConvertible {
             case .asyncFlush, .volatileData: .sync
             case .leaderAcks, .tooFewNodes, .cappedCopies: .disk
             case .queueDrops, .nearRetention, .missed: .retention
-            case .tooManyItems, .autoAck, .skipped: .consumer
+            case .tooManyItems, .internalTopic, .autoAck, .skipped: .consumer
             case .noBackup: .cluster
             }
         }
@@ -131,6 +132,11 @@ extension ClientRisk.Kind {
             (
                 .tooManyItems, "sends requests that are refused because they name too many items",
                 "Spread its partitions over more consumers or producers, or split its admin requests."
+            )
+        case .internalTopic:
+            (
+                .internalTopic, "asks for an internal topic of Kafka that does not exist",
+                "For __consumer_offsets, set offsets-topic=true on each node. Otherwise use Kafka's admin requests."
             )
         case .autoAck: (.autoAck, "consumes with auto-ack", "Turn off auto-ack (no-ack), and ack after processing.")
         }

@@ -4,7 +4,9 @@ import HoldfastBytes
 
 /// Behaviour of a client that can lose messages.
 package struct ClientRisk: Hashable {
-    package enum Kind { case acksZero, leaderAcks, noConfirms, oneway, refusedVersion, tooManyItems, autoAck }
+    package enum Kind {
+        case acksZero, leaderAcks, noConfirms, oneway, refusedVersion, tooManyItems, internalTopic, autoAck
+    }
 
     package enum Target: Hashable {
         case topic(ByteString)

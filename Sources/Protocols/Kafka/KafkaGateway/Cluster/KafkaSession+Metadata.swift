@@ -11,6 +11,7 @@ extension KafkaSession {
     /// because this node's state may be stale. The leader also creates missing topics, if that is allowed.
     func metadata(_ header: KafkaRequestHeader, _ request: MetadataRequest, frame: ByteSlice) {
         if shouldRedirect() { return link.close(reason: "no leader known here; the other nodes may know one") }
+        noteInternalTopics(in: request)
         let describer = MetadataDescriber(for: self, header, request)
         // Without a leader, respond from this node's state. Clients soon retry.
         guard mayBeStale(request), replica.leaderID != nil else {
@@ -27,6 +28,14 @@ extension KafkaSession {
                 }
             },
             refusal: { describer.respond($0.ticket, errors: [:], isAuthoritative: false) })
+    }
+
+    /// Lets `holdfast doctor` name a client that would wait for ever for one of Kafka's internal topics.
+    private func noteInternalTopics(in request: MetadataRequest) {
+        for topic in request.topics?.prefix(Self.manyItems) ?? [] where !link.isForwarded {
+            guard let name = topic.wantedName, InternalTopics.contains(name), isUnknownHere(name) else { continue }
+            if name != OffsetsPublisher.topic || !gateway.settings.publishesOffsets { link.note(.internalTopic) }
+        }
     }
 
     private func mayBeStale(_ request: MetadataRequest) -> Bool {

@@ -128,6 +128,15 @@ struct AdminTests {
         #expect(cluster.gateways[0].node.replica.broker.topics.map(\.name) == ["a", "c"])
     }
 
+    @Test func aClientThatAsksForAMissingInternalTopicIsARisk() throws {
+        let (_, client) = try begin()
+        for (name, risks) in [("missing", 0), ("__transaction_state", 1)] as [(ByteString, Int)] {
+            let request = MetadataRequest(topics: [.init(name: name)], allowAutoTopicCreation: false)
+            _ = try client.call(request, as: MetadataResponse.self)
+            #expect(client.link.summary.risks.count { $0.kind == .internalTopic } == risks)
+        }
+    }
+
     @Test func theNumberOfTopicsInARequestIsLimited() throws {
         let (cluster, client) = try begin()
         let created: CreateTopicsResponse = try client.call(
