@@ -151,7 +151,7 @@ struct SequenceTests {
             table.put(ProducerState(id: 99 - id, epoch: 0, batch: batch, index: UInt64(id), at: 0))
         }
         table.removeIdle(besides: []) { $0.index <= 66 }
-        #expect(table.states.map(\.id) == Array(0...32))
+        #expect(table.states().map(\.id) == Array(0...32))
         #expect(MemoryLayout<ProducerState>.stride == ProducerTable.fullBytes)
     }
 

@@ -55,7 +55,7 @@ struct SnapshotTests {
             }
             for topic in broker.topics {
                 for partition in topic.partitions {
-                    seen["producers", default: 0] += partition.producers.states.count
+                    seen["producers", default: 0] += partition.producers.count
                     seen["epochs", default: 0] += partition.leaderEpochs.starts.count
                     seen["trimmed", default: 0] += partition.logStartOffset > 0 ? 1 : 0
                     seen["aborted", default: 0] += partition.transactions.aborted.count

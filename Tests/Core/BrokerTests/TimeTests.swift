@@ -79,7 +79,7 @@ struct TimeTests {
         #expect(retry(&leader) == .duplicate(baseOffset: 0, logAppendTime: -1, logStartOffset: 0))
         #expect(leader.broker.hasExpiredProducers(before: right + Self.hour))
         try leader.run(.producers(.expire(before: right + Self.hour)))
-        #expect(leader.broker.partition(key)?.producers.states.map(\.id) == [other.id])
+        #expect(leader.broker.partition(key)?.producers.states().map(\.id) == [other.id])
         #expect(leader.broker.state.producers.entries.count == 1)
     }
 

@@ -93,7 +93,7 @@ struct ProxyTests {
         let follower = try nodes.follower()
         let hub = nodes.hub(follower)
         func producers() -> [ProducerIdentity] {
-            (hub.broker.partition(nodes.key)?.producers.states ?? []).map { .init(id: $0.id, epoch: $0.epoch) }
+            (hub.broker.partition(nodes.key)?.producers.states() ?? []).map { .init(id: $0.id, epoch: $0.epoch) }
         }
         func store(_ text: String) throws {
             nodes.append(text, at: follower)

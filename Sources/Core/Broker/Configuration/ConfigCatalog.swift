@@ -120,7 +120,8 @@ package enum ConfigCatalog {
             name: "min.insync.replicas", type: .int, defaultValue: "1", rule: .integer(1...2_147_483_647),
             documentation: """
                 Number of nodes that must have a record on disk before acks=all, a publisher confirm or a RocketMQ \
-                send succeeds. A majority is always required. Queues use the value of their policy or the cluster.
+                send succeeds: at least a majority, and at most all voters. Queues use the value of their policy or \
+                the cluster.
                 """),
         ConfigDefinition(
             name: "remote.log.copy.disable", type: .boolean, defaultValue: "false", rule: .boolean,
@@ -136,7 +137,7 @@ package enum ConfigCatalog {
                 streams.
                 """),
         ConfigDefinition(
-            name: "retention.bytes", type: .long, defaultValue: "-1", rule: .integer(-1...Int64.max),
+            name: "retention.bytes", type: .long, defaultValue: "-1", rule: .integer(Int64.min...Int64.max),
             documentation: "Size of a partition above which its oldest records are deleted; -1 for no limit."),
         ConfigDefinition(
             name: "retention.ms", type: .long, defaultValue: "604800000", rule: .integer(-1...Int64.max),
@@ -169,9 +170,11 @@ package enum ConfigCatalog {
         ("log.message.timestamp.after.max.ms", "message.timestamp.after.max.ms"),
         ("log.message.timestamp.before.max.ms", "message.timestamp.before.max.ms"),
         ("log.message.timestamp.type", "message.timestamp.type"), ("log.preallocate", "preallocate"),
+        ("log.remote.copy.lag.bytes", "remote.copy.lag.bytes"), ("log.remote.copy.lag.ms", "remote.copy.lag.ms"),
         ("log.retention.bytes", "retention.bytes"), ("log.retention.ms", "retention.ms"),
         ("log.roll.jitter.ms", "segment.jitter.ms"), ("log.roll.ms", "segment.ms"),
         ("log.segment.bytes", "segment.bytes"), ("log.segment.delete.delay.ms", "file.delete.delay.ms"),
+        ("max.decompressed.message.bytes", "max.decompressed.message.bytes"),
         ("message.max.bytes", "max.message.bytes"), ("min.insync.replicas", "min.insync.replicas"),
         ("unclean.leader.election.enable", "unclean.leader.election.enable"),
     ]

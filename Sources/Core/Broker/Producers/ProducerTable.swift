@@ -29,8 +29,12 @@ package struct ProducerTable: Sendable {
     package var count: Int { singles.count + full.count }
     var memoryBytes: Int { singles.count * Self.singleBytes + full.count * Self.fullBytes }
 
-    /// States of all producers, sorted by id. Each call builds the list.
-    package var states: [ProducerState] { (full + singles.map(\.state)).sorted { $0.id < $1.id } }
+    /// States of the first `limit` producers from the id `first` on, sorted by id.
+    package func states(from first: Int64 = .min, limit: Int = .max) -> [ProducerState] {
+        let few = singles[singles.lowerBound { $0.id < first }...].prefix(limit).map(\.state)
+        let all = few + full[full.lowerBound { $0.id < first }...].prefix(limit)
+        return Array(all.sorted { $0.id < $1.id }.prefix(limit))
+    }
 
     func state(of id: Int64) -> ProducerState? {
         full.position(of: id).map { full[$0] } ?? singles.position(of: id).map { singles[$0].state }

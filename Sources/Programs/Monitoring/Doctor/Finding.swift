@@ -35,11 +35,14 @@ package struct Finding: JSONConvertible {
         case noConfirms = "no-confirms"
         case oneway
         case refusedVersion = "refused-version"
+        case tooManyItems = "too-many-items"
+        case internalTopic = "internal-topic"
         case refused, discarded, unroutable
         case asyncFlush = "async-flush"
         case volatileData = "volatile-data"
         case leaderAcks = "leader-acks"
         case tooFewNodes = "too-few-nodes"
+        case cappedCopies = "capped-copies"
         case queueDrops = "queue-drops"
         case nearRetention = "near-retention"
         case missed, compacted
@@ -52,9 +55,9 @@ package struct Finding: JSONConvertible {
             switch self {
             case .acksZero, .noConfirms, .oneway, .refusedVersion, .refused, .discarded, .unroutable: .producer
             case .asyncFlush, .volatileData: .sync
-            case .leaderAcks, .tooFewNodes: .disk
+            case .leaderAcks, .tooFewNodes, .cappedCopies: .disk
             case .queueDrops, .nearRetention, .missed, .compacted: .retention
-            case .autoAck, .lateAcks, .skipped: .consumer
+            case .tooManyItems, .internalTopic, .autoAck, .lateAcks, .skipped: .consumer
             case .noBackup: .cluster
             }
         }
@@ -134,6 +137,16 @@ extension ClientRisk.Kind {
             )
         case .refused:
             (.refused, "sent a request that cannot succeed", "Change the application. Retrying does not help.")
+        case .tooManyItems:
+            (
+                .tooManyItems, "sends requests that are refused because they name too many items",
+                "Spread its partitions over more consumers or producers, or split its admin requests."
+            )
+        case .internalTopic:
+            (
+                .internalTopic, "asks for an internal topic of Kafka that does not exist",
+                "For __consumer_offsets, set offsets-topic=true on each node. Otherwise use Kafka's admin requests."
+            )
         case .autoAck: (.autoAck, "consumes with auto-ack", "Turn off auto-ack (no-ack), and ack after processing.")
         }
     }

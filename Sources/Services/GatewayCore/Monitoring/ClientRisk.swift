@@ -4,7 +4,10 @@ import HoldfastBytes
 
 /// Behaviour of a client that can lose messages.
 package struct ClientRisk: Hashable {
-    package enum Kind { case acksZero, leaderAcks, noConfirms, oneway, refusedVersion, refused, autoAck, lateAcks }
+    package enum Kind {
+        case acksZero, leaderAcks, noConfirms, oneway, autoAck, lateAcks
+        case refusedVersion, refused, tooManyItems, internalTopic
+    }
 
     package enum Target: Hashable {
         case topic(ByteString)

@@ -32,7 +32,7 @@ final class ProducerIntruder: KafkaClient {
         if !transactions.isEmpty { misuse(random.pick(transactions), at: machine) }
         let partitions = broker.topic(named: MixedStore.topic.name)?.partitions ?? []
         let producers =
-            partitions.flatMap { $0.producers.states.map { ProducerIdentity(id: $0.id, epoch: $0.epoch) } }
+            partitions.flatMap { $0.producers.states().map { ProducerIdentity(id: $0.id, epoch: $0.epoch) } }
             + transactions.map(\.producer)
         if !producers.isEmpty { misuse(random.pick(producers), at: machine) }
     }

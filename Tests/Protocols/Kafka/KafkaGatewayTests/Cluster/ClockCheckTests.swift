@@ -69,7 +69,7 @@ struct ClockCheckTests {
         let response: InitProducerIdResponse = try client.call(
             InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: 0))
         let batch = ByteSlice.batch(["a"], producer: response.producerId, epoch: 0, sequence: 0)
-        let known = { cluster.gateways.map { $0.hub.broker.topic(named: "t")?.partitions[0].producers.states.count } }
+        let known = { cluster.gateways.map { $0.hub.broker.topic(named: "t")?.partitions[0].producers.count } }
         _ = try client.produce(batch, to: "t")
         cluster.run(milliseconds: 5_000)
         #expect(known() == [1, 1, 1])

@@ -114,7 +114,7 @@ struct ShortLivedProducerTests {
             #expect(try write(busy, number).baseOffset == stored.baseOffset, "a retry is recognised")
         }
         let state = broker(cluster)
-        let known = try #require(state.topic(named: "t")).partitions[0].producers.states.map(\.id)
+        let known = try #require(state.topic(named: "t")).partitions[0].producers.states().map(\.id)
         #expect(known.contains(open.producer) && !known.contains(quiet))
         #expect(state.usage(of: .producerStates).total <= limit && state.losses.forgotRecentProducersAt != nil)
         #expect(try write(quiet, 1).errorCode == .none)
