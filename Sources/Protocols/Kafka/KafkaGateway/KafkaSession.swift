@@ -23,6 +23,8 @@ package final class KafkaSession: ClientSession {
     var gaps = SequenceGaps()
     /// Producer id of the last transactional produce request on this connection.
     var transactionalWriter: Int64?
+    /// Whether the client has named itself as Kafka's Java client (KIP-511).
+    var isJavaClient = false
     /// Result of validating the records of the next produce request; nil if no check is needed or it is still running.
     var recordCheck: RecordCheck?
     let watches = WatchSet()
@@ -215,7 +217,9 @@ package final class KafkaSession: ClientSession {
         case .listOffsets(let body): listOffsets(header, body)
         case .metadata(let body): metadata(header, body, frame: frame)
         case .findCoordinator(let body): findCoordinator(header, body)
-        case .apiVersions(let request): respond(header, gateway.apiVersions(for: request))
+        case .apiVersions(let request):
+            isJavaClient = request.clientSoftwareName == "apache-kafka-java"
+            respond(header, gateway.apiVersions(for: request))
         case .saslHandshake(let body): saslHandshake(header, body)
         case .saslAuthenticate(let body): saslAuthenticate(header, body)
         case .describeAcls(let body): respondFromLeader(header, frame: frame) { $0.describeAcls(body) }

@@ -13,27 +13,26 @@ extension KafkaSession {
         _ header: KafkaRequestHeader, _ request: InitProducerIdRequest, _ grant: Grant, expected: ProducerIdentity?
     ) {
         var refusal = gateway.coordinator.refusal
-        if request.transactionTimeoutMs <= 0
-            || request.transactionTimeoutMs > gateway.settings.transactions.maximumTimeoutMilliseconds
-        {
+        let (timeout, limit) = (request.transactionTimeoutMs, gateway.settings.transactions.maximumTimeoutMilliseconds)
+        if timeout <= 0 || timeout > limit {
             refusal = refusal ?? .invalidTransactionTimeout
+            link.note(
+                .refused,
+                reason: "transaction.timeout.ms is \(timeout), and transaction-max-timeout-ms allows 1 to \(limit)")
         }
         if let refusal { return respond(header, InitProducerIdResponse(errorCode: refusal, producerEpoch: -1)) }
         let ticket = reserve(holding: 0)
         gateway.transactions.initialize(
             grant, timeoutMilliseconds: request.transactionTimeoutMs, expected: expected
         ) { [weak self] outcome in
-            switch outcome {
-            case .applied(.producer(let producer)):
-                self?.fill(
-                    ticket, header,
-                    InitProducerIdResponse(producerId: producer.id, producerEpoch: producer.epoch))
-            default:
-                var code = outcome.coordinatorCode
-                // Earlier versions lack PRODUCER_FENCED (KIP-588).
-                if code == .producerFenced, header.apiVersion < 4 { code = .invalidProducerEpoch }
-                self?.fill(ticket, header, InitProducerIdResponse(errorCode: code, producerEpoch: -1))
+            guard let self else { return }
+            if case .applied(.producer(let producer)) = outcome {
+                return fill(
+                    ticket, header, InitProducerIdResponse(producerId: producer.id, producerEpoch: producer.epoch))
             }
+            let stale = ProducerIdentity(id: request.producerId, epoch: request.producerEpoch)
+            let code = self.code(outcome.coordinatorCode, for: .renew, header, of: grant.name, stale)
+            fill(ticket, header, InitProducerIdResponse(errorCode: code, producerEpoch: -1))
         }
     }
 

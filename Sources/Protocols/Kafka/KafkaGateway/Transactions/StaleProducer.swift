@@ -16,6 +16,8 @@ struct StaleProducer {
         /// AddPartitionsToTxn, AddOffsetsToTxn, or an EndTxn that aborts.
         case addOrAbort
         case commitOffsets
+        /// InitProducerId, from a producer that asks for its next epoch.
+        case renew
         case commit
     }
 
@@ -23,6 +25,7 @@ struct StaleProducer {
     let transaction: Transaction?
     let producer: ProducerIdentity
     let usesVersion2: Bool
+    let isJava: Bool
     /// Whether the client is a producer of Kafka Streams.
     let isStreams: Bool
     /// Whether the producer has written on this connection, so that it was not restored from a checkpoint.
@@ -31,17 +34,21 @@ struct StaleProducer {
     /// Whether the broker has aborted the transaction, and no other producer has taken the id.
     private var hasTimedOut: Bool { transaction?.hasAborted(producer) == true }
 
+    private var hasUsedOffsets: Bool { transaction?.hasUsedOffsets == true }
+    /// Whether the producer may belong to a listener of spring-kafka.
+    private var mayBeListener: Bool { isJava && hasUsedOffsets && !isStreams }
+
     /// Whether the client copes with other errors than Kafka's. In transaction version 1, it asks for a new epoch after
-    /// them, which a fenced producer does not get. Streams before 3.8 exits at INVALID_PRODUCER_ID_MAPPING.
-    private var canRepeatWork: Bool { usesVersion2 || hasTimedOut && !isStreams }
+    /// them, and librdkafka keeps asking unless it is fenced. Streams before 3.8 exits at INVALID_PRODUCER_ID_MAPPING.
+    private var canRepeatWork: Bool { usesVersion2 || hasTimedOut && !isStreams || mayBeListener }
 
     /// Error for `request`, in place of `kafkaCode`.
     func code(for request: Request, kafkaCode: KafkaErrorCode) -> KafkaErrorCode {
         switch request {
         case .addOrAbort: return canRepeatWork ? .invalidProducerIdMapping : kafkaCode
         case .commitOffsets: return canRepeatWork ? .illegalGeneration : kafkaCode
+        case .renew: return mayBeListener ? .invalidProducerIdMapping : kafkaCode
         case .commit:
-            let hasUsedOffsets = transaction?.hasUsedOffsets == true
             // Flink repeats the commits of a checkpoint at each start, and gets past them only with PRODUCER_FENCED.
             if !hasUsedOffsets, !hasWritten { return .producerFenced }
             return canRepeatWork && (hasUsedOffsets || hasTimedOut) ? .invalidProducerIdMapping : kafkaCode
@@ -59,10 +66,10 @@ extension KafkaSession {
         let isStreams = header.clientId.map { ByteString($0).description.contains("-StreamThread-") } ?? false
         let stale = StaleProducer(
             transaction: view.transaction(named: name), producer: producer, usesVersion2: usesVersion2,
-            isStreams: isStreams, hasWritten: transactionalWriter == producer.id)
+            isJava: isJavaClient, isStreams: isStreams, hasWritten: transactionalWriter == producer.id)
         let chosen = stale.code(for: request, kafkaCode: code)
-        // TxnOffsetCommit and the first two versions of the other requests lack PRODUCER_FENCED (KIP-588).
-        let knowsFenced = request != .commitOffsets && header.apiVersion >= 2
+        // TxnOffsetCommit and the first versions of the other requests lack PRODUCER_FENCED (KIP-588).
+        let knowsFenced = request != .commitOffsets && header.apiVersion >= (request == .renew ? 4 : 2)
         return chosen == .producerFenced && !knowsFenced ? .invalidProducerEpoch : chosen
     }
 

@@ -45,6 +45,16 @@ struct StaleProducerTests {
         #expect(try one.initialize(isSame: true) == .producerFenced)
     }
 
+    @Test(arguments: [false, true]) func inVersion1OnlyAFencedJavaProducerRepeatsItsWork(isJava: Bool) throws {
+        let one = try begin(version2: false, withOffsets: true)
+        let software = ApiVersionsRequest(
+            clientSoftwareName: isJava ? "apache-kafka-java" : "librdkafka", clientSoftwareVersion: "1")
+        _ = try one.client.call(software, as: ApiVersionsResponse.self)
+        try TransactionClient(one.cluster).initialize()
+        let codes = try one.add("t", [0]) + [one.add(group: "g"), one.end(commits: true), one.initialize(isSame: true)]
+        #expect(codes.allSatisfy { $0 == (isJava ? .invalidProducerIdMapping : .producerFenced) })
+    }
+
     /// Kafka Connect and applications that elect a single writer rely on this error.
     @Test(arguments: [false, true]) func aFencedProducerWithoutOffsetsIsToldSo(version2: Bool) throws {
         let one = try begin(version2: version2, withOffsets: false)
