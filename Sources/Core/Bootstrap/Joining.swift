@@ -91,7 +91,7 @@ package final class Joining {
             let change = Self.nextChange(of: member, incarnation, isNew: isNew, node.replica.membership.configuration)
         else { return }
         let record = change == .addLearner(member) ? MemberRecord(id: member, peer: address) : nil
-        node.replica.change(change, record: record) { [weak self] outcome in
+        node.replica.change(change, record: record, isReplacement: true) { [weak self] outcome in
             if case .committed = outcome { self?.onChange?(change) }
         }
     }

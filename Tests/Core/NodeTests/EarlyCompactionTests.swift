@@ -64,6 +64,19 @@ struct EarlyCompactionTests {
         #expect(affectedGroups == [.group("stopped")])
     }
 
+    /// The keys that stay take 60 % of the space, so the topic never reaches `min.cleanable.dirty.ratio`.
+    @Test(.slow) func aLargeTableDoesNotFillTheDisk() throws {
+        try commit(0, by: "stopped")
+        for (number, value) in scene.values(segments: 30).enumerated() {
+            try table.produce(batch: .batch(keyed: [("\(number)", value)]))
+            scene.cluster.run(milliseconds: 50)
+        }
+        for _ in 0..<40 {
+            try overwrite(segments: 1)
+            scene.cluster.run(milliseconds: 500)
+        }
+    }
+
     @Test(.slow) func aSmallTopicKeepsItsRecordsWhenAnotherFillsTheDisk() throws {
         for value in ["insert", "update", "delete"] { try table.produce(batch: .batch(keyed: [("key", value)])) }
         let values = scene.values(segments: 1)

@@ -124,7 +124,9 @@ import Testing
                 }
             }
             #expect(await code { try await task.value } == (cancels ? .cancelled : nil))
-            let got = try await drain(jobs).map { $0.body.text + ($0.headers.isEmpty ? "" : "!") }
+            let got = try await drain(jobs).map {
+                $0.body.text + ($0.headers.map(\.name).contains("x-delivery-count") ? "!" : "")
+            }
             #expect(got.joined() == (cancels ? "12345678" : "1!2345678"))
         }
     }

@@ -56,7 +56,7 @@ extension Admission {
     ///
     /// So all earlier batches must have been refused permanently. If the gateway does not know that, any sequence is
     /// allowed only if the partition may have forgotten the producer. That is so if its id has expired, if its state
-    /// may have been evicted, or if the topic was recreated after the id was assigned.
+    /// was evicted somewhere, or if the topic was recreated after the id was assigned.
     private func allowsAnySequence(
         behind earlier: EarlierBatches, _ remembered: ProducerRegistry.Entry?, _ topic: Topic
     ) -> Bool {

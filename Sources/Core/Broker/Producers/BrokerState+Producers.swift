@@ -42,14 +42,16 @@ extension BrokerState {
 
     private mutating func evictProducers(of owner: Principal, before time: Int64, in slots: SlotRange) {
         guard let number = producers.number(of: owner) else { return }
-        var newest = (index: UInt64(0), time: Int64.min)
+        var newest = Int64.min
+        var evicted: [Int64] = []
         directory.removeIdleProducers(in: slots) { write in
             guard write.owner == number, write.time < time else { return false }
-            newest = (max(newest.index, write.index), max(newest.time, write.time))
+            newest = max(newest, write.time)
+            evicted.append(write.producer)
             return true
         }
-        producers.onEvicted(through: newest.index, owner: number)
-        if newest.time > clock.saturatingAdding(-Self.retryTime.wholeMilliseconds) {
+        for id in evicted { producers.onEvicted(id) }
+        if newest > clock.saturatingAdding(-Self.retryTime.wholeMilliseconds) {
             losses.forgotRecentProducersAt = clock
         }
     }

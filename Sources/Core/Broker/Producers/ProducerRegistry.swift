@@ -10,6 +10,8 @@ struct ProducerRegistry: Sendable {
 
     struct Entry: Hashable, Sendable {
         var epoch: Int16
+        /// Whether some partition has evicted the producer's state.
+        var wasEvicted = false
         /// Log index of the entry that assigned the id.
         var allocatedAt: UInt64
         /// Number of the id's owner.
@@ -23,8 +25,6 @@ struct ProducerRegistry: Sendable {
     private(set) var owners = [Principal.anonymous]
     /// Number of `entries` of each of `owners`.
     private var entryCounts = [0]
-    /// For each of `owners`, the last log entry with a batch whose producer state was evicted; 0 if there is none.
-    private var evictedThrough: [UInt64] = [0]
     private var numberOfOwner: [Principal: UInt32] = [.anonymous: 0]
 
     static func ownerNumber(of id: Int64) -> UInt32 { UInt32(clamping: id >> serialBits) }
@@ -44,11 +44,11 @@ struct ProducerRegistry: Sendable {
 
     /// Entry of an id that every partition remembers if it has batches of it; nil if a partition may have forgotten it.
     func entry(ofRemembered id: Int64) -> Entry? {
-        entry(of: id).flatMap { $0.allocatedAt > evictedThrough[Int($0.owner)] ? $0 : nil }
+        entry(of: id).flatMap { $0.wasEvicted ? nil : $0 }
     }
 
-    mutating func onEvicted(through index: UInt64, owner: UInt32) {
-        evictedThrough[Int(owner)] = max(evictedThrough[Int(owner)], index)
+    mutating func onEvicted(_ id: Int64) {
+        if let position = position(of: id) { entries[position].wasEvicted = true }
     }
 
     /// Owner of an id, which need not be assigned yet; nil if no principal has its number.
@@ -81,7 +81,6 @@ struct ProducerRegistry: Sendable {
         let number = UInt32(owners.count)
         owners.append(owner)
         entryCounts.append(0)
-        evictedThrough.append(0)
         numberOfOwner[owner] = number
         return number
     }
@@ -109,10 +108,11 @@ struct ProducerRegistry: Sendable {
 }
 
 extension ProducerRegistry.Entry: BinaryCodable {
-    package func encode(into writer: inout ByteWriter) { writer.write(epoch, allocatedAt, owner) }
+    package func encode(into writer: inout ByteWriter) { writer.write(epoch, wasEvicted, allocatedAt, owner) }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
         epoch = try reader.read()
+        wasEvicted = try reader.read()
         allocatedAt = try reader.read()
         owner = try reader.read()
     }
@@ -123,7 +123,6 @@ extension ProducerRegistry {
         snapshot.writer.write(serials)
         snapshot.list(entries)
         snapshot.list(Array(owners.dropFirst()))
-        snapshot.list(evictedThrough)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
@@ -135,10 +134,6 @@ extension ProducerRegistry {
                 throw .badValue("owner of producers", 0)
             }
             _ = register(owner)
-        }
-        evictedThrough = try reader.read()
-        if evictedThrough.count != owners.count {
-            throw .badValue("evictions of producers", Int64(evictedThrough.count))
         }
         for entry in entries {
             guard entry.owner < owners.count else { throw .badValue("owner of a producer", Int64(entry.owner)) }

@@ -76,11 +76,13 @@ package struct ProducerTable: Sendable {
 
     /// A producer's last batch in a partition.
     struct LastWrite {
-        /// Number of the producer's owner.
-        let owner: UInt32
+        let producer: Int64
         let index: UInt64
         /// Time by the log's clock, in milliseconds since 1970.
         let time: Int64
+
+        /// Number of the producer's owner.
+        var owner: UInt32 { ProducerRegistry.ownerNumber(of: producer) }
     }
 }
 
@@ -92,7 +94,7 @@ private protocol StoredProducer {
 
 extension StoredProducer {
     fileprivate var owner: UInt32 { ProducerRegistry.ownerNumber(of: id) }
-    fileprivate var lastWrite: ProducerTable.LastWrite { .init(owner: owner, index: lastIndex, time: lastTimestamp) }
+    fileprivate var lastWrite: ProducerTable.LastWrite { .init(producer: id, index: lastIndex, time: lastTimestamp) }
 }
 
 extension ProducerState: StoredProducer {}

@@ -60,14 +60,18 @@ extension Broker {
         of partition: PartitionState, _ key: PartitionKey, _ limits: CleaningLimits, _ scope: CleaningScope
     ) -> CleaningPlan? {
         var limits = limits
-        limits.activeBytes = scope == .regular ? 0 : .max
+        if scope != .regular {
+            limits.activeBytes = .max
+            // Like a move while space is short, such a compaction may write nine bytes to free one.
+            limits.dirtyMillionths = min(limits.dirtyMillionths, 100_000)
+        }
         guard let whole = partition.cleaning(key, limits, scope) else { return nil }
         if scope == .regular || scope == .all { return whole }
         limits.activeBytes = (whole.activeBytes + 1) / 2
         limits.dirtyMillionths = 0
         if scope == .read { limits.activeEnd = state.readEnd(of: key) }
         // Each compaction writes the clean part again, which a few records do not justify.
-        return partition.cleaning(key, limits, scope).flatMap { $0.dirtyBytes >= whole.dirtyBytes / 8 ? $0 : nil }
+        return partition.cleaning(key, limits, scope).flatMap { $0.dirtyBytes >= whole.dirtyBytes / 4 ? $0 : nil }
     }
 
     private func cleaningLimits(_ settings: TopicSettings, at time: Int64) -> CleaningLimits {

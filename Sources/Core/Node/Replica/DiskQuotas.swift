@@ -38,6 +38,9 @@ package final class DiskQuotas {
     /// For each owner with blocked topics, the usage up to which they take the results of workers. It is set when the
     /// block begins, and when it comes to cover all of the owner's topics or ceases to.
     private var ceilings: [Principal: (bytes: Int, isForAll: Bool)] = [:]
+    /// Quotas of which more than a quarter is used, each with the bytes that are left. Only those of administrators
+    /// name a topic.
+    private(set) var nearlyUsedQuotas: [(owner: Principal, topic: UInt32?, room: Int)] = []
     /// Number of AMQP publishes and transactions that a blocked queue has refused.
     package var refusals: UInt64 = 0
     /// Size of the half messages, by sender. The leader's queues count it, because the broker does not know it.
@@ -101,16 +104,6 @@ package final class DiskQuotas {
         usage.owners.contains { owner in quota(of: owner).map { usage[owner] >= $0 - $0 / 10 } ?? false }
     }
 
-    /// Users who have more than a quarter of their quota, each with the rest of that quota. Administrators are left
-    /// out, because each of their topics has a quota of its own.
-    var roomOfLargeUsers: [(owner: Principal, bytes: Int)] {
-        usage.owners.compactMap { owner in
-            guard let quota = quota(of: owner), usage[owner] > quota / Self.factor, isAdministrator?(owner) != true
-            else { return nil }
-            return (owner, max(quota - usage[owner], 0))
-        }
-    }
-
     func tick() {
         let settings = context.settings
         guard settings.replication.minimumFreeBytes > 0, settings.replication.spaceInterval > .zero,
@@ -144,7 +137,12 @@ package final class DiskQuotas {
         unblock()
         let owners = usage.owners.filter { quota(of: $0) != nil }
         for owner in owners {
-            guard let quota = quota(of: owner), usage[owner] > quota else { continue }
+            guard let quota = quota(of: owner) else { continue }
+            let amounts: [(UInt32?, Int)] =
+                isAdministrator?(owner) == true
+                ? (bytes.topics[owner] ?? []).map { ($0.number, $0.bytes) } : [(nil, usage[owner])]
+            nearlyUsedQuotas += amounts.filter { $1 > quota / Self.factor }.map { (owner, $0, max(quota - $1, 0)) }
+            guard usage[owner] > quota else { continue }
             isExceeded = true
             let room = isAdministrator?(owner) == true ? quota : quota - (usage[owner] - quota)
             let isForAll = room <= 0
@@ -168,6 +166,7 @@ package final class DiskQuotas {
         blockedSenders = []
         largeTopics = []
         ceilings = [:]
+        nearlyUsedQuotas = []
     }
 
     private func readSpace() {

@@ -107,12 +107,15 @@ extension Replica {
     }
 
     /// Proposes a membership change. `record` has new details of a member, and `level` is a new cluster level; nil
-    /// leaves either unchanged. `respond` is called once, with the outcome.
+    /// leaves either unchanged. With `isReplacement`, a removed voter is expected back with a new disk. `respond` is
+    /// called once, with the outcome.
     package func change(
         _ change: MembershipChange, record: MemberRecord? = nil, level: ClusterLevel? = nil,
+        isReplacement: Bool = false,
         _ respond: @escaping (ChangeOutcome) -> Void
     ) {
-        membership.change(change, record: record, level: level, by: replication.leader, respond)
+        membership.change(
+            change, record: record, level: level, isReplacement: isReplacement, by: replication.leader, respond)
     }
 
     /// Runs `work` on another thread. It may compute for long, but not use the disk.

@@ -14,8 +14,10 @@ import HoldfastBroker
 struct EarlyCompaction {
     struct Candidate {
         let key: PartitionKey
-        /// Size of the partition's active records that were never compacted.
+        /// Size of the partition's records that were never compacted, and are not due yet.
         let bytes: Int64
+        /// Size of its compacted records, which each compaction writes again.
+        var cleanBytes: Int64 = 0
     }
 
     /// Maximum number of partitions that are chosen at once.
@@ -27,7 +29,9 @@ struct EarlyCompaction {
 
     /// Partitions to compact, each with the scopes to try in order. `room` is the number of bytes that still fit.
     func choose(from candidates: [Candidate], room: Int64) -> [(key: PartitionKey, scopes: [Broker.CleaningScope])] {
-        let room = areWritesBlocked ? 0 : room
+        // Once writes are blocked, a large clean part can no longer be written again. So it must start earlier.
+        let needed = candidates.lazy.filter { $0.bytes >= segmentBytes }.map { $0.cleanBytes / 2 }.max() ?? 0
+        let room = areWritesBlocked ? 0 : max(room - needed, 0)
         var rest = candidates.reduce(0) { $0 + $1.bytes }
         guard rest > room else { return [] }
         var choices: [(key: PartitionKey, scopes: [Broker.CleaningScope])] = []

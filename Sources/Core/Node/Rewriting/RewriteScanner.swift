@@ -19,7 +19,7 @@ struct RewriteScanner {
     /// compacted.
     private let time: Int64?
     private var regular: [Broker.CleaningPlan] = []
-    /// Partitions that would be due if their active records counted.
+    /// Partitions in which a compaction could free more if space were short.
     private var deferred: [EarlyCompaction.Candidate] = []
     /// Partitions whose moved batches are scattered over too many runs in the log (see `MovedRun`).
     private(set) var fragmented: [PartitionKey] = []
@@ -52,10 +52,12 @@ struct RewriteScanner {
         let number = topics[topic]
         let pieces = broker.addLiveBytes(ofTopic: number, partitions, to: &liveBytes)
         if let time {
-            regular += broker.cleanings(ofTopic: number, partitions, at: time)
-            for plan in broker.cleanings(ofTopic: number, partitions, at: time, scope: .all) where plan.activeBytes > 0
-            {
-                deferred.append(.init(key: plan.key, bytes: plan.activeBytes))
+            let due = broker.cleanings(ofTopic: number, partitions, at: time)
+            regular += due
+            for plan in broker.cleanings(ofTopic: number, partitions, at: time, scope: .all) {
+                let bytes = plan.dirtyBytes - (due.first { $0.key == plan.key }?.dirtyBytes ?? 0)
+                let cleanBytes = (broker.partition(plan.key)?.byteCount ?? 0) - plan.dirtyBytes
+                if bytes > 0 { deferred.append(.init(key: plan.key, bytes: bytes, cleanBytes: max(cleanBytes, 0))) }
             }
         }
         fragmented += broker.fragmented(ofTopic: number, partitions, segmentBytes: segmentBytes)
@@ -67,8 +69,10 @@ struct RewriteScanner {
         guard let time else { return [] }
         let rule = EarlyCompaction(segmentBytes: Int64(segmentBytes), areWritesBlocked: survey.areWritesBlocked)
         var choices = rule.choose(from: deferred, room: survey.roomToGrow)
-        for (owner, room) in replica.diskQuotas.roomOfLargeUsers {
-            let own = deferred.filter { replica.broker.owner(ofRecordsIn: $0.key.topic) == owner }
+        for (owner, topic, room) in replica.diskQuotas.nearlyUsedQuotas {
+            let own = deferred.filter {
+                topic ?? $0.key.topic == $0.key.topic && replica.broker.owner(ofRecordsIn: $0.key.topic) == owner
+            }
             choices += rule.choose(from: own, room: Int64(room))
         }
         var planned: Set<PartitionKey> = []

@@ -3,16 +3,22 @@ import HoldfastRaft
 
 /// The contents of a configuration entry: the members, a record of each, and the cluster level.
 /// Payload: membership (see `Membership.encode`), record count u16. Each record: member u32, incarnation u64, then 0,
-/// or 1 and the endpoint for peers, then the advertisement (see `Advertisement.encode`). Last: level u16, or 0.
+/// or 1 and the endpoint for peers, then the advertisement (see `Advertisement.encode`). Last: level u16, or 0,
+/// and vacancies u8.
 package struct GroupConfiguration: Hashable, Sendable {
     package let membership: Membership
     /// Details of the members, ascending by id. A member without any details is left out.
     package let records: [MemberRecord]
     /// Cluster level (feature version) that applies to all later entries; nil until the first leader has set it.
     package let level: ClusterLevel?
+    /// Number of voters that were removed only to join again with a new disk. Each promotion fills one vacancy.
+    package let vacancies: UInt8
 
-    package init(membership: Membership, records: [MemberRecord] = [], level: ClusterLevel? = nil) {
+    package init(
+        membership: Membership, records: [MemberRecord] = [], level: ClusterLevel? = nil, vacancies: UInt8 = 0
+    ) {
         self.level = level
+        self.vacancies = vacancies
         self.membership = membership
         self.records = records.filter { membership.contains($0.id) }.sorted { $0.id < $1.id }
     }
@@ -52,7 +58,9 @@ extension GroupConfiguration {
             records.append(record)
         }
         let level = try reader.uint16()
-        self.init(membership: membership, records: records, level: level == 0 ? nil : ClusterLevel(rawValue: level))
+        self.init(
+            membership: membership, records: records, level: level == 0 ? nil : ClusterLevel(rawValue: level),
+            vacancies: try reader.uint8())
     }
 
     package init(decoding payload: [ByteSlice]) throws(DecodeError) {
@@ -80,6 +88,7 @@ extension GroupConfiguration {
             record.advertisement.encode(into: &writer)
         }
         writer.uint16(level?.rawValue ?? 0)
+        writer.uint8(vacancies)
     }
 
     func encoded() -> ByteSlice {

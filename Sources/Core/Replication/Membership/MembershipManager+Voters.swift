@@ -57,9 +57,11 @@ extension MembershipManager {
         return copies > 1 && copies > Quorum.size(voters: consensus.raft.membership.voters.count - 1) ? copies : 0
     }
 
-    /// As in Kafka, `min.insync.replicas` never asks for more copies than there are voters. A voter that is down still
-    /// counts.
-    package func cappedCopies(_ minimum: Int) -> Int { min(minimum, consensus.raft.membership.voters.count) }
+    /// Number of voters that the operator has chosen. It includes those that are down, or replacing their disks.
+    package var configuredVoterCount: Int { consensus.raft.membership.voters.count + Int(configuration.vacancies) }
+
+    /// As in Kafka, `min.insync.replicas` never asks for more copies than the cluster is configured to have.
+    package func cappedCopies(_ minimum: Int) -> Int { min(minimum, configuredVoterCount) }
 
     /// Element N is the highest log index that at least N voters have flushed, as far as this leader knows.
     package var flushedIndexByCopies: [UInt64] {

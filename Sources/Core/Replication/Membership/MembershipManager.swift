@@ -80,8 +80,10 @@ package final class MembershipManager {
 
     /// Proposes a membership change. `record` has new details of a member, and `level` is a new cluster level. If
     /// `leader` is nil, the change is refused with Raft's reason.
+    /// With `isReplacement`, a removed voter leaves a vacancy.
     package func change(
-        _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, by leader: RaftLeader?,
+        _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, isReplacement: Bool = false,
+        by leader: RaftLeader?,
         _ respond: @escaping (ChangeOutcome) -> Void
     ) {
         guard let leader else { return respond(.refused(consensus.raft.refusal(of: change) ?? .notReady)) }
@@ -95,7 +97,7 @@ package final class MembershipManager {
             return respond(.refused(.notCaughtUp(matched: progress.matched, last: last, answers: true)))
         }
         let propose = { [unowned self] (leader: RaftLeader) in
-            make(change, record: record, level: level, by: leader, respond)
+            make(change, record: record, level: level, isReplacement: isReplacement, by: leader, respond)
         }
         let members = consensus.raft.membership
         guard consensus.raft.refusal(of: change) == nil, members.applying(change).voters != members.voters else {
@@ -139,11 +141,12 @@ package final class MembershipManager {
     }
 
     private func make(
-        _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, by leader: RaftLeader,
+        _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, isReplacement: Bool,
+        by leader: RaftLeader,
         _ respond: @escaping (ChangeOutcome) -> Void
     ) {
         let records = record.map(configuration.records(with:)) ?? configuration.records
-        switch propose(change, records: records, level: level, by: leader) {
+        switch propose(change, records: records, level: level, isReplacement: isReplacement, by: leader) {
         case .refused(.alreadyMember): confirm(.alreadyMember, by: leader, respond)
         case .refused(.unknownMember): confirm(.unknownMember, by: leader, respond)
         case .refused(let refusal): respond(.refused(refusal))
@@ -164,11 +167,16 @@ package final class MembershipManager {
     }
 
     private func propose(
-        _ change: MembershipChange, records: [MemberRecord], level: ClusterLevel? = nil, by leader: RaftLeader
+        _ change: MembershipChange, records: [MemberRecord], level: ClusterLevel? = nil, isReplacement: Bool = false,
+        by leader: RaftLeader
     ) -> ChangeResult {
+        let configured = configuredVoterCount
+        let former = consensus.raft.membership.voters.count
         let result = consensus.raft.change(change)
         guard case .accepted(let position, let membership) = result else { return result }
-        let configuration = GroupConfiguration(membership: membership, records: records, level: level ?? self.level)
+        let vacancies = configured - (isReplacement ? membership.voters.count : max(membership.voters.count, former))
+        let configuration = GroupConfiguration(
+            membership: membership, records: records, level: level ?? self.level, vacancies: UInt8(clamping: vacancies))
         leader.append(configuration, at: position)
         return result
     }

@@ -105,7 +105,7 @@ extension AdminHandler {
     var copyAlarms: [Alarm] {
         guard replica.isLeader else { return [] }
         let status = node.status
-        let voters = status.voters.count
+        let voters = replica.membership.configuredVoterCount
         let lagging = status.followers.count {
             $0.answers && status.voters.contains($0.node) && .milliseconds($0.lagMilliseconds) >= Alarm.maximumWriteWait
         }

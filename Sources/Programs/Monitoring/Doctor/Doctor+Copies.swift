@@ -7,7 +7,7 @@ import HoldfastQueues
 extension Doctor {
     /// Finds the settings that ask for more copies than the cluster has voters. Each element covers at most one topic.
     func cappedCopyFindings(_ manager: QueueManager) -> AnySequence<[Finding]> {
-        let voters = node.status.voters.count
+        let voters = replica.membership.configuredVoterCount
         let usual = broker.configs.minimumInsyncReplicas
         let finding = { (setting: String, minimum: Int, subject: Alarm.Subject?) -> [Finding] in
             guard minimum > voters else { return [] }

@@ -19,8 +19,8 @@ struct ProducerEviction {
     }
 
     private static let itemsPerCall = 20_000
-    /// Time after its last batch for which a producer is never evicted. It covers the retries after a failover.
-    private static let minimumIdleTime = Duration.seconds(10)
+    /// Time after its last batch for which a producer is never evicted. It covers a retry after Java's request timeout.
+    private static let minimumIdleTime = Duration.seconds(35)
     /// Pause after a search or a round that has found nothing to evict.
     private static let pause = Duration.seconds(1)
 

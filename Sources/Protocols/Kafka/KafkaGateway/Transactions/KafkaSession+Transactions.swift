@@ -13,7 +13,8 @@ extension KafkaSession {
         _ header: KafkaRequestHeader, _ request: InitProducerIdRequest, _ grant: Grant, expected: ProducerIdentity?
     ) {
         var refusal = gateway.coordinator.refusal
-        let (timeout, limit) = (request.transactionTimeoutMs, gateway.settings.transactions.maximumTimeoutMilliseconds)
+        let timeout = request.transactionTimeoutMs
+        let limit = gateway.settings.transactions.maximumTimeoutMilliseconds
         if timeout <= 0 || timeout > limit {
             refusal = refusal ?? .invalidTransactionTimeout
             link.note(

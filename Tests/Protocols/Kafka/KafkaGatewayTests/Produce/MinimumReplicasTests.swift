@@ -107,6 +107,15 @@ struct MinimumReplicasTests {
         #expect(try client.produce(batch(1), to: "t").errorCode == .notEnoughReplicas, "a lost voter still counts")
     }
 
+    @Test(arguments: [false, true]) func onlyAnOperatorsRemovalLowersTheCap(isReplacement: Bool) throws {
+        let (cluster, leader, client) = try begin()
+        let replica = cluster.gateways[leader].node.replica
+        replica.change(.remove(MemberID((leader + 1) % 3 + 1)), isReplacement: isReplacement) { _ in }
+        cluster.run(milliseconds: 500)
+        try #require(replica.membership.activeVoterCount == 2)
+        #expect(try client.produce(batch(0), to: "t").errorCode == (isReplacement ? .notEnoughReplicas : .none))
+    }
+
     @Test func aSingleNodeAcceptsRecordsAndCommitsWithAnyValue() throws {
         let cluster = try TestCluster.ready()
         let client = try cluster.connect()

@@ -105,12 +105,12 @@ struct ShortLivedProducerTests {
         }
         try open.initialize(timeoutMs: 900_000)
         try #require(try open.add("t", [0]) == [.none] && open.produce(["a"], to: "t") == .none)
-        let (quiet, busy) = (try makeProducer(), try makeProducer())
+        let (unused, quiet, busy) = (try makeProducer(), try makeProducer(), try makeProducer())
         try #require(try write(quiet, 0).errorCode == .none)
         for number in 0..<Int32(60) {
             let stored = try write(busy, number)
             #expect(try write(makeProducer(), 0).errorCode == .none)
-            cluster.run(milliseconds: 1_000)
+            cluster.run(milliseconds: 2_000)
             #expect(try write(busy, number).baseOffset == stored.baseOffset, "a retry is recognised")
         }
         let state = broker(cluster)
@@ -118,5 +118,6 @@ struct ShortLivedProducerTests {
         #expect(known.contains(open.producer) && !known.contains(quiet))
         #expect(state.usage(of: .producerStates).total <= limit && state.losses.forgotRecentProducersAt != nil)
         #expect(try write(quiet, 1).errorCode == .none)
+        #expect(try write(unused, 1).errorCode.isError, "its first batch may still be in flight")
     }
 }
