@@ -35,8 +35,8 @@ struct StaleProducer {
     private var hasTimedOut: Bool { transaction?.hasAborted(producer) == true }
 
     private var hasUsedOffsets: Bool { transaction?.hasUsedOffsets == true }
-    /// Whether the producer may belong to a listener of spring-kafka.
-    private var mayBeListener: Bool { isJava && hasUsedOffsets && !isStreams }
+    /// Whether the producer may belong to a listener of spring-kafka. Its first transaction shows no offsets yet.
+    private var mayBeListener: Bool { isJava && !isStreams }
 
     /// Whether the client copes with other errors than Kafka's. In transaction version 1, it asks for a new epoch after
     /// them, and librdkafka keeps asking unless it is fenced. Streams before 3.8 exits at INVALID_PRODUCER_ID_MAPPING.

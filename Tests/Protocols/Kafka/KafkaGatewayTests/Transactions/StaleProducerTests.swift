@@ -46,12 +46,13 @@ struct StaleProducerTests {
     }
 
     @Test(arguments: [false, true]) func inVersion1OnlyAFencedJavaProducerRepeatsItsWork(isJava: Bool) throws {
-        let one = try begin(version2: false, withOffsets: true)
+        let one = try begin(version2: false, withOffsets: false)
         let software = ApiVersionsRequest(
             clientSoftwareName: isJava ? "apache-kafka-java" : "librdkafka", clientSoftwareVersion: "1")
         _ = try one.client.call(software, as: ApiVersionsResponse.self)
         try TransactionClient(one.cluster).initialize()
-        let codes = try one.add("t", [0]) + [one.add(group: "g"), one.end(commits: true), one.initialize(isSame: true)]
+        let codes =
+            try one.add("t", [0]) + [one.add(group: "g"), one.end(commits: false), one.initialize(isSame: true)]
         #expect(codes.allSatisfy { $0 == (isJava ? .invalidProducerIdMapping : .producerFenced) })
     }
 
