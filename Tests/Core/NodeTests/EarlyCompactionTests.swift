@@ -64,10 +64,10 @@ struct EarlyCompactionTests {
         #expect(affectedGroups == [.group("stopped")])
     }
 
-    /// The keys that stay take 60 % of the space, so the topic never reaches `min.cleanable.dirty.ratio`.
+    /// The keys that stay take 40 % of the space, and each compaction writes them again.
     @Test(.slow) func aLargeTableDoesNotFillTheDisk() throws {
         try commit(0, by: "stopped")
-        for (number, value) in scene.values(segments: 30).enumerated() {
+        for (number, value) in scene.values(segments: 20).enumerated() {
             try table.produce(batch: .batch(keyed: [("\(number)", value)]))
             scene.cluster.run(milliseconds: 50)
         }

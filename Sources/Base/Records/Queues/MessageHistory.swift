@@ -35,11 +35,13 @@ package struct MessageHistory: Equatable, Sendable {
     package var ignoresExtraKeys = false
     /// Source of a dead letter; nil if the message is not a dead letter.
     package var origin: Origin?
+    /// Whether the message was a dead letter, and a redrive has returned it to its queue.
+    package var wasRedriven = false
 
     package init() {}
 
     /// Decodes a history. Format: `payer`, `keysAreDenied`, `copies` (u32), `visited` (count u8), `hiddenKeys` (count
-    /// u16), `ignoresExtraKeys`, the optional `origin`.
+    /// u16), flags (1: `ignoresExtraKeys`, 2: `wasRedriven`), the optional `origin`.
     package init(_ bytes: ByteSlice) throws(DecodeError) {
         var reader = ByteReader(bytes)
         payer = try reader.longString()
@@ -47,7 +49,9 @@ package struct MessageHistory: Equatable, Sendable {
         copies = try reader.uint32()
         for _ in 0..<(try reader.uint8()) { visited.append(try reader.shortString()) }
         for _ in 0..<(try reader.uint16()) { hiddenKeys.append(try reader.shortString()) }
-        ignoresExtraKeys = try reader.uint8() != 0
+        let flags = try reader.uint8()
+        ignoresExtraKeys = flags & 1 != 0
+        wasRedriven = flags & 2 != 0
         if try reader.uint8() != 0 {
             origin = Origin(
                 queue: try reader.shortString(), exchange: try reader.shortString(),
@@ -65,7 +69,7 @@ package struct MessageHistory: Equatable, Sendable {
         for name in visited.suffix(255) { writer.shortString(name) }
         writer.uint16(UInt16(hiddenKeys.count))
         for key in hiddenKeys { writer.shortString(key) }
-        writer.uint8(ignoresExtraKeys ? 1 : 0)
+        writer.uint8((ignoresExtraKeys ? 1 : 0) | (wasRedriven ? 2 : 0))
         writer.uint8(origin == nil ? 0 : 1)
         if let origin {
             for name in [origin.queue, origin.exchange, origin.routingKey] { writer.shortString(name) }

@@ -61,7 +61,7 @@ package struct DeadLetterEvent {
     /// Exchange and routing keys with which the message had reached `queue`.
     package let exchange: ByteString
     package let routingKeys: [ByteString]
-    /// Whether this is the first such event since the message was published or redriven.
+    /// Whether this is the first such event since the message was published.
     package let isFirst: Bool
 }
 

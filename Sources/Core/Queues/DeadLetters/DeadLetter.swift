@@ -39,7 +39,7 @@ struct DeadLetter {
     /// Records that the message leaves `queue`, and addresses it to the queue's dead-letter exchange. `time` is in
     /// milliseconds since 1970.
     mutating func leave(_ queue: LeaderQueue, _ reason: DeadLetterReason, time: Int64) {
-        let isFirst = history.origin == nil
+        let isFirst = history.origin == nil && !history.wasRedriven
         history.origin = MessageHistory.Origin(
             queue: queue.name.name, exchange: message.exchange, routingKey: message.routingKey,
             keysAreDenied: history.keysAreDenied)
@@ -76,6 +76,7 @@ struct DeadLetter {
     /// of the queue that it left then; nil if the broker has recorded none.
     mutating func restoreOrigin() -> ByteString? {
         guard let origin = history.origin.take() else { return nil }
+        history.wasRedriven = true
         message.exchange = origin.exchange
         message.routingKey = origin.routingKey
         history.keysAreDenied = origin.keysAreDenied
