@@ -64,10 +64,10 @@ struct EarlyCompactionTests {
         #expect(affectedGroups == [.group("stopped")])
     }
 
-    /// The keys that stay take 40 % of the space, and each compaction writes them again.
-    @Test(.slow) func aLargeTableDoesNotFillTheDisk() throws {
-        try commit(0, by: "stopped")
-        for (number, value) in scene.values(segments: 20).enumerated() {
+    /// The keys that stay take 60 % of the space, and each compaction writes them again.
+    @Test(.slow, arguments: [false, true]) func aLargeTableDoesNotFillTheDisk(hasStoppedGroup: Bool) throws {
+        if hasStoppedGroup { try commit(0, by: "stopped") }
+        for (number, value) in scene.values(segments: 30).enumerated() {
             try table.produce(batch: .batch(keyed: [("\(number)", value)]))
             scene.cluster.run(milliseconds: 50)
         }

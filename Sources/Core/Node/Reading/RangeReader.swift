@@ -41,17 +41,22 @@ package final class RangeReader {
     /// Continues at a later offset. The next read may still return some batches before it.
     func skip(to offset: Int64) { cursor.offset = max(cursor.offset, offset) }
 
-    /// Reads about `maximumBytes`, but at least one range. `respond` gets nil if the batches are deleted or unreadable
-    /// now.
-    package func next(maximumBytes: Int, maximumRanges: Int = .max, _ respond: @escaping (Stretch?) -> Void) {
+    /// Reads about `maximumBytes`, but at least one range. The read ends before `limit`, which must be the end of a
+    /// batch. `respond` gets nil if the batches are deleted or unreadable now.
+    package func next(
+        maximumBytes: Int, maximumRanges: Int = .max, before limit: Int64 = .max,
+        _ respond: @escaping (Stretch?) -> Void
+    ) {
+        let end = min(end, limit)
         cursor.locate(before: end, maximumBytes: maximumBytes) { [self] location in
             guard case .found(let ranges) = location else { return respond(nil) }
             let last = ranges[0].baseOffset + Self.maximumSpan
-            read(Array(ranges.prefix(maximumRanges).prefix { $0.nextOffset <= last || $0 == ranges[0] }), respond)
+            let wanted = ranges.prefix(maximumRanges).prefix { $0.nextOffset <= last || $0 == ranges[0] }
+            read(Array(wanted), before: end, respond)
         }
     }
 
-    private func read(_ ranges: [StoredRange], _ respond: @escaping (Stretch?) -> Void) {
+    private func read(_ ranges: [StoredRange], before end: Int64, _ respond: @escaping (Stretch?) -> Void) {
         cursor.read(ranges) { [self] bytes in
             guard let bytes else { return respond(nil) }
             cursor.offset = min(ranges[ranges.count - 1].nextOffset, end)

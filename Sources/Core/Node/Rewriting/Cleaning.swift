@@ -8,15 +8,12 @@ import HoldfastRecords
 /// 2. Read the partition up to the last record of the first pass, and keep only the last record of each key in new
 ///    batches.
 ///
-/// While writes are blocked, a trial of the second pass comes first. It writes nothing, and finds out whether the
-/// result fits the reserve and is much smaller.
+/// While writes are blocked, a trial of the second pass comes first. It writes nothing, and measures the result. A
+/// result that does not fit the reserve is written in steps (see `Rewriter.cleaningLimit`).
 final class Cleaning: RewriteTask {
-    /// Maximum size of the result while writes are blocked, as a percentage of the input.
-    static let blockedKeptPercent = 75
-
     private let rewriter: Rewriter
     private unowned let replica: Replica
-    private let plan: Broker.CleaningPlan
+    private var plan: Broker.CleaningPlan
     private let keys = KeyMap()
     private var reader: RangeReader
     private var isBuildingKeyMap = true
@@ -27,27 +24,60 @@ final class Cleaning: RewriteTask {
     private var hasTombstones = false
     private var hasUnreadable = false
     private var isFinished = false
-    /// Bytes that the result may have, and the bytes that the trial has read and kept; nil if no trial is needed.
-    private var trial: (room: Int64, read: Int, kept: Int)?
+    /// Bytes that the trial has read and kept; nil unless a trial is running.
+    private var trial: (read: Int64, kept: Int64)?
+    /// Upper bound for the size of the batches that are still to be written, in bytes.
+    private var remainingBytes: Int64
 
-    init(rewriter: Rewriter, replica: Replica, plan: Broker.CleaningPlan, room: Int64?) {
-        trial = room.map { ($0, 0, 0) }
+    init(rewriter: Rewriter, replica: Replica, plan: Broker.CleaningPlan) {
         self.rewriter = rewriter
         self.replica = replica
         self.plan = plan
         generation = plan.generation
+        remainingBytes = replica.broker.partition(plan.key)?.byteCount ?? 0
         reader = RangeReader(replica.reader, plan.key, from: max(plan.dirtyFrom, plan.from), to: plan.end)
     }
 
     func proceed() {
-        if isBuildingKeyMap && reader.offset >= reader.end { beginReplacing(to: reader.offset) }
+        if isBuildingKeyMap, reader.offset >= reader.end, !includeNewerHalf() { endKeyMap(at: reader.offset) }
+        if reader.offset >= limit(from: reader.offset) { return pause(at: reader.offset) }
         if rewriter.mayRead() { read() }
     }
 
-    /// Begins the second pass, up to offset `end`: the keys of all records before it are in the key map.
-    private func beginReplacing(to end: Int64) {
+    /// Whether the compaction includes active records, because space is short.
+    var isEarly: Bool { plan.scope != .regular }
+
+    /// Extends the first pass to all active records if their older half repeats hardly any key. Writing that half alone
+    /// would use up the time that is left, and might free nothing. Returns false if the pass ends here.
+    private func includeNewerHalf() -> Bool {
+        let offsets = plan.end - max(plan.dirtyFrom, plan.from)
+        guard plan.scope == .olderHalf, Int64(keys.count) * 100 / SpacePlanner.shortLivePercent > offsets,
+            let whole = replica.broker.cleaning(of: plan.key, at: plan.time, scope: .all), whole.end > plan.end
+        else { return false }
+        reader = RangeReader(replica.reader, plan.key, from: plan.end, to: whole.end)
+        plan = whole
+        return true
+    }
+
+    /// Begins the second pass or its trial, up to offset `end`: the keys of all records before it are in the key map.
+    private func endKeyMap(at end: Int64) {
         isBuildingKeyMap = false
+        if rewriter.isDiskLow { trial = (0, 0) }
         reader = RangeReader(replica.reader, plan.key, from: plan.from, to: end)
+    }
+
+    private var isWriting: Bool { !isBuildingKeyMap && trial == nil }
+
+    /// Offset before which a read from `offset` must end.
+    private func limit(from offset: Int64) -> Int64 {
+        isWriting ? rewriter.cleaningLimit(in: plan.key, from: offset, remainingBytes: remainingBytes) : .max
+    }
+
+    /// Pauses at `offset`, or at the beginning of an unfinished part. That part is read again later.
+    private func pause(at offset: Int64) {
+        reader.goBack(to: part.take()?.baseOffset ?? offset)
+        lastBatch = nil
+        rewriter.pause(self)
     }
 
     private func read() {
@@ -55,7 +85,8 @@ final class Cleaning: RewriteTask {
         let start = reader.offset
         // The topic may have changed from compaction to remote segments meanwhile.
         if replica.broker.partition(plan.key)?.remoteSegment(holding: start) != nil { return rewriter.finish() }
-        reader.next(maximumBytes: replica.settings.rewriteStepBytes) { [self] stretch in
+        let bytes = isWriting ? rewriter.stepBytes : replica.settings.rewriteStepBytes
+        reader.next(maximumBytes: bytes, before: limit(from: start)) { [self] stretch in
             guard rewriter.epoch == epoch else { return }
             guard let stretch else { return rewriter.finish() }
             rewriter.charge(stretch.byteCount)
@@ -81,14 +112,14 @@ final class Cleaning: RewriteTask {
             guard rewriter.epoch == epoch else { return }
             guard let mappedEnd, mappedEnd > start else { return rewriter.finish() }
             // If the key map is full, only the records that it covers can be compacted now.
-            if mappedEnd < stretch.nextOffset || keys.byteCount > limit { beginReplacing(to: mappedEnd) }
+            if mappedEnd < stretch.nextOffset || keys.byteCount > limit { endKeyMap(at: mappedEnd) }
             proceed()
         }
     }
 
     private func clean(_ stretch: RangeReader.Stretch, _ rules: CleaningRules, from start: Int64, _ epoch: UInt64) {
         let keys = keys
-        let limit = trial == nil ? replica.settings.rewriteStepBytes : Int.max
+        let limit = trial == nil ? rewriter.stepBytes : Int.max
         let cleaner = BatchCleaner(keys, rules, hasUnreadable: hasUnreadable)
         replica.compute({ CleanedBatches(stretch, from: start, limit: limit, cleaner) }) { [self] cleaned in
             guard rewriter.epoch == epoch else { return }
@@ -98,18 +129,24 @@ final class Cleaning: RewriteTask {
     }
 
     private func measure(_ cleaned: CleanedBatches, _ stretch: RangeReader.Stretch) {
-        trial?.read += stretch.byteCount
-        trial?.kept += cleaned.rows.reduce(0) { $0 + $1.byteCount }
-        guard let (room, read, kept) = trial, kept <= room else { return rewriter.finish(oversized: plan.key) }
-        if reader.offset >= reader.end {
-            guard kept * 100 <= read * Self.blockedKeptPercent else { return rewriter.finish() }
-            trial = nil
-            beginReplacing(to: reader.end)
+        trial?.read += Int64(stretch.byteCount)
+        trial?.kept += cleaned.rows.reduce(0) { $0 + Int64($1.byteCount) }
+        guard let (read, kept) = trial, reader.offset >= reader.end else { return proceed() }
+        // If the key map is full, the gain may lie further on. Only this compaction lets the next one get there.
+        guard kept * 100 <= read * SpacePlanner.shortLivePercent || reader.end < plan.end else {
+            return rewriter.finish()
         }
+        rewriter.onTrialPassed(plan.key)
+        trial = nil
+        remainingBytes = kept
+        reader.goBack(to: plan.from)
         proceed()
     }
 
     private func take(_ cleaned: CleanedBatches, _ stretch: RangeReader.Stretch, from start: Int64) {
+        // Writes may have been blocked during the read.
+        let limit = limit(from: start)
+        if cleaned.nextOffset > limit { return pause(at: start) }
         var part = self.part ?? .init(key: plan.key, generation: generation, baseOffset: start)
         for row in cleaned.rows { part.append(row) }
         part.nextOffset = cleaned.nextOffset
@@ -122,10 +159,8 @@ final class Cleaning: RewriteTask {
         self.part = part
         isFinished = reader.offset >= reader.end
         if part.exceedsOffsetLimit { return rewriter.finish() }
-        if isFinished || part.reachesOffsetLimit || part.byteCount >= replica.settings.rewriteStepBytes {
-            return propose(part)
-        }
-        proceed()
+        let isFull = part.reachesOffsetLimit || part.byteCount >= rewriter.stepBytes
+        isFinished || isFull || reader.offset == limit ? propose(part) : proceed()
     }
 
     /// Proposes the compacted batches. The last batch is kept even if it has no records left, so that consumers can
@@ -144,6 +179,7 @@ final class Cleaning: RewriteTask {
             through: reader.end, time: time, hasTombstones: hasTombstones, removedTombstones: plan.tombstonesBefore > 0)
         step.close(part, by: isFinished ? .endOfCleaning(summary) : .cleaning)
         self.part = nil
+        remainingBytes -= Int64(part.byteCount)
         rewriter.propose(&step)
     }
 
@@ -154,18 +190,17 @@ final class Cleaning: RewriteTask {
             return rewriter.finish()
         }
         generation += 1
-        if !rewriter.pause(self) { proceed() }
+        rewriter.isMoveOverdue ? rewriter.pause(self) : proceed()
     }
 
     /// First log entry that no move may empty during a pause. The next part must still begin where a run begins.
     var firstPinned: UInt64? { replica.broker.partition(plan.key)?.firstIndex(ofRunHolding: reader.offset) }
 
-    /// Continues after a pause, in which other runs of the partition may have moved.
-    func resume() {
-        guard let partition = replica.broker.partition(plan.key), replica.broker.isCompacted(topic: plan.key.topic)
-        else { return rewriter.finish() }
+    /// Ends a pause, in which other runs of the partition may have moved. Returns false if the compaction cannot go on.
+    func prepareToResume() -> Bool {
+        guard let partition = replica.broker.partition(plan.key) else { return false }
         generation = partition.generation
-        proceed()
+        return replica.broker.isCompacted(topic: plan.key.topic) && reader.offset >= partition.localStartOffset
     }
 }
 

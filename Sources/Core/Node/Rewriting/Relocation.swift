@@ -83,11 +83,11 @@ final class Relocation: RewriteTask {
         } while moves.isEmpty
     }
 
-    private var isFull: Bool { step.isFull || step.byteCount >= replica.settings.rewriteStepBytes }
+    private var isFull: Bool { step.isFull || step.byteCount >= rewriter.stepBytes }
 
     /// Takes the next partition, and further ones while they all fit into the step as a whole.
     private func beginMoves() {
-        var room = Int64(replica.settings.rewriteStepBytes - step.byteCount)
+        var room = Int64(rewriter.stepBytes - step.byteCount)
         while moves.count < min(Self.maximumMoves, step.freeParts), let key = keys.first {
             if let range = next(replica.broker, key) {
                 room -= replica.broker.partition(key)?.byteCount ?? 0
@@ -114,7 +114,7 @@ final class Relocation: RewriteTask {
                 if rewriter.epoch == epoch { add(rows, to: move, upTo: limit, lastIndex: 0) }
             }
         }
-        let bytes = min(replica.settings.rewriteStepBytes, disposable.isEmpty ? .max : PartitionIndex.mergedBytes)
+        let bytes = min(rewriter.stepBytes, disposable.isEmpty ? .max : PartitionIndex.mergedBytes)
         reader.next(maximumBytes: bytes) { [self] stretch in
             guard rewriter.epoch == epoch else { return }
             guard let stretch else { return end(move) }
@@ -136,7 +136,7 @@ final class Relocation: RewriteTask {
         if part.exceedsOffsetLimit || part.rows.last?.nextOffset != offset { return end(move) }
         guard
             move.reader.offset >= move.reader.end || part.reachesOffsetLimit
-                || step.byteCount + part.byteCount >= replica.settings.rewriteStepBytes
+                || step.byteCount + part.byteCount >= rewriter.stepBytes
         else { return proceed() }
         step.close(part)
         later.append(part.key)

@@ -13,12 +13,12 @@ final class Rewriter: CommitWaiter {
     private let leader: Leader
     private let schedule: TaskSchedule
     /// Whether writes are blocked. Rewriting then uses the reserve, and does only work that frees space.
-    private var isDiskLow = false
+    private(set) var isDiskLow = false
     private var scanner: RewriteScanner?
     /// Work that the last search has found, in order.
     private var plans: [Plan] = []
     private var current: (any RewriteTask)?
-    /// Compaction that waits between two steps, until the older live batches have moved.
+    /// Compaction that waits between two steps, until older live batches have moved.
     private var paused: Cleaning?
     /// Whether compactions have yielded to a move. The next scan then follows at once.
     private var isScanAwaited = false
@@ -27,15 +27,13 @@ final class Rewriter: CommitWaiter {
     /// Whether the current task is throttled: it has exceeded its rate, or producers are under backpressure.
     private var isThrottled = false
     private var planner: SpacePlanner
-    /// Number of bytes that the planned move, or a compaction in the reserve, may still write. It ends a move whose
+    /// Number of bytes that the planned move, and compactions in the reserve, may still write. It ends a move whose
     /// estimate was too low.
     private var room: Int64 = 0
     /// Largest room for rewrites since writes are blocked. Compaction leaves half of it to the moves that must follow.
     private var largestRoom: Int64 = 0
-    /// Offsets of the last compaction of each partition that was tried since writes are blocked.
-    private var triedCleanings: [PartitionKey: (dirtyFrom: Int64, end: Int64)] = [:]
-    /// Upper bound of the result of each tried compaction that did not fit its room, in bytes.
-    private var oversizedCleanings: [PartitionKey: Int64] = [:]
+    /// Offsets of the last compaction of each partition that has not passed its trial since writes are blocked.
+    private var uselessCleanings: [PartitionKey: (dirtyFrom: Int64, end: Int64)] = [:]
     /// Plan of the current task.
     private var currentPlan: Plan?
     /// `DiskSpaceMonitor.round` when the last scan began.
@@ -46,6 +44,8 @@ final class Rewriter: CommitWaiter {
     private enum Plan {
         case merge([PartitionKey])
         case clean(Broker.CleaningPlan)
+        /// Continues the paused compaction with its batches in the segments that the next plan empties.
+        case resume(through: UInt64)
         case empty(through: UInt64, except: Set<PartitionKey>)
         case mergeShared([PartitionKey])
         case emptyShared([PartitionKey], through: UInt64)
@@ -53,7 +53,7 @@ final class Rewriter: CommitWaiter {
         var isEmptying: Bool {
             switch self {
             case .empty, .emptyShared: true
-            case .merge, .mergeShared, .clean: false
+            case .merge, .mergeShared, .clean, .resume: false
             }
         }
     }
@@ -61,7 +61,7 @@ final class Rewriter: CommitWaiter {
     /// Whether the current task empties segments.
     private var isEmptying: Bool { currentPlan?.isEmptying == true }
     /// Whether so much was written since the last scan that merges and compactions must yield to a move.
-    private var isMoveOverdue: Bool {
+    var isMoveOverdue: Bool {
         let limit = max(replica.diskSpace.headroom / 4, Int64(replica.settings.replication.log.segmentBytes))
         return !isDiskLow && replica.appender.writtenBytes - writtenAtScan > limit
     }
@@ -74,16 +74,10 @@ final class Rewriter: CommitWaiter {
     }
 
     func tick() {
-        if isDiskLow != replica.diskSpace.areWritesBlocked {
-            isDiskLow.toggle()
-            largestRoom = 0
-            triedCleanings = [:]
-            oversizedCleanings = [:]
-            if isDiskLow { schedule.rewrite = .zero }
-            stop()
-        }
+        if isDiskLow != replica.diskSpace.areWritesBlocked { onDiskChanged() }
         let written = replica.appender.writtenBytes - Int(replica.brokerMetrics.rewrittenBytes)
-        schedule.rewriteRate.tick(replica.settings, writtenBytes: written, isShort: planner.isShort)
+        let isShort = planner.isShort || (current as? Cleaning ?? paused)?.isEarly == true
+        schedule.rewriteRate.tick(replica.settings, writtenBytes: written, isShort: isShort)
         if isThrottled, mayProceed {
             isThrottled = false
             current?.proceed()
@@ -94,15 +88,31 @@ final class Rewriter: CommitWaiter {
         replica.diskSpace.promisedBytes = isWorking ? Int(clamping: max(room, 0)) : 0
     }
 
-    /// Gives up all work, because this node no longer leads, `isDiskLow` has changed, or a move has no room.
+    /// Gives up all work, because this node no longer leads.
     func stop() {
-        if current == nil, paused == nil, scanner == nil, plans.isEmpty { return }
-        epoch += 1
-        current = nil
+        abandonPlans()
         paused = nil
+    }
+
+    /// Gives up all work but a paused compaction.
+    private func abandonPlans() {
+        if current != nil { finish() }
         scanner = nil
         plans = []
         isThrottled = false
+    }
+
+    /// Plans again, because writes are now blocked or unblocked. A compaction goes on: if it began again each time, a
+    /// large one would never end.
+    private func onDiskChanged() {
+        isDiskLow.toggle()
+        room = 0
+        largestRoom = 0
+        uselessCleanings = [:]
+        isScanAwaited = true
+        guard current is Cleaning else { return abandonPlans() }
+        currentPlan = nil
+        plans = []
     }
 
     /// Called when the continuous backup has proposed the entry at `index`.
@@ -125,20 +135,24 @@ final class Rewriter: CommitWaiter {
 
     private func plan(after scan: RewriteScanner) {
         var survey = scan.survey(replica)
-        survey.firstPinned = paused?.firstPinned ?? .max
+        if isDiskLow {
+            survey.isAwaitedByCleaning = paused != nil
+            largestRoom = max(largestRoom, survey.room)
+        } else {
+            survey.firstPinned = paused?.firstPinned ?? .max
+        }
         let sharing = Set(scan.liveBytes.sharingQueues)
         let end = planner.planMove(survey)
         let cleanings = scan.cleanings(replica, survey)
-        var wanted = planner.wantedRoom.map { [$0] } ?? []
+        room = survey.room
+        replica.diskSpace.wantedRoom = isDiskLow ? planner.wantedRoom ?? 0 : 0
         // A compaction frees nothing while older live batches remain. It does not wait for a move that is repeated.
         let isNewMove = end != nil && end != replica.snapshots.holds.emptiedThrough
         isScanAwaited = !isDiskLow && isNewMove && (paused != nil || planner.isShort && !cleanings.isEmpty)
-        if !isScanAwaited, let cleaning = paused.take() {
-            current = cleaning
-            currentPlan = nil
-            return cleaning.resume()
-        }
-        if !isDiskLow, !isScanAwaited {
+        if paused != nil, !isScanAwaited {
+            plans.append(.resume(through: end ?? 0))
+            if !isDiskLow { return beginNext() }
+        } else if !isDiskLow, !isScanAwaited {
             let shared = scan.fragmented.filter(sharing.contains)
             let unshared = scan.fragmented.filter { !sharing.contains($0) }
             if !unshared.isEmpty { plans.append(.merge(unshared)) }
@@ -146,17 +160,9 @@ final class Rewriter: CommitWaiter {
             plans += cleanings.map { .clean($0) }
         } else if isDiskLow, end == nil, survey.liveBytes.first != 0 {
             // Compaction comes last: no move is useful, and no segment waits for its deletion.
-            largestRoom = max(largestRoom, survey.room)
-            for key in cleanings.map(\.key) {
-                guard let bytes = oversizedCleanings[key] else { continue }
-                let needed = bytes + max(bytes, largestRoom / 2)
-                if needed <= survey.room { triedCleanings[key] = nil } else { wanted.append(needed) }
-            }
-            let untried = cleanings.filter { triedCleanings[$0.key] ?? (0, 0) != ($0.dirtyFrom, $0.end) }
+            let untried = cleanings.filter { uselessCleanings[$0.key] ?? (0, 0) != ($0.dirtyFrom, $0.end) }
             plans += untried.map { .clean($0) }
         }
-        replica.diskSpace.wantedRoom = isDiskLow ? wanted.min() ?? 0 : 0
-        room = end == nil ? 0 : survey.room
         guard let end else { return }
         replica.snapshots.holds.emptiedThrough = end
         plans.append(.empty(through: end, except: sharing))
@@ -172,7 +178,11 @@ final class Rewriter: CommitWaiter {
             // The plan is rebuilt, because the topic's settings may have changed meanwhile.
             let time = replica.clusterClock.agreedMilliseconds
             guard let plan = replica.broker.cleaning(of: plan.key, at: time, scope: plan.scope) else { return }
-            task = Cleaning(rewriter: self, replica: replica, plan: plan, room: isDiskLow ? roomForCleaning(plan) : nil)
+            if isDiskLow { uselessCleanings[plan.key] = (plan.dirtyFrom, plan.end) }
+            task = Cleaning(rewriter: self, replica: replica, plan: plan)
+        case .resume:
+            guard let cleaning = paused.take(), cleaning.prepareToResume() else { return }
+            task = cleaning
         case .empty(let end, let sharing):
             task = Relocation.emptyingSegments(through: end, except: sharing, self, replica)
         case .mergeShared(let keys): task = SharedRelocation.merging(keys, rewriter: self, replica: replica)
@@ -181,14 +191,6 @@ final class Rewriter: CommitWaiter {
         }
         current = task
         task.proceed()
-    }
-
-    /// Number of bytes that a compaction may write while writes are blocked. Also records the attempt.
-    private func roomForCleaning(_ plan: Broker.CleaningPlan) -> Int64 {
-        triedCleanings[plan.key] = (plan.dirtyFrom, plan.end)
-        oversizedCleanings[plan.key] = nil
-        room = replica.diskSpace.roomForRewrites - largestRoom / 2
-        return room
     }
 
     // MARK: For the current task
@@ -203,23 +205,40 @@ final class Rewriter: CommitWaiter {
         return !isThrottled
     }
 
-    func charge(_ bytes: Int) { schedule.rewriteRate.credit -= bytes }
-
-    /// Ends a compaction whose result does not fit its room. It is tried again when any useful result would fit.
-    func finish(oversized key: PartitionKey) {
-        let bytes = (replica.broker.partition(key)?.byteCount ?? 0) * Int64(Cleaning.blockedKeptPercent) / 100
-        if bytes > room { oversizedCleanings[key] = bytes }
-        finish()
+    /// Size at which a step ends, in bytes. It may become twice as large.
+    ///
+    /// While writes are blocked, steps get smaller towards the end of the segment. Each segment would otherwise leave
+    /// about half a step unused, and a long move of full segments would use up the reserve.
+    var stepBytes: Int {
+        let usual = replica.settings.rewriteStepBytes
+        guard isDiskLow else { return usual }
+        let smallest = max(min(usual, Int(replica.settings.replication.log.segmentBytes)) / 32, 1)
+        return min(usual, max(Int(replica.log.bytesLeftInSegment / 3), smallest))
     }
 
-    /// Sets a compaction aside if a move is overdue. Returns false if it may go on.
-    func pause(_ cleaning: Cleaning) -> Bool {
-        guard isMoveOverdue else { return false }
+    func charge(_ bytes: Int) { schedule.rewriteRate.credit -= bytes }
+
+    /// Called when the trial of a compaction has shown a gain. If the compaction is interrupted, it may begin again.
+    func onTrialPassed(_ key: PartitionKey) { uselessCleanings[key] = nil }
+
+    /// Offset up to which the current compaction may replace the batches from `offset` on. It writes at most
+    /// `remainingBytes` until it ends.
+    ///
+    /// While writes are blocked, a result that does not fit the reserve is written in steps. Each step replaces only
+    /// batches that a move would copy otherwise, so the deletion of their segments pays for it.
+    func cleaningLimit(in key: PartitionKey, from offset: Int64, remainingBytes: Int64) -> Int64 {
+        if !isDiskLow || remainingBytes <= room - largestRoom / 2 { return .max }
+        guard case .resume(let end) = currentPlan else { return offset }
+        return replica.broker.movableRuns(key, within: end).first { ($0.from..<$0.end).contains(offset) }?.end ?? offset
+    }
+
+    /// Sets the current compaction aside until a scan has planned the next move.
+    func pause(_ cleaning: Cleaning) {
         paused = cleaning
+        if case .resume = currentPlan, isDiskLow { return finish() }
         isScanAwaited = true
         plans = []
         finish()
-        return true
     }
 
     func finish() {
@@ -231,7 +250,7 @@ final class Rewriter: CommitWaiter {
     func propose(_ step: inout ReplacementStep) {
         let bytes = step.byteCount
         if isEmptying || isDiskLow { room -= Int64(bytes) }
-        if isEmptying, room < 0 { return stop() }
+        if isEmptying, room < 0 { return abandonPlans() }
         let (replacement, batches) = step.take()
         guard case .appended(let index) = leader.replace(replacement, batches, waiter: self, ticket: epoch) else {
             return finish()

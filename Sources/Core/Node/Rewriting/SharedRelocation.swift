@@ -114,7 +114,7 @@ final class SharedRelocation: RewriteTask {
         if group.isEmpty { takeGroup() }
         if group.isEmpty, parts.isEmpty { return finish() }
         let changesRun = group.contains { cursor in parts[cursor.key].map { $0.cursor !== cursor } ?? false }
-        let isFull = byteCount >= replica.settings.rewriteStepBytes || reachesOffsetLimit
+        let isFull = byteCount >= rewriter.stepBytes || reachesOffsetLimit
         if group.isEmpty || changesRun || isFull { propose(loop) } else { moveGroup(loop) }
     }
 

@@ -36,11 +36,13 @@ struct SpacePlanner {
         var areWritesBlocked = false
         /// Whether a disk quota is nearly used up. A queue's settled messages count for it until they are moved.
         var isQuotaUsedUp = false
+        /// Whether a compaction can only go on in the segments that are emptied. Its gain pays for the move.
+        var isAwaitedByCleaning = false
     }
 
     /// Maximum percentage of live bytes at which a move is made while space is short. So at most nine bytes are written
     /// to free one.
-    private static let shortLivePercent: Int64 = 90
+    static let shortLivePercent: Int64 = 90
     /// Approximate size of the header and the table of an entry with one batch.
     private static let entryOverheadBytes = 2 * Int64(LogStore.entryHeaderBytes)
 
@@ -88,6 +90,7 @@ struct SpacePlanner {
 
     /// Position of the segment through which emptying gains most; nil if it gains too little everywhere.
     private func goal(in log: Survey, from first: Int, overheadBytes: [Int64]) -> Int? {
+        if log.isAwaitedByCleaning { return log.segments.count - 1 }
         let isIdle = movingEntries.upperBound > log.lastIndex
         var live = Int64(0)
         var allowed = (usual: Int64(0), dense: Int64(0))

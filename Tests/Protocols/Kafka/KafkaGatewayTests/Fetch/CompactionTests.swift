@@ -252,18 +252,19 @@ struct CompactionTests {
         let cluster = try begin { $0.minimumFreeBytes = 64 << 10 }
         let client = try cluster.connect()
         try create(client, "t", ["min.cleanable.dirty.ratio": "0.01", "min.compaction.lag.ms": "3000"])
-        for number in 0..<10 {
-            _ = try client.produce(.batch(keyed: [(hasOneKey || number > 7 ? "a" : "\(number)", "\(number)")]), to: "t")
+        for number in 0..<20 {
+            _ = try client.produce(
+                .batch(keyed: [(hasOneKey || number > 17 ? "a" : "\(number)", "\(number)")]), to: "t")
         }
         let disk = cluster.cluster.members[0].disk
         let capacity = disk.capacity
         disk.capacity = disk.usedBytes + (64 << 10) - 1
         cluster.run(milliseconds: 20_000)
         #expect(cluster.gateways[0].node.replica.diskSpace.areWritesBlocked)
-        #expect(try read(client, "t").count == (hasOneKey ? 1 : 10))
+        #expect(try read(client, "t").count == (hasOneKey ? 1 : 20))
         disk.capacity = capacity
         cluster.run(milliseconds: 20_000)
-        #expect(try read(client, "t").count == (hasOneKey ? 1 : 9))
+        #expect(try read(client, "t").count == (hasOneKey ? 1 : 19))
     }
 
     /// Half of the records stay, and they are larger than a spare file.
@@ -277,8 +278,11 @@ struct CompactionTests {
         disk.reportedFreeBytes = 0
         cluster.run(milliseconds: 10_000)
         #expect(try read(client, "t").count == 60 && space.missingBytes > 0)
-        disk.reportedFreeBytes = space.missingBytes
-        cluster.run(milliseconds: 10_000)
+        // The second step is larger than the first.
+        for _ in 0..<2 {
+            disk.reportedFreeBytes? += space.missingBytes
+            cluster.run(milliseconds: 10_000)
+        }
         #expect(try read(client, "t").count == 30 && space.areWritesBlocked)
     }
 
