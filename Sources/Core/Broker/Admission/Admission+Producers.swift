@@ -108,9 +108,9 @@ extension ResourceLimits {
         let owner = broker.owner(ofProducer: producer) ?? .anonymous
         // RocketMQ sends of all users need the producers of the nodes.
         if owner == .cluster { return nil }
-        let states = broker.use(of: .producerStates, by: owner)
-        if isNew, let error = refusal(ProducerTable.singleBytes, of: .producerStates, for: owner, states) {
-            return error
+        if isNew {
+            let states = broker.use(of: .producerStates, by: owner)
+            if let error = refusal(ProducerTable.singleBytes, of: .producerStates, for: owner, states) { return error }
         }
         guard let open = broker.transaction(ofProducer: producer),
             open.memoryBytes > Transaction.baseBytes(of: open.name)
