@@ -7,7 +7,8 @@ import HoldfastRecords
 import HoldfastSimulatedIO
 
 /// Base class of the simulated AMQP clients. A client connects to a random node, and has one channel at a time. After a
-/// while the client either reopens its channel, or drops the connection and reconnects.
+/// while the client either reopens its channel, or drops the connection and reconnects. A subclass may manage *extra*
+/// channels, whose numbers begin at 2.
 class AMQPClient {
     /// State of a connection after `connection.open-ok`.
     private struct Session {
@@ -83,6 +84,9 @@ class AMQPClient {
     func received(_ method: AMQPMethod, _ properties: MessageProperties, _ body: ByteSlice) {
         check("unexpected \(method)")
     }
+    var extraChannels: UInt16 { 0 }
+    /// Called for each method on an extra channel.
+    func received(_ method: AMQPMethod, on number: UInt16) { check("unexpected \(method) on channel \(number)") }
     /// Whether the node may close the channel with this code, although the client has done nothing wrong.
     func tolerates(_ code: UInt16) -> Bool { false }
     var keepsChannel: Bool { false }
@@ -118,7 +122,7 @@ class AMQPClient {
                 response: "\0guest\0guest", locale: "en_US")
             self.call(login, on: 0) { [unowned self] _ in
                 let limit = UInt32(self.maximumFrame)
-                self.send(.connectionTuneOk(channelMax: 1, frameMax: limit, heartbeat: 0), on: 0)
+                self.send(.connectionTuneOk(channelMax: 1 + self.extraChannels, frameMax: limit, heartbeat: 0), on: 0)
                 self.call(.connectionOpen(host: "/"), on: 0) { [unowned self] _ in
                     self.session = Session(resumedCount: self.resumedCount)
                     self.sessions.connected.append(self)
@@ -285,8 +289,8 @@ class AMQPClient {
     }
 
     /// Sends the content of a `basic.publish`.
-    func send(_ properties: MessageProperties, body: ByteSlice) {
-        writer.content(properties: properties.encode(), body: body, channel: 1)
+    func send(_ properties: MessageProperties, body: ByteSlice, on number: UInt16 = 1) {
+        writer.content(properties: properties.encode(), body: body, channel: number)
     }
 
     func call(_ method: AMQPMethod, on number: UInt16 = 1, then: @escaping (AMQPMethod) -> Void = { _ in }) {
@@ -335,6 +339,7 @@ class AMQPClient {
             session?.isBlocked == true || frames.contains { $0.kind == .method && $0.payload.uint32(at: 0) == blocked }
         for frame in frames where socket != nil {
             switch frame.kind {
+            case .method where frame.channel > 1: received(try AMQPMethod(frame.payload), on: frame.channel)
             case .method where content == nil: try take(AMQPMethod(frame.payload))
             case .header where content != nil: content?.header = try ContentHeader(frame.payload)
             case .body where content?.header != nil: content?.body += frame.payload.array

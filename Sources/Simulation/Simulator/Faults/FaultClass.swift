@@ -161,6 +161,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case publishAbandoned = "publish-abandoned"
     case publishFailed = "publish-failed"
     case directReply = "direct-reply"
+    // Sessions: a transaction has committed while another channel of its connection was waiting.
+    case channelsOverlapped = "channels-overlapped"
     // A topic or queue with deduplication has not stored a duplicate.
     case duplicateDropped = "duplicate-dropped"
     // Events of subscriptions: Kafka's share groups, and RocketMQ's gRPC consumers.

@@ -21,6 +21,7 @@ struct SessionPlan: Sendable {
     let hasPromptClient: Bool
     let hasDeletionClients: Bool
     let hasRedeclaringClient: Bool
+    let hasMultiChannelClient: Bool
 
     init(_ choices: PlanChoices) {
         seed = choices.seed("sessions")
@@ -46,5 +47,6 @@ struct SessionPlan: Sendable {
         hasPromptClient = choices.flag("sessions.prompt-client", perMille: 400)
         hasDeletionClients = choices.flag("sessions.deletion-clients", perMille: 150)
         hasRedeclaringClient = choices.flag("sessions.redeclaring-client", perMille: 300)
+        hasMultiChannelClient = choices.flag("sessions.multi-channel-client", perMille: 300)
     }
 }

@@ -13,6 +13,7 @@ enum Ending: String, CaseIterable, Sendable, CustomStringConvertible {
     case nodeDown = "node-down"
     case lowDisks = "low-disks"
     case slowFollower = "slow-follower"
+    case fullTable = "full-table"
 
     var description: String { rawValue }
 }
@@ -23,6 +24,7 @@ extension Simulation {
     private static let endingTopic: ByteString = "ending"
     private static let keptPartition: UInt32 = 0
     private static let passingPartition: UInt32 = 1
+    private static let recordsPerSegment = 3
     /// Time limit for work that may copy the whole log several times, in microseconds.
     private static let rewriteBound = 6 * livenessBound
 
@@ -37,7 +39,7 @@ extension Simulation {
         }
         guard let ending = plan.ending, areWell, clusterOperator.membership.voters.count >= 3 else { return }
         logEvent("phase", "ending", "\(ending)")
-        if ending == .lowDisks { addWatermark() }
+        if ending == .lowDisks || ending == .fullTable { addWatermark() }
         // The restart ends all connections and calls, and brings the new settings.
         stopClients()
         for machine in machines { crash(machine, .killed) }
@@ -46,11 +48,11 @@ extension Simulation {
         switch ending {
         case .idle: _ = awaitRest()
         case .nodeDown: if leaveFollowerBehind() != nil, awaitRest() { checkHeldBytes() }
-        case .lowDisks:
+        case .lowDisks, .fullTable:
             // Entries that wait for the bucket must not keep the disks low.
             backup?.allowGaps()
             backup?.setFault(.bucketDown)
-            drainLowDisks()
+            ending == .lowDisks ? drainLowDisks() : compactOnLowDisks()
             if violation == nil { backup?.audit() }
         case .slowFollower: if let follower = leaveFollowerBehind() { awaitCatchingUp(of: follower) }
         }
@@ -103,22 +105,77 @@ extension Simulation {
     }
 
     private func drainLowDisks() {
-        let members = members
-        let reserve = plan.settings.minimumFreeBytes
         guard createEndingTopic(alone: true), write(segments: 6, to: Self.keptPartition),
-            write(segments: 8 + Int(reserve / plan.settings.log.segmentBytes / 2), to: Self.passingPartition),
-            awaitRest()
+            write(segments: 8 + reserveSegments / 2, to: Self.passingPartition), awaitRest(), makeDisksLow(),
+            deletePassingRecords()
         else { return }
-        let lowCount = { members.count { $0.node?.replica.diskSpace.lastReading?.isLow != false } }
-        let isLow = wait {
-            for machine in members { machine.disk.capacity = machine.disk.usedBytes + reserve - 1 }
-            return lowCount() == members.count ? nil : "I25: a node does not notice that its disk is low"
+        _ = awaitFreeDisks(orFail: "I25: most records are deleted, but disks stay low")
+    }
+
+    /// Overwrites some keys of a table that is twice as large as the reserve. The leader may crash while it compacts.
+    private func compactOnLowDisks() {
+        let keyCount = 2 * reserveSegments * Self.recordsPerSegment
+        let overwritten = networkRandom.pick([1, keyCount / 2, keyCount])
+        let keys = Array(0..<keyCount) + (0..<keyCount).map { _ in networkRandom.below(overwritten) }
+        guard createEndingTopic(alone: true, policy: "compact"), write(keys: keys, to: Self.keptPartition),
+            awaitRest(), makeDisksLow()
+        else { return }
+        _ = run(until: now + networkRandom.between(0...3_000_000)) { false }
+        if networkRandom.chance(perMille: 500), let leader = leadingMachine {
+            crash(leader, .killed)
+            start(leader)
         }
-        guard isLow, deletePassingRecords() else { return }
-        _ = wait(within: Self.rewriteBound) {
-            let isFree = lowCount() == 0 && self.leadingReplica?.diskSpace.areWritesBlocked == false
-            return isFree ? nil : "I25: most records are deleted, but disks stay low"
+        guard awaitFreeDisks(orFail: "I25: many keys are overwritten, but disks stay low"), awaitRest(),
+            let stored = storedOffsets(in: Self.keptPartition)
+        else { return }
+        for key in 0..<keyCount {
+            guard let last = keys.lastIndex(of: key), !stored.contains(Int64(last)) else { continue }
+            return fail("I25: compaction has removed the last record of key \(key), at offset \(last)")
         }
+    }
+
+    private var reserveSegments: Int { Int(plan.settings.minimumFreeBytes / plan.settings.log.segmentBytes) }
+    private var lowDiskCount: Int { members.count { $0.node?.replica.diskSpace.lastReading?.isLow != false } }
+
+    private func makeDisksLow() -> Bool {
+        let reserve = plan.settings.minimumFreeBytes
+        return wait {
+            for machine in self.members { machine.disk.capacity = machine.disk.usedBytes + reserve - 1 }
+            return self.lowDiskCount == self.members.count ? nil : "I25: a node does not notice that its disk is low"
+        }
+    }
+
+    private func awaitFreeDisks(orFail reason: String) -> Bool {
+        wait(within: Self.rewriteBound) {
+            self.lowDiskCount == 0 && self.leadingReplica?.diskSpace.areWritesBlocked == false ? nil : reason
+        }
+    }
+
+    /// Reads the offsets of a partition's records at the leader. Returns nil after a violation.
+    private func storedOffsets(in partition: UInt32) -> Set<Int64>? {
+        guard let machine = leadingMachine, let replica = machine.node?.replica,
+            let (key, state) = Self.partition(partition, in: replica.broker)
+        else {
+            fail("I17: no node leads")
+            return nil
+        }
+        let reader = RangeReader(replica.reader, key, from: 0, to: state.endOffset)
+        var offsets: Set<Int64> = []
+        var next: Int64 = 0
+        var isReading = false
+        let isRead = wait(within: Self.rewriteBound) {
+            if next == state.endOffset { return nil }
+            if !exchange(&isReading, with: true) {
+                reader.next(maximumBytes: 1 << 20) { stretch in
+                    _ = stretch?.forEachBatch { if $1.recordCount > 0 { offsets.insert($1.baseOffset) } }
+                    next = stretch?.nextOffset ?? next
+                    isReading = false
+                }
+                self.finishTurn(machine)
+            }
+            return "I25: the compacted topic cannot be read at offset \(next)"
+        }
+        return isRead ? offsets : nil
     }
 
     // MARK: I26
@@ -169,10 +226,12 @@ extension Simulation {
     }
 
     /// Creates the producer's topic. With `alone`, the topics of the stopped clients are deleted.
-    private func createEndingTopic(alone: Bool) -> Bool {
+    private func createEndingTopic(alone: Bool, policy: ByteString = "delete") -> Bool {
         let creation = TopicCommand.create(
             name: Self.endingTopic, id: TopicID(high: 0x65_6e64, low: 1), partitionCount: 2,
-            configs: [ConfigEntry(name: "retention.ms", value: "-1")])
+            configs: [
+                ConfigEntry(name: "retention.ms", value: "-1"), ConfigEntry(name: "cleanup.policy", value: policy),
+            ])
         return submit(orFail: "I17: a topic cannot be created") { broker in
             guard broker.topicNumber(named: Self.endingTopic) == nil else { return [] }
             let others = alone ? broker.topicNumbers.filter { !broker.storesQueue($0) } : []
@@ -201,10 +260,14 @@ extension Simulation {
         }
     }
 
-    /// Fills about `segments` segments with records. Only one entry is uncommitted at a time.
+    /// Fills about `segments` segments with records.
     private func write(segments: Int, to partition: UInt32) -> Bool {
-        let perSegment = 3
-        let size = Int(plan.settings.log.segmentBytes - LogStore.segmentHeaderBytes) / perSegment - 400
+        write(keys: Array(0..<segments * Self.recordsPerSegment), to: partition)
+    }
+
+    /// Writes a batch with one record for each of `keys`. Only one entry is uncommitted at a time.
+    private func write(keys: [Int], to partition: UInt32) -> Bool {
+        let size = Int(plan.settings.log.segmentBytes - LogStore.segmentHeaderBytes) / Self.recordsPerSegment - 400
         let value = ByteSlice([UInt8](repeating: 1, count: size))
         var last: UInt64 = 0
         return wait(within: Self.rewriteBound) {
@@ -212,10 +275,11 @@ extension Simulation {
             guard let machine = self.leadingMachine, let replica = machine.node?.replica, let leader = replica.leader,
                 let (key, state) = Self.partition(partition, in: replica.broker)
             else { return reason }
-            if state.endOffset >= segments * perSegment { return nil }
+            if state.endOffset >= keys.count { return nil }
             guard replica.appliedIndex >= min(last, replica.log.lastIndex) else { return reason }
             var builder = RecordBatchBuilder(producerId: -1, producerEpoch: -1, baseSequence: -1)
-            builder.append(key: nil, value: value, headers: [], timestamp: 1_700_000_000_000)
+            let recordKey = ByteSlice(utf8: "\(keys[Int(state.endOffset)])")
+            builder.append(key: recordKey, value: value, headers: [], timestamp: 1_700_000_000_000)
             _ = leader.admit(builder.finish(), to: key)
             last = leader.tailIndex
             self.finishTurn(machine)

@@ -55,6 +55,10 @@ final class SessionWorkload {
         if plan.hasRedeclaringClient, !simulation.plan.mixed.has(.tenants) {
             clients.append(RedeclaringClient(name: "redeclaring client", simulation: simulation, random: random.fork()))
         }
+        if plan.hasMultiChannelClient {
+            clients.append(
+                MultiChannelClient(name: "multi-channel client", simulation: simulation, random: random.fork()))
+        }
         for client in clients { client.connect() }
     }
 
