@@ -29,7 +29,7 @@ extension Broker {
 }
 
 extension BrokerState {
-    static let snapshotVersion: UInt16 = 25
+    static let snapshotVersion: UInt16 = 26
 
     fileprivate func encode(hasIndex: Bool) -> SnapshotWriter {
         var snapshot = SnapshotWriter(hasIndex: hasIndex)

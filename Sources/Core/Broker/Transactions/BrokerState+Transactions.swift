@@ -103,7 +103,10 @@ extension BrokerState {
         }
         if end.commits {
             let topics = countedTopics(of: transactions[slot])
-            transactions.update(slot) { $0.committedTopics = topics }
+            transactions.update(slot) { [appliedIndex] in
+                $0.committedTopics = topics
+                $0.commitIndex = appliedIndex
+            }
         }
         for marker in end.table.items {
             changes.insert(marker.key)

@@ -25,7 +25,7 @@ extension Transaction: BinaryCodable {
         writer.write(
             name, owner, producer, previous, timeoutMilliseconds, phase, partitions, groups, startIndex,
             startedAt, updatedAt)
-        writer.write(committedTopics, hasUsedOffsets)
+        writer.write(committedTopics, commitIndex, hasUsedOffsets)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -41,6 +41,7 @@ extension Transaction: BinaryCodable {
         startedAt = try reader.read()
         updatedAt = try reader.read()
         committedTopics = try reader.read()
+        commitIndex = try reader.read()
         hasUsedOffsets = try reader.read()
         if !partitions.isAscending(<) || !groups.isAscending({ $0.group < $1.group }) {
             throw .badValue("order in a transaction", 0)

@@ -46,6 +46,8 @@ package struct Transaction: Equatable, Sendable {
     /// Topics whose `min.insync.replicas` counts for the last commit, sorted. They stay until the next commit, because
     /// the producer may retry its request at another leader.
     package internal(set) var committedTopics: [UInt32] = []
+    /// Log index of the entry with the last commit.
+    package internal(set) var commitIndex: UInt64 = 0
     /// Log index of the entry that began the newest transaction. It identifies the transaction.
     package internal(set) var startIndex: UInt64 = 0
     /// Time (`Broker.clock`) when the newest transaction began, in milliseconds since 1970; -1 if there was none yet.

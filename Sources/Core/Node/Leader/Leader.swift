@@ -46,10 +46,12 @@ package final class Leader {
     private let raftLeader: RaftLeader
     private let clock: ClusterClock
     private let ledger: Ledger
+    /// See `Replica.mostNeededCopies(ofTopic:)`.
+    private let neededCopies: (UInt32) -> Int
 
     init(
         context: NodeContext, consensus: Consensus, machine: BrokerMachine, appender: LogAppender,
-        raftLeader: RaftLeader, clock: ClusterClock, ledger: Ledger
+        raftLeader: RaftLeader, clock: ClusterClock, ledger: Ledger, neededCopies: @escaping (UInt32) -> Int
     ) {
         self.context = context
         self.consensus = consensus
@@ -58,6 +60,7 @@ package final class Leader {
         self.raftLeader = raftLeader
         self.clock = clock
         self.ledger = ledger
+        self.neededCopies = neededCopies
         term = raftLeader.term
         admission = Admission(leading: machine.broker, term: term)
         scheduler = WriteScheduler(context.settings, term: term)
@@ -162,9 +165,10 @@ package final class Leader {
 
     /// Reserves all that `command` adds. If it needs the room of idle transactional ids, proposes their eviction.
     private func reserve(for command: Command, by author: Principal) throws(BrokerError) -> [Reservation] {
-        guard
-            let (names, keeping) = try eviction.eviction(before: command, by: author, machine.broker, admission, ledger)
-        else { return try ledger.reserve(for: command, by: author) }
+        let victims = try eviction.eviction(before: command, by: author, machine.broker, ledger) {
+            admission.isOpen($0) || admission.isEnding($0.producer.id) || commitLacksCopies($0)
+        }
+        guard let (names, keeping) = victims else { return try ledger.reserve(for: command, by: author) }
         let claims = try ledger.reserve(for: command, by: author, unchecked: .transactions)
         if case .refused(let error) = propose(
             .transactions(.evict(names: names, keeping: keeping)), waiter: nil, ticket: 0)
@@ -173,6 +177,12 @@ package final class Leader {
         }
         if acceptsProposals { context.metrics.evictedTransactionalIDs += UInt64(names.count) }
         return claims
+    }
+
+    /// Whether a retry of the last commit must still wait for `min.insync.replicas`. An evicted id could not tell.
+    private func commitLacksCopies(_ transaction: Transaction) -> Bool {
+        let needed = transaction.committedTopics.map(neededCopies).max() ?? 0
+        return needed > 0 && !hasCopies(needed, of: transaction.commitIndex)
     }
 
     /// Proposes to commit or abort a transaction. The caller has checked that the producer may end it now.

@@ -17,9 +17,11 @@ struct TransactionEviction {
     /// Log index of each eviction that is not applied yet.
     private var evictedAt: [ByteString: UInt64] = [:]
 
-    /// Eviction that must precede `command`. Nil if the command has room, or if eviction cannot make room.
+    /// Eviction that must precede `command`. Nil if the command has room, or if eviction cannot make room. The ids
+    /// for which `isBusy` is true stay.
     func eviction(
-        before command: Command, by author: Principal, _ broker: Broker, _ admission: Admission, _ ledger: Ledger
+        before command: Command, by author: Principal, _ broker: Broker, _ ledger: Ledger,
+        except isBusy: (Transaction) -> Bool
     ) throws(BrokerError) -> (names: [ByteString], keeping: UInt32)? {
         guard let name = command.usedTransactionalID else { return nil }
         // The applied state still has this id, so the command would create it again without a claim.
@@ -30,8 +32,7 @@ struct TransactionEviction {
         else { return nil }
         func idleIDs(freeing bytes: Int) -> [ByteString]? {
             broker.idleTransactions(of: claim.owner, freeing: bytes, limit: Self.searchLimit) {
-                $0.name == name || pendingCounts[$0.name] > 0 || admission.isOpen($0)
-                    || admission.isEnding($0.producer.id)
+                $0.name == name || pendingCounts[$0.name] > 0 || isBusy($0)
             }
         }
         // The owner's quota shrinks as other owners grow. Freeing twice as much then restores the margin.

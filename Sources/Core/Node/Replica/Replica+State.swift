@@ -106,6 +106,15 @@ extension Replica {
         leader.readBarrier(respond)
     }
 
+    /// Upper bound for the number of nodes that must have a topic's records; 0 if a majority is enough. For a queue,
+    /// the strictest of all policies counts.
+    package func mostNeededCopies(ofTopic number: UInt32) -> Int {
+        let settings = broker.settings(ofTopic: number)
+        guard settings.isQueue else { return membership.copiesBeyondMajority(settings.minimumInsyncReplicas) }
+        let policies = broker.virtualHosts.all.flatMap { $0.policies.compactMap(\.minimumCopies) }
+        return membership.copiesBeyondMajority(policies.reduce(broker.configs.minimumInsyncReplicas, max))
+    }
+
     /// Proposes a membership change. `record` has new details of a member, and `level` is a new cluster level; nil
     /// leaves either unchanged. With `isReplacement`, a removed voter is expected back with a new disk. `respond` is
     /// called once, with the outcome.

@@ -110,7 +110,7 @@ extension Replica: ReplicaOwner {
     package func onLeadershipBegan(_ raftLeader: RaftLeader) {
         let new = Leader(
             context: context, consensus: consensus, machine: machine, appender: appender, raftLeader: raftLeader,
-            clock: clusterClock, ledger: ledger)
+            clock: clusterClock, ledger: ledger, neededCopies: { [unowned self] in mostNeededCopies(ofTopic: $0) })
         new.start(LeaderTasks(leader: new, replica: self, schedule: schedule))
         leader = new
         new.start(queueFactory.makeService(self, new))

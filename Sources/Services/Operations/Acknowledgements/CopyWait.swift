@@ -45,11 +45,8 @@ extension Replica {
     /// Number of nodes that must have a commit for a topic; 0 if a majority is enough. Only the leader knows the
     /// queues' policies. On any other node, the strictest policy counts.
     func neededCopies(ofCommitTo number: UInt32) -> Int {
-        let settings = broker.settings(ofTopic: number)
-        let copies = neededCopies(ofTopic: number, settings)
-        guard settings.isQueue, leader?.queues == nil else { return copies }
-        let strictest = broker.virtualHosts.all.flatMap { $0.policies.compactMap(\.minimumCopies) }.max() ?? 1
-        return max(copies, membership.copiesBeyondMajority(strictest))
+        guard leader?.queues != nil else { return mostNeededCopies(ofTopic: number) }
+        return neededCopies(ofTopic: number, broker.settings(ofTopic: number))
     }
 
     /// The settings that a topic has for itself. For a queue, they include a `min.insync.replicas` from its policy.

@@ -14,8 +14,10 @@ import Testing
 /// `min.insync.replicas` above a majority. Records are acknowledged when that many nodes have them on disk, and refused
 /// while fewer nodes are reachable from the leader.
 struct MinimumReplicasTests {
-    private func begin(_ minimum: Int = 3) throws -> (cluster: TestCluster, leader: Int, client: TestClient) {
-        let cluster = try TestCluster.ready(nodes: 3)
+    private func begin(_ minimum: Int = 3, node: (inout NodeSettings) -> Void = { _ in }) throws -> (
+        cluster: TestCluster, leader: Int, client: TestClient
+    ) {
+        let cluster = try TestCluster.ready(nodes: 3, node: node)
         let leader = try cluster.elect()
         cluster.run(milliseconds: 200)
         let client = try cluster.connect(to: leader)
@@ -256,6 +258,26 @@ struct MinimumReplicasTests {
         cluster.isolate(lost, false)
         cluster.run(milliseconds: 1000)
         #expect(try producer.end(commits: true) == .none && producer.offsets("t") == [2, 2])
+    }
+
+    /// The cluster has room for four transactional ids.
+    @Test func anIDIsEvictedOnlyWhenItsCommitHasItsCopies() throws {
+        let (cluster, leader, _) = try begin { $0.limits[.transactions] = 6_000 }
+        let (producer, lost) = (try openTransaction(cluster), (leader + 1) % 3)
+        func takeIDs(_ numbers: Range<Int>) throws {
+            for number in numbers {
+                #expect(try TransactionClient(cluster, name: ByteString("job-\(number)")).initialize() == .none)
+            }
+        }
+        cluster.isolate(lost)
+        #expect(try producer.end(commits: true) == .coordinatorNotAvailable)
+        try takeIDs(0..<8)
+        #expect(try producer.end(commits: true) == .coordinatorNotAvailable)
+        cluster.isolate(lost, false)
+        cluster.run(milliseconds: 1000)
+        try takeIDs(8..<16)
+        #expect(cluster.gateways[leader].hub.broker.transaction(named: producer.name) == nil)
+        #expect(try producer.end(commits: true) == .none)
     }
 
     @Test func aLowerSettingEndsTheWaitOfACommit() throws {
