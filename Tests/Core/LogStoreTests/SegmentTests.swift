@@ -184,6 +184,21 @@ import Testing
         #expect(try fixture.open().recovered.contents().count == 11)
     }
 
+    /// The file would keep its extra space, but the next segment would not use it.
+    @Test func aFileThatHasGrownIsNotRecycled() throws {
+        let fixture = Fixture()
+        let store = try fixture.created()
+        while store.bytesLeftInSegment > 0 {
+            fixture.complete(store.append([store.entry(term: 1, size: 1000)]), of: store)
+        }
+        fixture.maintain(store)
+        fixture.complete(store.append([store.entry(term: 1, size: 1000)]), of: store)
+        try fixture.snapshot(store, at: store.lastIndex)
+        store.discardSpares()
+        fixture.complete(store.deletePrefix(before: store.lastIndex + 1), of: store)
+        #expect(store.segments.count == 1 && !store.hasSpareFile)
+    }
+
     @Test func aFullDiskPausesSparesAndTheLogGoesOn() throws {
         let fixture = Fixture()
         let store = try fixture.created()

@@ -148,6 +148,27 @@ import Testing
         #expect(cluster.run(until: { follower.node?.replica.log.flushedIndex ?? 0 >= last }))
     }
 
+    /// One node finishes no background job. Its segment must stay small enough to be emptied on a low disk.
+    @Test(arguments: [false, true]) func aSegmentStopsGrowingUntilItsSpareFileIsReady(isLeader: Bool) throws {
+        let scene = try Scene()
+        let (cluster, leader) = (scene.cluster, try scene.leader)
+        let slow = try #require(cluster.members.first { ($0 === cluster.leader) == isLeader })
+        for _ in 0..<30 where !leader.isCongested {
+            try scene.kept.produce(String(repeating: "x", count: 400_000))
+            cluster.tick()
+            for _ in 0..<50 {
+                for member in cluster.members {
+                    _ = member.endTurn()
+                    _ = member === slow ? member.queue.runNextBatch() : member.queue.runNext()
+                }
+                _ = cluster.network.deliverNext()
+            }
+        }
+        #expect((4 << 20..<6 << 20).contains(slow.disk.usedBytes))
+        let last = leader.log.lastIndex
+        #expect(cluster.run(until: { !leader.isCongested && slow.node?.replica.log.flushedIndex ?? 0 >= last }))
+    }
+
     @Test(.slow, arguments: [false, true]) func aFollowerWithAFullDiskWaitsForSpace(deletesTopic: Bool) throws {
         let scene = try Scene { $0.minimumFreeBytes = 3 * Self.segmentBytes }
         let (cluster, leader) = (scene.cluster, try scene.leader)

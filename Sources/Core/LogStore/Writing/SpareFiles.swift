@@ -127,7 +127,7 @@ struct SpareFiles {
             operations.append(.remove(path(FileNames.segmentIndex(segment.first))))
             operations.append(.remove(path(FileNames.offsetIndex(segment.first))))
             // A segment outgrows its size while no spare file is ready. A recycled file would keep that space for ever.
-            if !isFull, segment.end <= 2 * fileSize, let spare = recycle(segment, as: use, operations: &operations) {
+            if !isFull, segment.end <= fileSize, let spare = recycle(segment, as: use, operations: &operations) {
                 ready.append(spare)
             } else {
                 operations.append(.close(segment.file))

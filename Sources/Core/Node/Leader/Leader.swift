@@ -70,10 +70,9 @@ package final class Leader {
     /// Whether entries can be appended: the term is not over, and leadership is not being transferred.
     package var acceptsProposals: Bool { isActive && consensus.raft.transferTarget == nil }
 
-    /// Whether `maximumUncommittedBytes` or `maximumUnflushedBytes` is exceeded. Gateways then stop reading.
+    /// Whether `maximumUncommittedBytes` is exceeded, or the disk is behind. Gateways then stop reading.
     package var isCongested: Bool {
-        uncommittedBytes > context.settings.maximumUncommittedBytes
-            || appender.unflushedBytes > context.settings.replication.maximumUnflushedBytes
+        uncommittedBytes > context.settings.maximumUncommittedBytes || appender.isCongested
     }
 
     /// Size of the accepted changes that are not applied yet, in bytes.

@@ -72,11 +72,8 @@ extension Replica {
     package var areDiskWritesStalled: Bool { storage.areWritesStalled }
     /// Time for which writes have waited while no entry was committed and applied.
     package var commitWait: Duration { replication.commitWait }
-    /// Whether this node leads and has too many uncommitted or unflushed bytes. Gateways then stop reading.
-    package var isCongested: Bool {
-        leader?.isCongested
-            ?? (isLeader && appender.unflushedBytes > context.settings.replication.maximumUnflushedBytes)
-    }
+    /// Whether this node leads, and its commits or its disk are behind. Gateways then stop reading.
+    package var isCongested: Bool { leader?.isCongested ?? (isLeader && appender.isCongested) }
 
     /// Whether this node transfers leadership, and no new leader is known yet. Gateways then hold requests back. A
     /// client that got the error "not the leader" at once would look for the new leader too early, and then pause.

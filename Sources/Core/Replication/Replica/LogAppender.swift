@@ -17,6 +17,12 @@ package final class LogAppender {
     /// Whether the last entries of the log are written, but no sync for them was submitted yet.
     private var needsSync = false
 
+    /// Whether a leader must wait for its disk: for a flush, or for the file of the next segment. Only a whole segment
+    /// can be freed, so a huge one could not be emptied on a low disk.
+    package var isCongested: Bool {
+        unflushedBytes > context.settings.maximumUnflushedBytes || storage.log.awaitsSpareFile
+    }
+
     private let context: ReplicaContext
     private let storage: Storage
     private let consensus: Consensus

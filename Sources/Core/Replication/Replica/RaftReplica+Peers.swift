@@ -14,11 +14,9 @@ extension RaftReplica {
         case .raft(.preVoteRequest, _) where witnesses.awaitsFirstReports,
             .raft(.voteRequest, _) where witnesses.awaitsFirstReports:
             return
-        // Catching up would make a huge segment, which this node frees much later than the leader frees its own. The
-        // leader sends the entries again after a heartbeat.
-        case .raft(.append(let request), _)
-        where request.previous.index < request.commit && storage.log.awaitsSpareFile:
-            return
+        // More entries would make a huge segment, which this node frees much later than the leader frees its own. The
+        // leader sends them again after a heartbeat.
+        case .raft(.append, let entries) where !entries.isEmpty && storage.log.awaitsSpareFile: return
         case .raft(.append, let entries) where !diskSpace.hasSpace(for: entries, after: appender): return
         case .raft(let message, let entries): step(message, entries, from: peer)
         case .snapshotOffer(let offer, let chain):
