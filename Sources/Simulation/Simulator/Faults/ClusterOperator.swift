@@ -1,3 +1,4 @@
+import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
 import HoldfastRaft
@@ -27,8 +28,8 @@ final class ClusterOperator {
     private var removed: [Int] = []
     /// Indexes of the machines that have ever been members.
     private var known: [Int]
-    /// Number of entries that the learner lacked when its promotion was last refused.
-    private(set) var missing: UInt64?
+    /// Number of entries that the members lacked for which the change was last refused.
+    private var missing: UInt64?
     /// Time at which the operator last accepted a possible loss, in microseconds; nil if that has not happened.
     private(set) var lossAcceptedAt: UInt64?
     /// Id of the current request. Responses to earlier requests are ignored.
@@ -42,6 +43,8 @@ final class ClusterOperator {
     }
 
     var isIdle: Bool { steps.isEmpty }
+    /// Work that is left of the current job. It shrinks as long as the job makes progress.
+    var backlog: (steps: Int, entries: UInt64) { (steps.count, missing ?? 0) }
     var jobDescription: String {
         "\(fault.rawValue) of node \(target.map { "\($0.id)" } ?? "none"), at \(steps.first?.rawValue ?? "its end"),"
     }
@@ -226,6 +229,10 @@ final class ClusterOperator {
             simulation.after(1_000) { [unowned self] in self.readMembers(change) }
         case .refused(.notCaughtUp(let matched, let last, _)):
             missing = last - min(matched, last)
+            retryLater()
+        case .refused(.noQuorum(_, _, _, let behind)) where !behind.isEmpty:
+            let flushed = simulation.machines.map { $0.node?.replica.log.flushedIndex ?? 0 }
+            missing = behind.reduce(0) { $0 + (flushed.max() ?? 0) - flushed[Int($1) - 1] }
             retryLater()
         case .refused(.lastVoter): simulation.fail("\(change) was refused as if only one voter was left")
         case .refused, .unknown: retryLater()

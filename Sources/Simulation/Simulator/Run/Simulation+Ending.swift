@@ -146,9 +146,8 @@ extension Simulation {
     }
 
     private func awaitFreeDisks(orFail reason: String) -> Bool {
-        wait(within: Self.rewriteBound) {
-            self.lowDiskCount == 0 && self.leadingReplica?.diskSpace.areWritesBlocked == false ? nil : reason
-        }
+        let isFree = { self.lowDiskCount == 0 && self.leadingReplica?.diskSpace.areWritesBlocked == false }
+        return wait(within: Self.rewriteBound, for: { isFree() ? nil : reason }, backlog: uncompactedCount)
     }
 
     /// Reads the offsets of a partition's records at the leader. Returns nil after a violation.

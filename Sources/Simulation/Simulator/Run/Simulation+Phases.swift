@@ -138,9 +138,9 @@ extension Simulation {
         // On a slow network, a tenth of the load can still be more than a new member can replicate.
         for factor in [10, 30] as [UInt64] {
             slowdown = factor
-            var missing = UInt64.max
-            while clusterOperator.missing ?? 0 < missing {
-                missing = clusterOperator.missing ?? 0
+            var backlog = (steps: Int.max, entries: UInt64.max)
+            while clusterOperator.backlog < backlog {
+                backlog = clusterOperator.backlog
                 if run(until: now + Self.livenessBound / 2, { self.clusterOperator.isIdle }) { return true }
             }
         }
