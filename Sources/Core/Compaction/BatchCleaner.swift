@@ -47,8 +47,9 @@ package struct BatchCleaner: Sendable {
 
     private let keys: KeyMap
     private let rules: CleaningRules
-    /// True if a tombstone (a record without a value) is left that a later compaction may remove.
-    package private(set) var hasTombstones = false
+    /// Estimated size of the tombstones (records without a value) that are left, and that a later compaction may
+    /// remove, in bytes. It is 0 only if there are none.
+    package private(set) var tombstoneBytes = 0
     /// True if a batch could not be read. All later tombstones are then kept, because they may delete records of that
     /// batch.
     package private(set) var hasUnreadable: Bool
@@ -104,7 +105,7 @@ package struct BatchCleaner: Sendable {
         var left: [Range<Int>] = []
         var count: Int32 = 0
         var maxTimestamp = Int64.min
-        var leavesTombstone = false
+        var tombstones = 0
         while let record = try records.next() {
             guard isKept(record) else {
                 lastRemoved = record.offset
@@ -112,7 +113,7 @@ package struct BatchCleaner: Sendable {
             }
             count += 1
             let isRemovableLater = record.value == nil && record.offset < rules.lastOffset && !hasUnreadable
-            leavesTombstone = leavesTombstone || isRemovableLater
+            if isRemovableLater { tombstones += records.extent.count }
             maxTimestamp = max(maxTimestamp, record.timestamp)
             if let last = left.last, last.upperBound == records.extent.lowerBound {
                 left[left.count - 1] = last.lowerBound..<records.extent.upperBound
@@ -120,7 +121,7 @@ package struct BatchCleaner: Sendable {
                 left.append(records.extent)
             }
         }
-        hasTombstones = hasTombstones || leavesTombstone
+        if tombstones > 0 { tombstoneBytes += max(batch.count * tombstones / body.count, 1) }
         if count == 0 { return .removed }
         if count == header.recordCount { return .kept }
         var smaller = ByteWriter(capacity: left.reduce(0) { $0 + $1.count })

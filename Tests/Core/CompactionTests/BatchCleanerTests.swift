@@ -52,7 +52,7 @@ struct BatchCleanerTests {
         #expect(new.baseOffset == 10 && new.lastOffset == 13 && new.recordCount == 2)
         #expect(new.producerId == 9 && new.producerEpoch == 3 && new.baseSequence == 17)
         #expect(new.partitionLeaderEpoch == 5 && new.baseTimestamp == old.baseTimestamp)
-        #expect(new.attributes == old.attributes && new.maxTimestamp == 1_003 && !cleaner.hasTombstones)
+        #expect(new.attributes == old.attributes && new.maxTimestamp == 1_003 && cleaner.tombstoneBytes == 0)
         // A second cleaning removes nothing more.
         guard case .kept = cleaner.clean(smaller) else { throw TestError("cleaned twice") }
     }
@@ -73,7 +73,7 @@ struct BatchCleanerTests {
             var cleaner = BatchCleaner(keys([first, second], rules), rules)
             let found = try left(cleaner.clean(first), of: first) + left(cleaner.clean(second), of: second)
             #expect(found.map(\.offset) == expected)
-            #expect(cleaner.hasTombstones == (limit < 4))
+            #expect((cleaner.tombstoneBytes > 0) == (limit < 4))
         }
     }
 
@@ -85,7 +85,7 @@ struct BatchCleanerTests {
         let rules = rules(tombstonesBefore: 9)
         var cleaner = BatchCleaner(keys([lying, marker], rules), rules)
         guard case .kept = cleaner.clean(lying), case .kept = cleaner.clean(marker) else { throw TestError("gone") }
-        #expect(cleaner.hasUnreadable && !cleaner.hasTombstones)
+        #expect(cleaner.hasUnreadable && cleaner.tombstoneBytes == 0)
         // The next stretch of the same partition keeps them, too.
         var next = BatchCleaner(KeyMap(), rules, hasUnreadable: cleaner.hasUnreadable)
         guard case .kept = next.clean(marker) else { throw TestError("gone") }
@@ -141,7 +141,7 @@ struct BatchCleanerTests {
             let rules = rules(tombstonesBefore: 9, lastOffset: lastOffset)
             var cleaner = BatchCleaner(keys([first], rules), rules)
             #expect(try left(cleaner.clean(first), of: first).map(\.offset) == expected)
-            #expect(!cleaner.hasTombstones, "no cleaning is due for it alone")
+            #expect(cleaner.tombstoneBytes == 0, "no cleaning is due for it alone")
         }
         let keyless = batch([(nil, "x")], at: 2)
         let marker = RecordBatch.marker(
@@ -190,7 +190,7 @@ struct BatchCleanerTests {
         guard case .replaced(let smaller) = cleaner.clean(first) else { throw TestError("not replaced") }
         guard case .kept = cleaner.clean(second) else { throw TestError("not kept") }
         try RecordBatch.validateStored(smaller)
-        #expect(try RecordBatchHeader(smaller).codec == codec && cleaner.hasTombstones)
+        #expect(try RecordBatchHeader(smaller).codec == codec && cleaner.tombstoneBytes > 0)
         let before = try RecordBatch.allRecords(of: plain)
         #expect(try RecordBatch.allRecords(of: decompressed(smaller)) == [before[2], before[3]])
         // A body that is not in the format of its codec stays as it is.

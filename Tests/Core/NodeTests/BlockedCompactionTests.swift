@@ -23,7 +23,10 @@ struct BlockedCompactionTests {
         private var latest: [[Int: String]]
         private var count = 0
 
-        init(count: Int = 1, nodes: Int = 1, _ change: (inout NodeSettings) -> Void = { _ in }) throws {
+        init(
+            count: Int = 1, nodes: Int = 1, configs: [ConfigEntry] = [],
+            _ change: (inout NodeSettings) -> Void = { _ in }
+        ) throws {
             var reserve = BlockedCompactionTests.reserve
             let scene = try FreeingSpaceTests.Scene(nodes: nodes) {
                 ($0.minimumFreeBytes, $0.rewriteStepBytes) = (reserve, 16 << 10)
@@ -32,7 +35,7 @@ struct BlockedCompactionTests {
             }
             self.reserve = reserve
             self.scene = scene
-            let configs = [ConfigEntry(name: "cleanup.policy", value: "compact")]
+            let configs = [ConfigEntry(name: "cleanup.policy", value: "compact")] + configs
             writers = try (0..<count).map { try Writer(scene.cluster, topic: ByteString("t\($0)"), configs: configs) }
             latest = Array(repeating: [:], count: count)
         }
@@ -46,6 +49,14 @@ struct BlockedCompactionTests {
                 scene.cluster.run(milliseconds: 10)
                 latest[table][key] = value
             }
+        }
+
+        /// Writes one batch with a tombstone for each key. `padding` makes the keys longer, and so unknown.
+        func delete(keys: Range<Int>, padding: Int = 0) throws {
+            let suffix = String(repeating: "x", count: padding)
+            try writers[0].produce(batch: .batch(keyed: keys.map { ("\($0)" + suffix, nil) }))
+            scene.cluster.run(milliseconds: 10)
+            for key in keys { latest[0][key] = nil }
         }
 
         func blockWrites() throws {
@@ -132,6 +143,33 @@ struct BlockedCompactionTests {
         try tables.write(keys: Array(0..<80) + Array(repeating: 79, count: 48))
         try tables.blockWrites()
         try tables.expectFree(segments: 1)
+    }
+
+    @Test func aFewTombstonesFreeACleanTable() throws {
+        let tables = try Tables(configs: [.init(name: "segment.ms", value: "3000")]) {
+            $0.rewriteBytesPerSecond = 64 << 10
+        }
+        let (leader, table) = (try tables.scene.leader, tables.writers[0])
+        try tables.write(keys: 0..<80)
+        let isClean = { leader.broker.partition(table.key)?.cleaning.through == 80 }
+        try #require(tables.scene.cluster.run(until: isClean, limit: 120_000))
+        try table.propose(
+            .topics(
+                .configure(
+                    topic: table.key.topic, changes: [.init(name: "segment.ms", value: nil)], replacesAll: false)))
+        tables.scene.cluster.run(milliseconds: 3_000)
+        try tables.delete(keys: 0..<40)
+        try tables.blockWrites()
+        try tables.expectFree(segments: 5)
+    }
+
+    @Test(.slow) func tombstonesExpireWhileWritesAreBlocked() throws {
+        let tables = try Tables(configs: [.init(name: "delete.retention.ms", value: "5000")])
+        for key in 0..<48 { try tables.delete(keys: key..<key + 1, padding: 14_000) }
+        tables.scene.cluster.member(1).disk.reportedFreeBytes = Self.reserve - 1
+        let (leader, key) = (try tables.scene.leader, tables.writers[0].key)
+        #expect(
+            tables.scene.cluster.run(until: { leader.broker.partition(key)?.byteCount ?? 0 < 20_000 }, limit: 60_000))
     }
 
     @Test(.slow) func aTableWithoutObsoleteRecordsIsNotWrittenAgain() throws {

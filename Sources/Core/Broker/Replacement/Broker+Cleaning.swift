@@ -9,6 +9,7 @@ extension Broker {
         case read
         /// The older half of the active records.
         case olderHalf
+        /// All active records, however few they are.
         case all
     }
 
@@ -62,8 +63,9 @@ extension Broker {
         var limits = limits
         if scope != .regular {
             limits.activeBytes = .max
-            // Like a move while space is short, such a compaction may write nine bytes to free one.
-            limits.dirtyMillionths = min(limits.dirtyMillionths, 100_000)
+            // Like a move while space is short, an early compaction may write nine bytes to free one. A few tombstones
+            // can free far more, so the last resort has no minimum.
+            limits.dirtyMillionths = min(limits.dirtyMillionths, scope == .all ? 0 : 100_000)
         }
         guard let whole = partition.cleaning(key, limits, scope) else { return nil }
         if scope == .regular || scope == .all { return whole }

@@ -24,8 +24,8 @@ final class Cleaning: RewriteTask {
     private var hasTombstones = false
     private var hasUnreadable = false
     private var isFinished = false
-    /// Bytes that the trial has read and kept; nil unless a trial is running.
-    private var trial: (read: Int64, kept: Int64)?
+    /// Bytes that the trial has read and kept, and the tombstones among the latter; nil unless a trial is running.
+    private var trial: (read: Int64, kept: Int64, tombstones: Int64)?
     /// Upper bound for the size of the batches that are still to be written, in bytes.
     private var remainingBytes: Int64
 
@@ -62,7 +62,7 @@ final class Cleaning: RewriteTask {
     /// Begins the second pass or its trial, up to offset `end`: the keys of all records before it are in the key map.
     private func endKeyMap(at end: Int64) {
         isBuildingKeyMap = false
-        if rewriter.isDiskLow { trial = (0, 0) }
+        if rewriter.isDiskLow { trial = (0, 0, 0) }
         reader = RangeReader(replica.reader, plan.key, from: plan.from, to: end)
     }
 
@@ -131,9 +131,11 @@ final class Cleaning: RewriteTask {
     private func measure(_ cleaned: CleanedBatches, _ stretch: RangeReader.Stretch) {
         trial?.read += Int64(stretch.byteCount)
         trial?.kept += cleaned.rows.reduce(0) { $0 + Int64($1.byteCount) }
-        guard let (read, kept) = trial, reader.offset >= reader.end else { return proceed() }
-        // If the key map is full, the gain may lie further on. Only this compaction lets the next one get there.
-        guard kept * 100 <= read * SpacePlanner.shortLivePercent || reader.end < plan.end else {
+        trial?.tombstones += Int64(cleaned.tombstoneBytes)
+        guard let (read, kept, tombstones) = trial, reader.offset >= reader.end else { return proceed() }
+        // The gain may come only with the next compaction: when the tombstones have expired, or when the key map gets
+        // beyond this range.
+        guard (kept - tombstones) * 100 <= read * SpacePlanner.shortLivePercent || reader.end < plan.end else {
             return rewriter.finish()
         }
         rewriter.onTrialPassed(plan.key)
@@ -153,7 +155,7 @@ final class Cleaning: RewriteTask {
         if plan.activeBytes > 0 { part.lastRemovedEarly = max(part.lastRemovedEarly, cleaned.lastRemoved) }
         part.storedIndex = max(part.storedIndex, stretch.lastIndex)
         reader.goBack(to: cleaned.nextOffset)
-        hasTombstones = hasTombstones || cleaned.hasTombstones
+        hasTombstones = hasTombstones || cleaned.tombstoneBytes > 0
         hasUnreadable = cleaned.hasUnreadable
         lastBatch = cleaned.lastBatch ?? lastBatch
         self.part = part
@@ -212,7 +214,7 @@ struct CleanedBatches: Sendable {
     }
 
     private(set) var rows: [RewrittenRow] = []
-    private(set) var hasTombstones = false
+    private(set) var tombstoneBytes = 0
     private(set) var hasUnreadable = false
     private(set) var lastRemoved: Int64 = -1
     private(set) var lastBatch: Batch?
@@ -246,7 +248,7 @@ struct CleanedBatches: Sendable {
         self.rows = rows
         self.nextOffset = nextOffset
         lastBatch = last
-        hasTombstones = cleaner.hasTombstones
+        tombstoneBytes = cleaner.tombstoneBytes
         hasUnreadable = cleaner.hasUnreadable
         lastRemoved = cleaner.lastRemoved
     }

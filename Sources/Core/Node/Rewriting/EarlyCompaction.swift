@@ -29,17 +29,19 @@ struct EarlyCompaction {
 
     /// Partitions to compact, each with the scopes to try in order. `room` is the number of bytes that still fit.
     func choose(from candidates: [Candidate], room: Int64) -> [(key: PartitionKey, scopes: [Broker.CleaningScope])] {
-        // Once writes are blocked, a large clean part can no longer be written again. So it must start earlier.
+        // A compaction writes the clean part again, and needs room for that until the old segments are deleted.
         let needed = candidates.lazy.filter { $0.bytes >= segmentBytes }.map { $0.cleanBytes / 2 }.max() ?? 0
         let room = areWritesBlocked ? 0 : max(room - needed, 0)
-        var rest = candidates.reduce(0) { $0 + $1.bytes }
+        // Once writes are blocked, the clean part counts, too: a few tombstones may have made all of it obsolete.
+        let size = { (candidate: Candidate) in candidate.bytes + (areWritesBlocked ? candidate.cleanBytes : 0) }
+        var rest = candidates.reduce(0) { $0 + size($1) }
         guard rest > room else { return [] }
         var choices: [(key: PartitionKey, scopes: [Broker.CleaningScope])] = []
-        for candidate in candidates.sorted(by: { $0.bytes > $1.bytes }).prefix(Self.maximumChoices) {
+        for candidate in candidates.sorted(by: { size($0) > size($1) }).prefix(Self.maximumChoices) {
             guard rest >= max(room / 4, segmentBytes) else { break }
             choices.append(
                 (candidate.key, areWritesBlocked ? [.all] : rest / 3 > room ? [.read, .olderHalf] : [.read]))
-            rest -= candidate.bytes
+            rest -= size(candidate)
         }
         return choices
     }

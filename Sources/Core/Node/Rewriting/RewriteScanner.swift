@@ -55,9 +55,11 @@ struct RewriteScanner {
             let due = broker.cleanings(ofTopic: number, partitions, at: time)
             regular += due
             for plan in broker.cleanings(ofTopic: number, partitions, at: time, scope: .all) {
-                let bytes = plan.dirtyBytes - (due.first { $0.key == plan.key }?.dirtyBytes ?? 0)
+                let duePart = due.first { $0.key == plan.key }
+                if duePart?.end == plan.end { continue }
+                let bytes = plan.dirtyBytes - (duePart?.dirtyBytes ?? 0)
                 let cleanBytes = (broker.partition(plan.key)?.byteCount ?? 0) - plan.dirtyBytes
-                if bytes > 0 { deferred.append(.init(key: plan.key, bytes: bytes, cleanBytes: max(cleanBytes, 0))) }
+                deferred.append(.init(key: plan.key, bytes: bytes, cleanBytes: max(cleanBytes, 0)))
             }
         }
         fragmented += broker.fragmented(ofTopic: number, partitions, segmentBytes: segmentBytes)

@@ -33,7 +33,7 @@ final class Rewriter: CommitWaiter {
     /// Largest room for rewrites since writes are blocked. Compaction leaves half of it to the moves that must follow.
     private var largestRoom: Int64 = 0
     /// Offsets of the last compaction of each partition that has not passed its trial since writes are blocked.
-    private var uselessCleanings: [PartitionKey: (dirtyFrom: Int64, end: Int64)] = [:]
+    private var uselessCleanings: [PartitionKey: [Int64]] = [:]
     /// Plan of the current task.
     private var currentPlan: Plan?
     /// `DiskSpaceMonitor.round` when the last scan began.
@@ -160,7 +160,7 @@ final class Rewriter: CommitWaiter {
             plans += cleanings.map { .clean($0) }
         } else if isDiskLow, end == nil, survey.liveBytes.first != 0 {
             // Compaction comes last: no move is useful, and no segment waits for its deletion.
-            let untried = cleanings.filter { uselessCleanings[$0.key] ?? (0, 0) != ($0.dirtyFrom, $0.end) }
+            let untried = cleanings.filter { uselessCleanings[$0.key] != $0.offsets }
             plans += untried.map { .clean($0) }
         }
         guard let end else { return }
@@ -178,7 +178,7 @@ final class Rewriter: CommitWaiter {
             // The plan is rebuilt, because the topic's settings may have changed meanwhile.
             let time = replica.clusterClock.agreedMilliseconds
             guard let plan = replica.broker.cleaning(of: plan.key, at: time, scope: plan.scope) else { return }
-            if isDiskLow { uselessCleanings[plan.key] = (plan.dirtyFrom, plan.end) }
+            if isDiskLow { uselessCleanings[plan.key] = plan.offsets }
             task = Cleaning(rewriter: self, replica: replica, plan: plan)
         case .resume:
             guard let cleaning = paused.take(), cleaning.prepareToResume() else { return }
@@ -277,4 +277,9 @@ protocol RewriteTask: AnyObject {
     func proceed()
     /// Called when the proposed replacement is applied. The partitions in `refused` keep their old batches.
     func replaced(refused: [PartitionKey])
+}
+
+extension Broker.CleaningPlan {
+    /// Offsets that decide the result of the compaction.
+    fileprivate var offsets: [Int64] { [from, dirtyFrom, end, tombstonesBefore] }
 }
