@@ -143,7 +143,7 @@ import Testing
             }
             _ = cluster.network.deliverNext()
         }
-        #expect((4 << 20..<10 << 20).contains(follower.disk.usedBytes))
+        #expect((1 << 20..<10 << 20).contains(follower.disk.usedBytes))
         let last = try scene.leader.log.lastIndex
         #expect(cluster.run(until: { follower.node?.replica.log.flushedIndex ?? 0 >= last }))
     }
@@ -164,7 +164,7 @@ import Testing
                 _ = cluster.network.deliverNext()
             }
         }
-        #expect((4 << 20..<6 << 20).contains(slow.disk.usedBytes))
+        #expect((1 << 20..<2 << 20).contains(slow.disk.usedBytes))
         let last = leader.log.lastIndex
         #expect(cluster.run(until: { !leader.isCongested && slow.node?.replica.log.flushedIndex ?? 0 >= last }))
     }

@@ -20,7 +20,7 @@ extension LogStore {
     /// Whether the active segment has far outgrown its size, while the file for the next one is still being prepared.
     package var awaitsSpareFile: Bool {
         guard spares.isPreparing, !hasSpareFile, let active = segments.last else { return false }
-        return active.end > settings.segmentBytes + max(settings.segmentBytes, 4 << 20)
+        return active.end > settings.segmentBytes + max(settings.segmentBytes / 2, 1 << 20)
     }
 
     /// Preallocated space of the active segment that no entry uses yet, in bytes.
