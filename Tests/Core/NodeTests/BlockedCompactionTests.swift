@@ -125,6 +125,29 @@ struct BlockedCompactionTests {
         #expect(leader.log.sealedSegments(through: .max).allSatisfy { $0.bytes > 4 * 14_000 })
     }
 
+    /// The room is too small for an oversized segment, but not for the few records that stay.
+    @Test func aRunningCompactionIsMeasuredWhenWritesAreBlocked() throws {
+        let tables = try Tables(configs: [.init(name: "segment.ms", value: "3000")]) {
+            $0.rewriteBytesPerSecond = 64 << 10
+        }
+        let (cluster, leader, table) = (tables.scene.cluster, try tables.scene.leader, tables.writers[0])
+        let value = String(repeating: "x", count: 14_000)
+        try tables.write(keys: 0..<2)
+        // Without ticks, no file is prepared for the next segment.
+        for _ in 0..<60 {
+            try table.produce(batch: .batch(keyed: [("key", value)]))
+            cluster.settle()
+        }
+        cluster.run(milliseconds: 100)
+        try tables.write(keys: [2])
+        let hasBegun = { leader.broker.partition(table.key)?.cleaning.begun ?? 0 > 0 }
+        try #require(cluster.run(until: hasBegun, limit: 60_000))
+        try tables.blockWrites()
+        try #require(leader.broker.partition(table.key)?.cleaning.through == 0)
+        try #require(leader.log.sealedSegments(through: .max).contains { $0.bytes > 2 * Self.reserve })
+        try tables.expectFree(segments: 5)
+    }
+
     @Test(.slow) func aNewLeaderFinishesTheWork() throws {
         let tables = try Tables(nodes: 3)
         try tables.write(keys: Array(0..<80) + Array(repeating: 0, count: 48))

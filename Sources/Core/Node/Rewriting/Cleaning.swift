@@ -8,9 +8,18 @@ import HoldfastRecords
 /// 2. Read the partition up to the last record of the first pass, and keep only the last record of each key in new
 ///    batches.
 ///
-/// While writes are blocked, a trial of the second pass comes first. It writes nothing, and measures the result. A
-/// result that does not fit the reserve is written in steps (see `Rewriter.cleaningLimit`).
+/// While writes are blocked, a trial comes first, also in the middle of the second pass. It only measures the result.
+/// A result that does not fit the reserve is written in steps (see `Rewriter.cleaningLimit`).
 final class Cleaning: RewriteTask {
+    private struct Trial {
+        /// Offset at which the second pass goes on afterwards.
+        let start: Int64
+        var readBytes: Int64 = 0
+        var keptBytes: Int64 = 0
+        /// Part of `keptBytes` that a later compaction may remove.
+        var tombstoneBytes: Int64 = 0
+    }
+
     private let rewriter: Rewriter
     private unowned let replica: Replica
     private var plan: Broker.CleaningPlan
@@ -24,8 +33,9 @@ final class Cleaning: RewriteTask {
     private var hasTombstones = false
     private var hasUnreadable = false
     private var isFinished = false
-    /// Bytes that the trial has read and kept, and the tombstones among the latter; nil unless a trial is running.
-    private var trial: (read: Int64, kept: Int64, tombstones: Int64)?
+    /// Progress of the trial; nil unless it is running.
+    private var trial: Trial?
+    private var needsTrial = true
     /// Upper bound for the size of the batches that are still to be written, in bytes.
     private var remainingBytes: Int64
 
@@ -40,6 +50,11 @@ final class Cleaning: RewriteTask {
 
     func proceed() {
         if isBuildingKeyMap, reader.offset >= reader.end, !includeNewerHalf() { endKeyMap(at: reader.offset) }
+        if isWriting, needsTrial, rewriter.isDiskLow {
+            dropOpenPart(orGoBackTo: reader.offset)
+            trial = Trial(start: reader.offset)
+            needsTrial = false
+        }
         if reader.offset >= limit(from: reader.offset) { return pause(at: reader.offset) }
         if rewriter.mayRead() { read() }
     }
@@ -59,10 +74,9 @@ final class Cleaning: RewriteTask {
         return true
     }
 
-    /// Begins the second pass or its trial, up to offset `end`: the keys of all records before it are in the key map.
+    /// Begins the second pass, up to offset `end`: the keys of all records before it are in the key map.
     private func endKeyMap(at end: Int64) {
         isBuildingKeyMap = false
-        if rewriter.isDiskLow { trial = (0, 0, 0) }
         reader = RangeReader(replica.reader, plan.key, from: plan.from, to: end)
     }
 
@@ -73,11 +87,15 @@ final class Cleaning: RewriteTask {
         isWriting ? rewriter.cleaningLimit(in: plan.key, from: offset, remainingBytes: remainingBytes) : .max
     }
 
-    /// Pauses at `offset`, or at the beginning of an unfinished part. That part is read again later.
     private func pause(at offset: Int64) {
+        dropOpenPart(orGoBackTo: offset)
+        rewriter.pause(self)
+    }
+
+    /// Goes back to the beginning of the unfinished part, if there is one. It is read again later.
+    private func dropOpenPart(orGoBackTo offset: Int64) {
         reader.goBack(to: part.take()?.baseOffset ?? offset)
         lastBatch = nil
-        rewriter.pause(self)
     }
 
     private func read() {
@@ -129,19 +147,19 @@ final class Cleaning: RewriteTask {
     }
 
     private func measure(_ cleaned: CleanedBatches, _ stretch: RangeReader.Stretch) {
-        trial?.read += Int64(stretch.byteCount)
-        trial?.kept += cleaned.rows.reduce(0) { $0 + Int64($1.byteCount) }
-        trial?.tombstones += Int64(cleaned.tombstoneBytes)
-        guard let (read, kept, tombstones) = trial, reader.offset >= reader.end else { return proceed() }
+        trial?.readBytes += Int64(stretch.byteCount)
+        trial?.keptBytes += cleaned.rows.reduce(0) { $0 + Int64($1.byteCount) }
+        trial?.tombstoneBytes += Int64(cleaned.tombstoneBytes)
+        guard reader.offset >= reader.end, let result = trial.take() else { return proceed() }
         // The gain may come only with the next compaction: when the tombstones have expired, or when the key map gets
         // beyond this range.
-        guard (kept - tombstones) * 100 <= read * SpacePlanner.shortLivePercent || reader.end < plan.end else {
+        let lastingBytes = result.keptBytes - result.tombstoneBytes
+        guard lastingBytes * 100 <= result.readBytes * SpacePlanner.shortLivePercent || reader.end < plan.end else {
             return rewriter.finish()
         }
         rewriter.onTrialPassed(plan.key)
-        trial = nil
-        remainingBytes = kept
-        reader.goBack(to: plan.from)
+        remainingBytes = result.keptBytes
+        reader.goBack(to: result.start)
         proceed()
     }
 
