@@ -3,6 +3,8 @@ import HoldfastLogStore
 
 /// The service on top of a `RaftReplica`: it accepts requests, acknowledges them, and has periodic work of its own.
 /// Unlike a `StateMachine`, it may act differently on each node. A replica also runs without an owner.
+///
+/// Only `onApplied`, `onLeadershipEnded` and `commandAfterLoss` have no default, because clients rely on them.
 package protocol ReplicaOwner: AnyObject {
     func onTick(_ phase: TickPhase)
 
@@ -27,8 +29,21 @@ package protocol ReplicaOwner: AnyObject {
     var isCongested: Bool { get }
     /// Bytes that the owner could free by rewriting sealed segments.
     var reclaimableBytes: Int { get }
-    /// Command with which a term begins after an operator has accepted a loss of entries.
-    var commandAfterLoss: ByteSlice { get }
+    /// Command with which a term begins after an operator has accepted a loss of entries; nil for none.
+    var commandAfterLoss: ByteSlice? { get }
+}
+
+/// Defaults for an owner that appends each request at once, and keeps nothing but its pending requests.
+extension ReplicaOwner {
+    package func onTick(_ phase: TickPhase) {}
+    package func onApplyProgress() {}
+    package func onStateReplaced() {}
+    package func onRepaired() {}
+    package func onLeadershipBegan(_ leader: RaftLeader) {}
+    package func flushOpenEntry() {}
+    package func flushAll() { flushOpenEntry() }
+    package var isCongested: Bool { false }
+    package var reclaimableBytes: Int { 0 }
 }
 
 /// Points in a tick at which the owner does its own work, in their order.

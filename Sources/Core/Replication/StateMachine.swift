@@ -38,6 +38,27 @@ package protocol ReplicatedState: Sendable {
     func measuredDigest() -> (digest: UInt64, byteCount: Int)
 }
 
+/// Defaults for a machine that has one format and ignores time. `term(at:)` has no default, because it protects data.
+extension StateMachine {
+    package var level: ClusterLevel {
+        get { .first }
+        set {}
+    }
+
+    package var clock: Int64 { 0 }
+}
+
+/// Defaults for a state whose snapshot is equal on all nodes. `lowestLiveIndex` has no default, because it protects
+/// data.
+extension ReplicatedState {
+    package var digestFormat: UInt32 { 1 }
+
+    package func measuredDigest() -> (digest: UInt64, byteCount: Int) {
+        let pieces = encodeSnapshot()
+        return (UInt64(CRC32C.checksum(pieces)), pieces.reduce(0) { $0 + $1.count })
+    }
+}
+
 /// Consequences of an applied entry for the replica.
 package struct ApplyEffect {
     /// Cost of the entry, in the unit of `ReplicationSettings.stepsPerTurn`.
