@@ -22,14 +22,10 @@ final class Counter: StateMachine {
 
         /// The sum needs no old entry, so each snapshot lets the log shrink.
         var lowestLiveIndex: UInt64? { nil }
-        var digestFormat: UInt32 { 1 }
-        func measuredDigest() -> (digest: UInt64, byteCount: Int) { (sum, 8) }
     }
 
     var state = State()
     var appliedIndex: UInt64 = 0
-    var level = ClusterLevel.first
-    var clock: Int64 { 0 }
 
     func apply(_ entry: LogEntry) -> ApplyEffect {
         if entry.kind.isCommand { state.sum += UInt64(entry.payload[0][0]) }
@@ -37,6 +33,82 @@ final class Counter: StateMachine {
     }
 
     func term(at index: UInt64) -> UInt64? { nil }
+}
+
+/// Takes requests for a `Counter`, and acknowledges each one once a quorum has persisted it.
+final class CounterService: ReplicaOwner {
+    enum Response: Equatable {
+        case acknowledged(sum: UInt64)
+        case notLeader
+        /// Leadership ended before the commit. The next leader may or may not have the request.
+        case outcomeUnknown
+    }
+
+    private let replica: RaftReplica
+    private let counter: Counter
+    /// Requests that are in the log and not committed yet, by log index.
+    private var pending: [UInt64: (Response) -> Void] = [:]
+
+    init(_ replica: RaftReplica, _ counter: Counter) {
+        self.replica = replica
+        self.counter = counter
+    }
+
+    func add(_ amount: UInt8, respond: @escaping (Response) -> Void) {
+        guard let index = replica.leader?.append(payload: { _ in [ByteSlice([amount])] }) else {
+            return respond(.notLeader)
+        }
+        pending[index] = respond
+    }
+
+    /// An entry is applied only after a quorum has synced it to disk.
+    func onApplied(_ entry: LogEntry, _ proposal: PendingProposals.Proposal?) {
+        pending.removeValue(forKey: entry.index)?(.acknowledged(sum: counter.state.sum))
+    }
+
+    /// Fails all pending requests, because the next leader may commit other entries at their indexes.
+    func onLeadershipEnded(notifiesWaiters: Bool) {
+        for respond in exchange(&pending, with: [:]).values where notifiesWaiters { respond(.outcomeUnknown) }
+    }
+
+    var commandAfterLoss: ByteSlice? { nil }
+}
+
+@Test func aRequestIsAcknowledgedOnceAQuorumHasPersistedIt() throws {
+    let cluster = try TestCluster(ReplicationSettings(), makeMachine: Counter.init, makeOwner: CounterService.init)
+    let leader = try cluster.leader()
+    let followers = cluster.nodes.filter { $0.id != leader.id }
+    let service = try #require(leader.owner as? CounterService)
+    var responses: [CounterService.Response] = []
+
+    // The followers receive the entry, but only the leader's disk has it.
+    cluster.stalledDisks = Set(followers.map(\.id))
+    service.add(7) { responses.append($0) }
+    let index = leader.log.lastIndex
+    try cluster.run(for: .milliseconds(500))
+    #expect(cluster.nodes.allSatisfy { $0.log.lastIndex >= index })
+    #expect(cluster.nodes.filter { $0.flushedIndex >= index }.map(\.id) == [leader.id])
+    #expect(responses.isEmpty)
+
+    // One follower syncs the entry, and completes the quorum.
+    cluster.stalledDisks.remove(followers[0].id)
+    try cluster.run { !responses.isEmpty }
+    #expect(responses == [.acknowledged(sum: 7)])
+    #expect(followers.map { $0.flushedIndex >= index } == [true, false])
+
+    // A leader that is cut off acknowledges nothing. It steps down, and fails the request.
+    responses = []
+    cluster.stalledDisks = []
+    cluster.isolatedNodes = [leader.id]
+    service.add(1) { responses.append($0) }
+    try cluster.run { !responses.isEmpty }
+    service.add(1) { responses.append($0) }
+    #expect(responses == [.outcomeUnknown, .notLeader])
+
+    // The next leader has the acknowledged request.
+    let successor = try #require(try cluster.leader().owner as? CounterService)
+    successor.add(2) { responses.append($0) }
+    try cluster.run { responses.last == .acknowledged(sum: 9) }
 }
 
 @Test func aCounterSurvivesFailoverSnapshotAndRepair() throws {

@@ -6,19 +6,21 @@ import HoldfastReplication
 import HoldfastSimulatedIO
 import Testing
 
-/// Three replicas of a state machine, with simulated disks and time, and a network without faults.
+/// Three replicas of a state machine, with simulated disks, network and time.
 final class TestCluster<Machine: StateMachine>: HoldfastPorts.Clock {
     /// A running process.
     struct Node {
         let id: NodeID
         let machine: Machine
         let replica: RaftReplica
+        let owner: (any ReplicaOwner)?
         fileprivate let router: PeerRouter
         fileprivate let outbox: Outbox
         fileprivate let queue: SimulatedDiskQueue
 
         var disk: SimulatedDisk { queue.disk }
         var log: LogStore { replica.storage.log }
+        var flushedIndex: UInt64 { replica.consensus.raft.flushedIndex }
 
         func damage(entry index: UInt64) throws {
             let location = try #require(log.location(of: index))
@@ -26,13 +28,22 @@ final class TestCluster<Machine: StateMachine>: HoldfastPorts.Clock {
         }
     }
 
+    /// Nodes whose disks complete no work.
+    var stalledDisks: Set<NodeID> = []
+    /// Nodes whose frames are dropped, in both directions.
+    var isolatedNodes: Set<NodeID> = []
     private(set) var nodes: [Node] = []
     private(set) var now = Instant.zero
     private let settings: ReplicationSettings
     private let makeMachine: () -> Machine
+    private let makeOwner: (RaftReplica, Machine) -> (any ReplicaOwner)?
     private let entropy = SeededEntropy(seed: 1)
 
-    init(_ settings: ReplicationSettings, makeMachine: @escaping () -> Machine) throws {
+    init(
+        _ settings: ReplicationSettings, makeMachine: @escaping () -> Machine,
+        makeOwner: @escaping (RaftReplica, Machine) -> (any ReplicaOwner)? = { _, _ in nil }
+    ) throws {
+        self.makeOwner = makeOwner
         self.settings = settings
         self.makeMachine = makeMachine
         let members = Membership(voters: [1, 2, 3])
@@ -56,9 +67,12 @@ final class TestCluster<Machine: StateMachine>: HoldfastPorts.Clock {
         let replica = try DataDirectory.open(environment, identity: identity, machine: machine).replica
         let router = PeerRouter(replica, outbox)
         replica.context.callbacks.onFault = { Issue.record($0) }
+        let owner = makeOwner(replica, machine)
+        replica.owner = owner
         replica.start()
         let node = Node(
-            id: identity.node, machine: machine, replica: replica, router: router, outbox: outbox, queue: queue)
+            id: identity.node, machine: machine, replica: replica, owner: owner, router: router, outbox: outbox,
+            queue: queue)
         for peer in nodes {
             peer.outbox.deliver?(.connected(node.id))
             outbox.deliver?(.connected(peer.id))
@@ -92,13 +106,19 @@ final class TestCluster<Machine: StateMachine>: HoldfastPorts.Clock {
         }
     }
 
+    func run(for duration: Duration) throws {
+        let end = now + duration
+        try run { now >= end }
+    }
+
     /// Gives each node one turn of its event loop. Returns false if none had work.
     private func step() -> Bool {
-        let hasWork = nodes.contains { !$0.queue.isIdle || !$0.outbox.frames.isEmpty }
+        let hasWork = nodes.contains { !$0.queue.isIdle && !stalledDisks.contains($0.id) || !$0.outbox.frames.isEmpty }
         for node in nodes {
-            node.queue.runAll()
+            if !stalledDisks.contains(node.id) { node.queue.runAll() }
             node.replica.endTurn()
-            for (peer, bytes) in exchange(&node.outbox.frames, with: []) {
+            for (peer, bytes) in exchange(&node.outbox.frames, with: [])
+            where isolatedNodes.isDisjoint(with: [node.id, peer]) {
                 nodes.first { $0.id == peer }?.outbox.deliver?(.frame(from: node.id, bytes))
             }
         }
