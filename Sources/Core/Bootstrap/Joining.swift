@@ -5,6 +5,7 @@ import HoldfastRaft
 
 /// The part of a running node that lets empty nodes in. A node that is formatted to join repeats one request until it
 /// is a voter. For each request, the leader makes the next change: remove the former self, add a learner, promote it.
+/// A standby stops before the last step.
 ///
 /// Request: node id u32, incarnation u64, 1 if the directory has never been a member's (u8), port u16, length of the
 /// host u16, host.
@@ -45,11 +46,12 @@ package final class Joining {
         return Answer.round(of: frame).map(Answer.formatted(plan, admission).encoded)
     }
 
-    /// Whether this node joins by itself, and is not a voter yet.
+    /// Whether this node joins by itself, and is neither a voter nor a standby yet.
     package var isUnderWay: Bool {
         guard address != nil, node.identity.membership.voters.isEmpty else { return false }
         let known = node.replica.membership.announcedConfiguration
-        return !hasThisDirectory(known) || !known.membership.voters.contains(node.identity.node.rawValue)
+        guard hasThisDirectory(known) else { return true }
+        return !(known.membership.voters + known.standbys).contains(node.identity.node.rawValue)
     }
 
     private func hasThisDirectory(_ configuration: GroupConfiguration) -> Bool {
@@ -101,7 +103,8 @@ package final class Joining {
     ) -> MembershipChange? {
         let recorded = configuration.record(of: member).incarnation
         let isLearner = configuration.membership.learners.contains(member)
-        if recorded == incarnation { return isLearner ? .promote(member) : nil }
+        let isStandby = configuration.standbys.contains(member)
+        if recorded == incarnation { return isLearner && !isStandby ? .promote(member) : nil }
         // A directory that was removed or replaced stays out.
         guard isNew else { return nil }
         guard configuration.membership.contains(member) else { return .addLearner(member) }

@@ -17,7 +17,7 @@ import Testing
                         ListenerAddress("kafka", Endpoint(host: "kafka.example", port: 1)),
                         ListenerAddress("kafka-ssl", Endpoint(host: "::2", port: 2)),
                     ])),
-        ])
+        ], standbys: [9])
 
     @Test func survivesItsEncoding() throws {
         #expect(try GroupConfiguration(decoding: [configuration.encoded()]) == configuration)
@@ -44,6 +44,13 @@ import Testing
             }
         }
         #expect(refused > 50)
+    }
+
+    @Test func onlyAnOperatorChangesTheStandbys() {
+        let changes: [MembershipChange] = [.addLearner(4), .remove(9), .restate]
+        #expect(changes.map { configuration.standbys(after: $0, isReplacement: false) } == [[9, 4], [], [9]])
+        #expect(changes.map { configuration.standbys(after: $0, isReplacement: true) } == [[9], [9], [9]])
+        #expect(configuration.standbys(after: .promote(9), isReplacement: false).isEmpty)
     }
 
     @Test func recordsAreOfMembersOnly() {

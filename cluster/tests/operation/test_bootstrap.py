@@ -87,6 +87,34 @@ def test_lost_volumes_lose_no_record_and_make_no_second_cluster(new_cluster):
     assert run(*one.serve_command()[1:])[0] == 1 and sorted(one.data.rglob("*")) == files
 
 
+def assert_members(cluster, node, voters, learners):
+    """A node that wants to vote is not ready before it does, so the members are final once it is ready."""
+    wait_until(node.ready, 60, f"node {node.number} to be ready")
+    status = cluster.wait_ready(60).status()
+    assert (status["voters"], status["learners"]) == (voters, learners)
+
+
+def test_a_standby_never_promotes_itself(new_cluster):
+    cluster = new_cluster(node_type=AutoNode)
+    standby = leader_and_followers(cluster)[1]
+    voters = [node.number for node in cluster.nodes if node is not standby]
+    standby.wipe()
+    cluster.change("remove", "--node", standby.number)
+    cluster.change("add", "--node", standby.number, "--peer", f"{standby.host}:{standby.peer_port}", "--learner")
+    for end in (standby.stop, standby.wipe):
+        standby.start()
+        assert_members(cluster, standby, voters, [standby.number])
+        end()
+    standby.start()
+    assert_members(cluster, standby, voters, [standby.number])
+
+    # A standby that an operator has promoted replaces itself as a voter.
+    cluster.change("promote", "--node", standby.number)
+    standby.wipe()
+    standby.start()
+    assert_members(cluster, standby, [1, 2, 3], [])
+
+
 @pytest.mark.slow
 def test_all_volumes_are_replaced_in_turn(new_cluster):
     """The log needs several messages, so the last node at first knows only members that no longer exist."""

@@ -4,7 +4,7 @@ import HoldfastRaft
 /// The contents of a configuration entry: the members, a record of each, and the cluster level.
 /// Payload: membership (see `Membership.encode`), record count u16. Each record: member u32, incarnation u64, then 0,
 /// or 1 and the endpoint for peers, then the advertisement (see `Advertisement.encode`). Last: level u16, or 0,
-/// and vacancies u8.
+/// vacancies u8, standby count u16, and each standby u32.
 package struct GroupConfiguration: Hashable, Sendable {
     package let membership: Membership
     /// Details of the members, ascending by id. A member without any details is left out.
@@ -13,12 +13,17 @@ package struct GroupConfiguration: Hashable, Sendable {
     package let level: ClusterLevel?
     /// Number of voters that were removed only to join again with a new disk. Each promotion fills one vacancy.
     package let vacancies: UInt8
+    /// Learners that an operator has added, and that only an operator may promote. A standby stays in this list while
+    /// it is removed to join again with a new disk.
+    package let standbys: [MemberID]
 
     package init(
-        membership: Membership, records: [MemberRecord] = [], level: ClusterLevel? = nil, vacancies: UInt8 = 0
+        membership: Membership, records: [MemberRecord] = [], level: ClusterLevel? = nil, vacancies: UInt8 = 0,
+        standbys: [MemberID] = []
     ) {
         self.level = level
         self.vacancies = vacancies
+        self.standbys = standbys
         self.membership = membership
         self.records = records.filter { membership.contains($0.id) }.sorted { $0.id < $1.id }
     }
@@ -36,6 +41,15 @@ package struct GroupConfiguration: Hashable, Sendable {
             // A voter becomes a learner only by leaving and joining again.
             let isDemoted = membership.voters.contains(member) && later.membership.learners.contains(member)
             return isDemoted || !later.membership.contains(member)
+        }
+    }
+
+    /// Value of `standbys` after `change`. With `isReplacement`, a node has requested the change, not an operator.
+    func standbys(after change: MembershipChange, isReplacement: Bool) -> [MemberID] {
+        switch change {
+        case .addLearner(let member) where !isReplacement: standbys.filter { $0 != member } + [member]
+        case .remove(let member) where !isReplacement, .promote(let member): standbys.filter { $0 != member }
+        case .addLearner, .remove, .restate: standbys
         }
     }
 
@@ -58,9 +72,12 @@ extension GroupConfiguration {
             records.append(record)
         }
         let level = try reader.uint16()
+        let vacancies = try reader.uint8()
+        var standbys: [MemberID] = []
+        for _ in 0..<(try reader.uint16()) { standbys.append(try reader.uint32()) }
         self.init(
             membership: membership, records: records, level: level == 0 ? nil : ClusterLevel(rawValue: level),
-            vacancies: try reader.uint8())
+            vacancies: vacancies, standbys: standbys)
     }
 
     package init(decoding payload: [ByteSlice]) throws(DecodeError) {
@@ -89,6 +106,8 @@ extension GroupConfiguration {
         }
         writer.uint16(level?.rawValue ?? 0)
         writer.uint8(vacancies)
+        writer.uint16(UInt16(standbys.count))
+        for standby in standbys { writer.uint32(standby) }
     }
 
     func encoded() -> ByteSlice {

@@ -80,7 +80,8 @@ package final class MembershipManager {
 
     /// Proposes a membership change. `record` has new details of a member, and `level` is a new cluster level. If
     /// `leader` is nil, the change is refused with Raft's reason.
-    /// With `isReplacement`, a removed voter leaves a vacancy.
+    /// With `isReplacement`, a node has requested the change itself: a removed voter leaves a vacancy, and a standby
+    /// remains one.
     package func change(
         _ change: MembershipChange, record: MemberRecord?, level: ClusterLevel?, isReplacement: Bool = false,
         by leader: RaftLeader?,
@@ -172,11 +173,13 @@ package final class MembershipManager {
     ) -> ChangeResult {
         let configured = configuredVoterCount
         let former = consensus.raft.membership.voters.count
+        let standbys = self.configuration.standbys(after: change, isReplacement: isReplacement)
         let result = consensus.raft.change(change)
         guard case .accepted(let position, let membership) = result else { return result }
         let vacancies = configured - (isReplacement ? membership.voters.count : max(membership.voters.count, former))
         let configuration = GroupConfiguration(
-            membership: membership, records: records, level: level ?? self.level, vacancies: UInt8(clamping: vacancies))
+            membership: membership, records: records, level: level ?? self.level, vacancies: UInt8(clamping: vacancies),
+            standbys: standbys)
         leader.append(configuration, at: position)
         return result
     }
