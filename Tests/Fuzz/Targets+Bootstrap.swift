@@ -70,7 +70,7 @@ extension FuzzTarget {
             guard cluster.run(until: { cluster.leader != nil }), let node = leader.node else {
                 throw TestError("no leader was elected")
             }
-            let joining = Joining(node, plan: FormatPlan(cluster: newCluster, initialVoters: [:]), address: nil)
+            let joining = Joining(node, plan: nil, address: nil)
             var choices = ByteReader(input)
             while !choices.isAtEnd {
                 let (request, deadline) = (choices.counted(), node.clock.now + .seconds(1))

@@ -46,15 +46,14 @@ package struct BootstrapFile {
         try DataDirectory.format(disk, identity: identity, settings: settings, entropy: entropy)
     }
 
-    /// Voids the ticket of a formatted directory, and returns what the node tells empty peers. Call it before the node
-    /// runs: a directory that loses its log later must not be an initial voter again.
-    package static func finish(_ disk: any Disk, cluster: ClusterID) throws(DiskError) -> FormatPlan {
+    /// Voids the ticket of a formatted directory. Call it before the node runs: a directory that loses its log later
+    /// must not be an initial voter again. Returns the plan of the directory; nil if an operator has formatted it.
+    package static func finish(_ disk: any Disk, cluster: ClusterID) throws(DiskError) -> FormatPlan? {
         let file = try read(disk)
         if let file, file.ticket != 0 { try BootstrapFile(ticket: 0, plan: file.plan).write(to: disk) }
         // A killed process may have replaced the file without making that durable.
         if file != nil { try disk.syncDirectory("") }
-        if let plan = file?.plan, plan.cluster == cluster { return plan }
-        return FormatPlan(cluster: cluster, initialVoters: [:])
+        return file?.plan?.cluster == cluster ? file?.plan : nil
     }
 
     private func write(to disk: any Disk) throws(DiskError) {

@@ -15,15 +15,20 @@ package final class Joining {
 
     /// Called on the leader when a change that a node has requested is committed.
     package var onChange: ((MembershipChange) -> Void)?
+    /// Whether this node asks the leader to add it. A directory that an operator has formatted waits for that
+    /// operator, who may want a standby.
+    package let addsItself: Bool
     private unowned let node: Node
     private let plan: FormatPlan
     private let address: Endpoint?
     private var nextRequest = 0
 
-    /// `address` is this node's address for its peers; nil if an operator adds and promotes this node.
-    package init(_ node: Node, plan: FormatPlan, address: Endpoint?) {
+    /// `plan` is nil if an operator has formatted the directory. `address` is this node's address for its peers; nil
+    /// without `auto-format`.
+    package init(_ node: Node, plan: FormatPlan?, address: Endpoint?) {
+        addsItself = plan != nil && address != nil
         self.node = node
-        self.plan = plan
+        self.plan = plan ?? FormatPlan(cluster: node.identity.cluster, initialVoters: [:])
         self.address = address
         node.router.serve(Self.protocolID) { [weak self] request, respond in
             do throws(DecodeError) {
@@ -50,7 +55,7 @@ package final class Joining {
     package var isUnderWay: Bool {
         guard address != nil, node.identity.membership.voters.isEmpty else { return false }
         let known = node.replica.membership.announcedConfiguration
-        guard hasThisDirectory(known) else { return true }
+        guard hasThisDirectory(known) else { return addsItself }
         return !(known.membership.voters + known.standbys).contains(node.identity.node.rawValue)
     }
 

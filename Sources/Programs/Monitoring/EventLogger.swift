@@ -19,8 +19,11 @@ package struct EventLogger {
     let logger: LineLogger
     let replica: Replica
     let configuration: Configuration
+    /// See `Joining.addsItself`.
+    private let addsItself: Bool
 
-    package init(logger: LineLogger, replica: Replica, configuration: Configuration) {
+    package init(logger: LineLogger, replica: Replica, configuration: Configuration, addsItself: Bool = false) {
+        self.addsItself = addsItself
         self.logger = logger
         self.replica = replica
         self.configuration = configuration
@@ -115,7 +118,7 @@ package struct EventLogger {
             logger.log(configuration.formatsItself ? .warning : .error, text, ["peer": peer])
         case .otherClusterRefused(let peer):
             logger.error("peer belongs to another cluster with this id, such as an earlier restore", ["peer": peer])
-        case .awaitingMembership where configuration.formatsItself, .nodeIDInUse where configuration.formatsItself:
+        case .awaitingMembership where addsItself, .nodeIDInUse where addsItself:
             logger.info("not a member yet: this node is asking the leader to add it")
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
         case .nodeIDInUse:

@@ -177,7 +177,8 @@ package final class HoldfastServer {
 
     private func observeEvents() {
         let replica = hub.replica
-        let events = EventLogger(logger: logger, replica: replica, configuration: configuration)
+        let addsItself = admin.api.context.startup?.addsItself == true
+        let events = EventLogger(logger: logger, replica: replica, configuration: configuration, addsItself: addsItself)
         runtime.onRoleChange = { [admin] change in
             events.log(change)
             admin.api.onRoleChange()

@@ -116,6 +116,20 @@ def test_a_standby_never_promotes_itself(new_cluster):
 
 
 @pytest.mark.slow
+def test_a_directory_that_an_operator_has_formatted_waits_to_be_added(new_cluster):
+    cluster = new_cluster(node_type=AutoNode)
+    leader, standby, other = leader_and_followers(cluster)
+    standby.wipe()
+    cluster.change("remove", "--node", standby.number)
+    identity = ("--cluster-id", leader.status()["cluster"], "--node-id", standby.number)
+    holdfast(cluster, "format", "--join", "--data", standby.data, *identity)
+    standby.start()
+    wait_until(lambda: "add this node with 'holdfast cluster add'" in standby.log.read_text(), 30, "the advice")
+    cluster.change("add", "--node", standby.number, "--peer", f"{standby.host}:{standby.peer_port}", "--learner")
+    assert_members(cluster, standby, sorted([leader.number, other.number]), [standby.number])
+
+
+@pytest.mark.slow
 def test_all_volumes_are_replaced_in_turn(new_cluster):
     """The log needs several messages, so the last node at first knows only members that no longer exist."""
     cluster = new_cluster(node_type=AutoNode)

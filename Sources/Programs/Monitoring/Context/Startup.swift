@@ -19,7 +19,7 @@ package final class Startup {
 
     private let firstUser: FirstUser?
     private unowned let context: AdminContext
-    private let joining: Joining
+    let joining: Joining
     private var isCreatingUser = false
     private var isAsking = false
     private var hasCaughtUp = false
@@ -58,6 +58,8 @@ package final class Startup {
 
     /// Error for all HTTP logins until the node has caught up. Its old state may accept a password that was replaced.
     package var loginError: AdminError? { hasCaughtUp ? nil : AdminError(503, "not-ready", UserOperations.staleReason) }
+
+    package var addsItself: Bool { joining.addsItself }
 
     package var owesFirstUser: Bool { firstUser != nil && FirstUser.isDue(in: hub.broker) }
 

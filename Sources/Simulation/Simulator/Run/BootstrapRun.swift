@@ -156,6 +156,7 @@ package final class BootstrapRun: CommitWaiter {
                 tickets[id] = tickets[id] ?? file.ticket
             } else {
                 let plan = try BootstrapFile.finish(disk, cluster: try Node.readIdentity(disk).identity.cluster)
+                guard let plan else { throw Violation(description: "node \(id) has forgotten its plan") }
                 disk.callsUntilPowerLoss = nil
                 try serve(machine, plan)
             }
