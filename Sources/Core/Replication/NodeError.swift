@@ -56,18 +56,26 @@ extension NodeError {
 }
 
 extension NodeError: CustomStringConvertible {
-    private static let rejoinAdvice = """
-        If this node has lost its data, it must join again: entries that it has acknowledged are gone. Remove it from \
-        the cluster ('holdfast cluster remove --node N'), prepare an empty directory ('holdfast format --join'), start \
-        the node, and add it ('holdfast cluster add')
-        """
+    /// Steps that replace a node whose data is lost or unusable, in whole sentences. `node` is nil if the id is
+    /// unknown. The handbook has the same steps under "Replace a node".
+    package static func replacementAdvice(for node: NodeID?) -> String {
+        let id = node?.description ?? "N"
+        return """
+            To replace \(node == nil ? "the node" : "node \(id)"), stop it and move its data aside. With auto-format, \
+            start it with an empty directory, and it joins by itself. Otherwise, run 'holdfast cluster remove --node \
+            \(id)' and 'holdfast format --join', start it, and run 'holdfast cluster add', with --learner for a standby.
+            """
+    }
+
+    private static func rejoinAdvice(for node: NodeID? = nil) -> String {
+        replacementAdvice(for: node) + " That needs a working majority. If there is none, run 'holdfast recover' on an "
+            + "intact node, or 'holdfast restore' with a backup"
+    }
 
     private static func advice(after loss: LogStoreError) -> String {
-        var remedy = "run 'holdfast recover' on an intact node, or 'holdfast restore' with a backup"
-        if case .segmentDamaged = loss {
-            remedy += ". Without either, 'holdfast recover' with --give-up-damaged saves this node's intact entries"
-        }
-        return "\(rejoinAdvice). That needs a working majority. If there is none, \(remedy)"
+        guard case .segmentDamaged = loss else { return rejoinAdvice() }
+        return rejoinAdvice()
+            + ". Without either, 'holdfast recover' with --give-up-damaged saves this node's intact entries"
     }
 
     package var description: String {
@@ -88,7 +96,7 @@ extension NodeError: CustomStringConvertible {
             """
             entry \(index) is committed here, but node \(peer) has another one. This directory may have the only copy \
             of acknowledged records, so its log is not changed. To read them, run 'holdfast recover --salvage \
-            --data DIR --to NEW'. Then replace the node with an empty directory
+            --data DIR --to NEW'. \(Self.rejoinAdvice())
             """
         case .damageCut(let first):
             "the damaged entry \(first) cannot be repaired; the log now ends before it, and the node is restarting"
@@ -113,22 +121,20 @@ extension NodeError: CustomStringConvertible {
         case .notFormatted:
             """
             not formatted: there is no identity file. A node of a new cluster is prepared with 'holdfast format'. \
-            \(Self.rejoinAdvice)
+            A node that has lost its data must be replaced. \(Self.rejoinAdvice())
             """
         case .badIdentity(let reason): "bad identity file: \(reason)"
         case .badSnapshot(let reason): "bad snapshot: \(reason)"
         case .impossibleTerm(let term, let last):
             "term-and-vote has term \(term), more than 2^32 ahead of the log's term \(last); this data cannot be used. "
-                + Self.rejoinAdvice
+                + Self.rejoinAdvice()
         case .unsupportedLevel(let level, let supported):
             "the cluster is at level \(level), but this node supports only \(supported.words). Start it with a build "
                 + "that supports level \(level) ('holdfast version')"
         case .wrongDataDirectory(let node):
             """
             the cluster knows node \(node) with a different data directory, and entries that it has \
-            acknowledged are not here. Remove node \(node) from the cluster ('holdfast cluster remove --node \
-            \(node)'), delete this directory, prepare it again ('holdfast format --join'), start the node, and add it \
-            ('holdfast cluster add')
+            acknowledged are not here. \(Self.rejoinAdvice(for: node))
             """
         }
     }

@@ -31,11 +31,12 @@ extension Command {
             that has the same cluster id and is owned by you.
 
             Never use --peers to reformat a node that has lost its data, because the other nodes rely on what it had
-            stored. Replace it instead:
+            stored. Replace it instead: stop it and move its data aside. With auto-format, start it with an empty
+            directory, and it joins by itself. Otherwise:
               1. 'holdfast cluster remove' removes the node from the cluster.
               2. 'holdfast format --join --key-file FILE' initializes an empty directory.
               3. 'holdfast serve' starts the node.
-              4. 'holdfast cluster add' adds it again. It then copies all data from the other nodes.
+              4. 'holdfast cluster add' adds it again, with --learner for a standby. It then copies all data.
             """,
         examples: [#"holdfast format --config /etc/holdfast/holdfast.conf --cluster-id "$CLUSTER_ID""#]
     ) { typed throws(CommandError) in

@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastNode
 import HoldfastPorts
 import HoldfastReports
 import HoldfastSystemIO
@@ -58,6 +59,12 @@ import Testing
         #expect(alarms[1].text == "Node 2 is not responding to node 1.")
         let advice = alarms.map(\.advice).joined()
         #expect(!advice.contains("recover") && !advice.contains("remove"))
+    }
+
+    @Test func aLostNodeHasOneRecipe() {
+        let recipe = NodeError.replacementAdvice(for: NodeID(3))
+        #expect(reports([[:], [:], nil], leader: NodeID(1)).alarms.map { $0.advice.hasSuffix(recipe) } == [true])
+        #expect(NodeError.wrongDataDirectory(NodeID(3)).description.contains(recipe))
     }
 
     @Test func anIsolatedNodeIsCutOff() {

@@ -17,8 +17,8 @@ extension Command {
               1. 'holdfast format --join --key-file FILE' initializes an empty data directory with the cluster key.
               2. 'holdfast serve' starts the node. List the existing nodes and the new one in its --peers.
 
-            The node joins as a learner, copies all data, and then becomes a voter. If a node has lost its data, remove
-            it with 'holdfast cluster remove' before adding it again. It can keep its id.
+            The node joins as a learner, copies all data, and then becomes a voter. To replace a node that has lost its
+            data, see 'holdfast help format'.
             """,
         examples: ["holdfast cluster add --node 4 --peer node4:7001 --key-file /var/lib/holdfast/cluster.key"]
     ) { arguments throws(CommandError) in
@@ -58,7 +58,8 @@ extension Command {
             The removed node exits with code 0. If it is down, it exits the next time it starts. Its data directory
             cannot be reused. If you remove the leader, another node takes over.
 
-            To replace a node, add the new one before removing the old one.
+            To move a healthy node to another machine, add the new node before removing the old one. To replace a node
+            that has lost its data, see 'holdfast help format'.
             """,
         examples: ["holdfast cluster remove --node 3 --key-file /var/lib/holdfast/cluster.key"]
     ) { arguments throws(CommandError) in

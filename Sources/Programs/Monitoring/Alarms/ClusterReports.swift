@@ -86,7 +86,7 @@ package struct ClusterReports {
                     "It may be left over from an earlier restore. Stop it, empty its directory, and restore it again.")
         }
         // Only a leader can remove a node, and a node without a leader may be the one that is cut off.
-        let removal = " Only if its data is lost permanently, run 'holdfast cluster remove --node \(id)'."
+        let removal = " Replace it only if its data is lost permanently. " + NodeError.replacementAdvice(for: id)
         let advice =
             member.isConnected
             ? "It is connected, so it is hung, is overloaded, or its network has just failed. Read its log."

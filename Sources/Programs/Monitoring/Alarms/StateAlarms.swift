@@ -28,7 +28,6 @@ extension StateDifference {
         return Alarm(
             code: .statesDiffer, level: .red, node: node,
             text: "Node \(node) has a different state from the majority after the same log entry. \(effect)",
-            advice: first + "Run 'holdfast cluster remove --node \(node)', and move its data directory aside. "
-                + "Then format an empty one with --join, start the node, and run 'holdfast cluster add'.")
+            advice: first + NodeError.replacementAdvice(for: node))
     }
 }
