@@ -17,7 +17,7 @@ extension FuzzTarget {
             let empty = Answer.empty(ticket: 8, peers: initialVoters)
             let scripts: [[(choice: UInt8, answer: Answer, round: UInt64)]] = [
                 [(1, empty, 2), (2, empty, 2), (1, empty, 3), (2, empty, 3)], [(4, empty, 9), (8, empty, 2)],
-                [(2, .formatted(plan, .notLeader), 2)], [(2, .formatted(plan, .idInUse), 2)],
+                [(2, .formatted(plan, .notLeader(advice: "Wait.")), 2)], [(2, .formatted(plan, .idInUse), 2)],
                 [(2, .formatted(FormatPlan(cluster: newCluster, initialVoters: [:]), .open), 2)],
             ]
             return scripts.flatMap { script in

@@ -79,20 +79,22 @@ package struct EmptyNode {
     /// Reason why the node waits, with advice for the operator.
     package var reason: String {
         var survivors: [NodeID] = []
+        var advice: String?
         var mismatch: String?
         for peer in others {
             switch answers[peer] {
             case .formatted(_, .idInUse):
                 return "another process is running as node \(node); stop it, or correct node-id"
-            case .formatted: survivors.append(peer)
+            case .formatted(_, .notLeader(let given)):
+                survivors.append(peer)
+                advice = advice ?? given
             case .empty(_, let named) where named != peers:
                 mismatch = "the peers of node \(peer) are \(Self.list(named)); give all nodes the same peers"
-            case .empty, nil: break
+            case .empty, .formatted(_, .open), nil: break
             }
         }
-        if !survivors.isEmpty {
-            return "a cluster exists on \(Self.list(survivors)), but it has no leader among the peers. Start its other "
-                + "nodes. If most nodes have lost their data, stop a survivor and run 'holdfast recover' on it"
+        if let advice {
+            return "a cluster exists on \(Self.list(survivors)), but it has no leader among the peers. \(advice)"
         }
         let unreachable = others.filter { answers[$0] == nil }
         if unreachable.isEmpty { return mismatch ?? "all peers are empty; node \(peers[0]) has to reach them all" }

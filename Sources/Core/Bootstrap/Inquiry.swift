@@ -14,11 +14,12 @@ enum Answer: Equatable {
     case empty(ticket: UInt64, peers: [NodeID])
     case formatted(FormatPlan, Admission)
 
-    enum Admission: UInt8 {
-        case notLeader = 1
+    enum Admission: Equatable {
+        /// `advice` is the node's `Joining.advice`.
+        case notLeader(advice: String)
         /// The node leads, and has a link to another process with the id of the empty node.
-        case idInUse = 2
-        case open = 3
+        case idInUse
+        case open
     }
 }
 
@@ -45,8 +46,9 @@ extension FormatPlan {
     }
 }
 
-/// Byte layout: round u64; then 0, ticket u64, count u16 and the ids; or the admission u8 and the plan. Later builds
-/// may add fields at the end of an inquiry or an answer.
+/// Byte layout: round u64; then 0, ticket u64, count u16 and the ids; or the admission u8 and the plan. The
+/// admission is 1 (not the leader; length u16 and the advice follow it), 2 (id in use) or 3 (open). Later builds may
+/// add fields at the end of an inquiry or an answer.
 extension Answer {
     static func round(of frame: ByteSlice) -> UInt64? { frame.count < 8 ? nil : frame.uint64(at: 0) }
 
@@ -60,7 +62,7 @@ extension Answer {
             writer.uint16(UInt16(peers.count))
             for peer in peers { writer.uint32(peer.rawValue) }
         case .formatted(let plan, let admission):
-            writer.uint8(admission.rawValue)
+            admission.encode(into: &writer)
             plan.encode(into: &writer)
         }
         return writer.finish()
@@ -70,7 +72,7 @@ extension Answer {
         var reader = ByteReader(frame)
         _ = try reader.uint64()
         let kind = try reader.uint8()
-        if let admission = Admission(rawValue: kind) {
+        if let admission = try Admission(kind: kind, reading: &reader) {
             self = .formatted(try FormatPlan(reading: &reader), admission)
             return
         }
@@ -79,5 +81,29 @@ extension Answer {
         var peers: [NodeID] = []
         for _ in 0..<(try reader.uint16()) { peers.append(NodeID(try reader.uint32())) }
         self = .empty(ticket: ticket, peers: peers)
+    }
+}
+
+extension Answer.Admission {
+    fileprivate func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .notLeader(let advice):
+            writer.uint8(1)
+            writer.uint16(UInt16(clamping: advice.utf8.count))
+            writer.text(advice)
+        case .idInUse: writer.uint8(2)
+        case .open: writer.uint8(3)
+        }
+    }
+
+    fileprivate init?(kind: UInt8, reading reader: inout ByteReader) throws(DecodeError) {
+        switch kind {
+        case 1:
+            let length = Int(try reader.uint16())
+            self = .notLeader(advice: try reader.text(length))
+        case 2: self = .idInUse
+        case 3: self = .open
+        default: return nil
+        }
     }
 }

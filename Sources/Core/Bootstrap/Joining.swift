@@ -12,9 +12,13 @@ import HoldfastRaft
 package final class Joining {
     static let protocolID = ProtocolID(rawValue: 3)
     private static let requestInterval = Duration.milliseconds(100)
+    /// Time after its last inquiry for which a peer counts as empty.
+    private static let inquiryTimeout = Duration.seconds(2)
 
     /// Called on the leader when a change that a node has requested is committed.
     package var onChange: ((MembershipChange) -> Void)?
+    /// Returns the advice for a node that waits because entries may be lost; nil if this node does not.
+    package var lossAdvice: () -> String? = { nil }
     /// Whether this node asks the leader to add it. A directory that an operator has formatted waits for that
     /// operator, who may want a standby.
     package let addsItself: Bool
@@ -22,6 +26,7 @@ package final class Joining {
     private let plan: FormatPlan
     private let address: Endpoint?
     private var nextRequest = 0
+    private var lastInquiries: [NodeID: Instant] = [:]
 
     /// `plan` is nil if an operator has formatted the directory. `address` is this node's address for its peers; nil
     /// without `auto-format`.
@@ -43,12 +48,44 @@ package final class Joining {
     /// Returns the answer for an empty node; nil if the inquiry is malformed.
     package func onInquiry(_ frame: ByteSlice, from peer: NodeID) -> ByteSlice? {
         node.replica.witnesses.onEmptyPeer(peer)
+        lastInquiries[peer] = node.clock.now
         // A leader that has just lost its majority admits nobody: `holdfast recover` will change the cluster id.
         let voters = node.replica.raft.membership.voters
         let hasMajority = node.replica.membership.activeVoterCount > voters.count / 2
         let leads = node.replica.leader != nil && hasMajority
-        let admission: Answer.Admission = !leads ? .notLeader : node.connectedPeers.contains(peer) ? .idInUse : .open
+        let admission: Answer.Admission =
+            !leads ? .notLeader(advice: advice) : node.connectedPeers.contains(peer) ? .idInUse : .open
         return Answer.round(of: frame).map(Answer.formatted(plan, admission).encoded)
+    }
+
+    /// Whether `peer` is running with an empty data directory, and waiting to join.
+    package func isEmpty(_ peer: NodeID) -> Bool {
+        guard let time = lastInquiries[peer], !node.connectedPeers.contains(peer) else { return false }
+        return node.clock.now - time < Self.inquiryTimeout
+    }
+
+    /// Steps after which an empty node can join, in whole sentences. The empty node repeats them, because it does not
+    /// know the voters. So its log and this node's alarms name the same command.
+    package var advice: String {
+        if let leader = node.replica.leaderID {
+            return "An empty node joins by itself once it reaches the leader, node \(leader). If it does not, check "
+                + "its peers and the network."
+        }
+        let voters = node.replica.raft.membership.voters.map { NodeID($0) }
+        let quorum = voters.count / 2 + 1
+        let recovery = "stop a surviving node and run 'holdfast recover' on it."
+        if !voters.isEmpty, voters.count(where: { !isEmpty($0) }) < quorum {
+            return "At least half of the voters have lost their data. Unless you can bring it back, " + recovery
+        }
+        let present = voters.count { voter in
+            voter == node.identity.node
+                || node.connectedPeers.contains(voter) && !node.replica.membership.isUnknownPeer(voter)
+        }
+        if present < quorum {
+            return "Start the missing nodes with their data, or check the network. Only if at least half of the voters "
+                + "have lost their data, " + recovery
+        }
+        return lossAdvice() ?? "Keep all nodes running. If they elect no leader, see 'holdfast status'."
     }
 
     /// Whether this node joins by itself, and is neither a voter nor a standby yet.

@@ -13,8 +13,8 @@ package struct EventLogger {
     private static let oldCopyAdvice = "this node will neither vote nor acknowledge until the other nodes respond"
     private static let chainText = "log differs from a peer's; stop both nodes and compare them with 'holdfast verify'"
     private static let missingText = "deleted data files cannot be rewritten; do not stop this node"
-    private static let idInUseText =
-        "the cluster knows this node's id with a different data directory; remove that member first"
+    private static let noMajorityAdvice = "If no majority has its data, run 'holdfast recover' on a surviving node."
+    private static let idInUseText = "the cluster knows this node's id with a different data directory"
 
     let logger: LineLogger
     let replica: Replica
@@ -122,7 +122,8 @@ package struct EventLogger {
             logger.info("not a member yet: this node is asking the leader to add it")
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
         case .nodeIDInUse:
-            logger.error("\(Self.idInUseText): 'holdfast cluster remove --node \(configuration.node)'")
+            let advice = Alarm.adviceForNewDirectory(of: configuration.node) + " " + Self.noMajorityAdvice
+            logger.error(Self.idInUseText, ["advice": advice])
         }
     }
 

@@ -91,7 +91,8 @@ package final class StatusReporter: AdminHandler {
             (ByteString($0.descriptor.name), (context.listeners.address(of: $0)?.description).jsonValue)
         }
         let links = context.peers.contacts.map { peer, isReachable -> Report<LinkFields> in
-            [\.node: peer, \.reachable: isReachable, \.cut: context.peers.links.cuts.contains(peer)]
+            let isCut = context.peers.links.cuts.contains(peer)
+            return [\.node: peer, \.reachable: isReachable, \.cut: isCut, \.empty: isEmpty(peer)]
         }
         let process: Report<StatusFields> = [
             \.connections: hub.connectionCount, \.resident: ProcessMetrics.residentBytes ?? 0,

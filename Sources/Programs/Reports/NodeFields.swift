@@ -85,6 +85,8 @@ package enum LinkFields {
     package static var node: Field<Int64> { Field() }
     package static var reachable: Field<Bool> { Field() }
     package static var cut: Field<Bool> { Field() }
+    /// Whether the peer is running without its data.
+    package static var empty: Field<Bool> { Field() }
 }
 
 /// A member as the leader sees it.

@@ -67,6 +67,18 @@ import Testing
         #expect(NodeError.wrongDataDirectory(NodeID(3)).description.contains(recipe))
     }
 
+    @Test func anEmptyNodeIsNotDown() {
+        let members = [
+            ClusterReports.Member(id: NodeID(1), isConnected: false, report: [:]),
+            ClusterReports.Member(id: NodeID(2), isConnected: false, isEmpty: true, report: nil),
+            ClusterReports.Member(id: NodeID(3), isConnected: false, report: nil),
+        ]
+        let reports = ClusterReports(
+            members: members, collector: NodeID(1), leader: nil, best: [:], adviceForEmptyNodes: "Start node 3.")
+        #expect(reports.alarms.map(\.code) == [.noLeader, .nodeEmpty, .nodeDown])
+        #expect(reports.alarms[0].advice == "Start node 3.")
+    }
+
     @Test func anIsolatedNodeIsCutOff() {
         let link: Document = ["node": 3, "reachable": false, "cut": true]
         let report: Document = ["status": ["links": [link]] as Document]

@@ -196,7 +196,7 @@ def test_the_overview_shows_all_nodes_and_counts_traffic(api, cluster, topic, to
         assert f'\nholdfast_topic_{metric}{{topic="{name}"}} {value}\n' in metrics
     for shown, node in zip(tool("status")["nodes"], later["nodes"], strict=True):
         added = set(node) - set(api.fits(shown, "Node", closed=False))
-        assert added == {"voter", "peer", "admin", "adminTLS", "lag", "lagMilliseconds", "inSync", "copy"}
+        assert added == {"empty", "voter", "peer", "admin", "adminTLS", "lag", "lagMilliseconds", "inSync", "copy"}
 
 
 @pytest.mark.slow

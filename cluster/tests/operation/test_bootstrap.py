@@ -2,6 +2,7 @@
 
 import base64
 import http.client
+import re
 import shutil
 import subprocess
 from contextlib import closing
@@ -47,6 +48,37 @@ class AutoNode(Node):
         assert port_is_free(self.kafka_port) and not (self.data / "identity").exists()
 
 
+def assert_same_advice(cluster, survivor, empty_nodes, advice):
+    """Checks that the empty nodes and the survivor give this advice. Returns the survivor's status."""
+    for node in empty_nodes:
+        node.waits(advice)
+
+    def status():
+        text = holdfast(cluster, "status", "--admin", survivor.admin, code=1)
+        return advice in text and text
+
+    shown = wait_until(status, 30, "the survivor's advice")
+    for node in empty_nodes:
+        assert f"Node {node.number} is running without its data" in shown, shown
+        assert f"Node {node.number} is not responding" not in shown, shown
+        assert re.search(rf"^{node.number} +empty ", shown, re.MULTILINE), shown
+    return shown
+
+
+@pytest.mark.slow
+def test_an_empty_node_waits_for_a_node_that_is_down(new_cluster):
+    cluster = new_cluster(node_type=AutoNode)
+    survivor, empty, down = leader_and_followers(cluster)
+    down.stop()
+    empty.wipe()
+    wait_until(lambda: survivor.status()["role"] != "leader", 30, "the leader to step down")
+    empty.start()
+    shown = assert_same_advice(cluster, survivor, [empty], "Start the missing nodes with their data")
+    assert f"Node {down.number} is not responding" in shown
+    down.start()
+    assert cluster.wait_ready(60).status()["voters"] == [1, 2, 3]
+
+
 @pytest.mark.slow(seconds=15)
 def test_lost_volumes_lose_no_record_and_make_no_second_cluster(new_cluster):
     cluster = new_cluster(node_type=AutoNode)
@@ -68,6 +100,7 @@ def test_lost_volumes_lose_no_record_and_make_no_second_cluster(new_cluster):
     survivor.start()
     for node in (one, two):
         node.waits("a cluster exists on node 3,")
+    assert_same_advice(cluster, survivor, [one, two], "At least half of the voters have lost their data. Unless")
     wait_until(lambda: "run 'holdfast recover'" in one.log.read_text(), 30, "the advice in the log")
     assert "holdfast recover" in run("health", "--admin", one.admin)[2] and not survivor.ready()
 

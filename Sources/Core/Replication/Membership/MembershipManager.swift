@@ -65,6 +65,9 @@ package final class MembershipManager {
         return consensus.members.peerIdentities.hello(of: member.rawValue)?.advertisement ?? Advertisement()
     }
 
+    /// Whether `peer` is connected with another data directory than the one that the log records for its id.
+    package func isUnknownPeer(_ peer: NodeID) -> Bool { consensus.members.isUnknownPeer(peer) }
+
     /// Whether the log has this node's current addresses, so that the other nodes can tell them to clients.
     var isAdvertised: Bool {
         announcedConfiguration.record(of: context.node.rawValue).advertisement

@@ -117,7 +117,7 @@ package final class OverviewResource: AdminHandler {
         let isLagKnown = follower?.matched != 0 || follower?.answers == true
         let lag = reports.leader == member.id ? 0 : isLagKnown ? follower?.lag : nil
         let known: Document = [
-            "id": member.id, "reachable": member.isReachable, "voter": isVoter(member.id),
+            "id": member.id, "reachable": member.isReachable, "empty": member.isEmpty, "voter": isVoter(member.id),
             "peer": context.peers.endpoint(of: member.id)?.description, "lag": lag,
             "admin": member.report?.admin, "adminTLS": member.report?.adminTLS == true,
         ]

@@ -7,6 +7,8 @@ package enum NodeReport: Sendable {
     case unreachable(AdminAddress, String)
     /// The node at the address gets no report from this member.
     case unreachableMember(Int64, via: AdminAddress)
+    /// The node at the address knows that this member is running with an empty data directory.
+    case emptyMember(Int64, via: AdminAddress)
     /// The node runs, but has responded with an error.
     case refused(AdminAddress, AdminErrorResponse)
 
@@ -98,6 +100,11 @@ package struct ClusterStatus {
             return .object([
                 ("id", .integer(id)), ("address", .null), ("reachable", .bool(false)),
                 ("error", .string("no report through the node at \(address)")),
+            ])
+        case .emptyMember(let id, _):
+            return .object([
+                ("id", .integer(id)), ("address", .null), ("reachable", .bool(false)), ("empty", .bool(true)),
+                ("error", .string("the node is empty and waiting to join")),
             ])
         case .unreachable(let address, let reason):
             return .object([
@@ -232,6 +239,8 @@ package struct ClusterStatus {
             return ["?", "refuses", "-", "-", "-", "-", "-", "-", "-", "-", "\(address) (\(response.message))"]
         case .unreachableMember(let id, let address):
             return ["\(id)", "unreachable", "-", "-", "-", "-", "-", "no", "-", "-", "via \(address)"]
+        case .emptyMember(let id, let address):
+            return ["\(id)", "empty", "-", "-", "-", "-", "-", "no", "-", "-", "via \(address)"]
         case .unreachable(let address, let reason):
             return ["?", "unreachable", "-", "-", "-", "-", "-", "no", "-", "-", "\(address) (\(reason))"]
         case .responded(let address, let json):

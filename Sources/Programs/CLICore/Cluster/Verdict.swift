@@ -28,7 +28,7 @@ struct Verdict {
         case .responded(_, let overview): return Verdict(overview: Report(json: overview))
         case .refused(_, let response): Console.error("the alarms are not known: \(response.message)")
         case .unreachable(_, let reason): Console.error("the alarms are not known: \(reason)")
-        case .unreachableMember: break
+        case .unreachableMember, .emptyMember: break
         }
         return nil
     }

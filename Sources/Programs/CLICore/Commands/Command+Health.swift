@@ -122,6 +122,7 @@ extension Command {
     private static func unreadyMembers(_ members: [NodeReport]) -> [String] {
         members.compactMap { member in
             if case .unreachableMember(let id, _) = member { return "node \(id) is not responding" }
+            if case .emptyMember(let id, _) = member { return "node \(id) is empty and waiting to join" }
             guard let status = member.document, status.relayed, !status.ready else {
                 return nil
             }

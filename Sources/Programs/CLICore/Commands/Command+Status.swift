@@ -108,7 +108,8 @@ extension ClusterStatus {
             if member?.connected == true {
                 Console.error("node \(id) is connected, but is not sending a report; it is slow or hung")
             }
-            return .unreachableMember(id, via: address)
+            let isEmpty = best.document?.links.contains { $0.node == id && $0.empty } == true
+            return isEmpty ? .emptyMember(id, via: address) : .unreachableMember(id, via: address)
         }
     }
 

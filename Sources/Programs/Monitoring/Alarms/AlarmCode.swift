@@ -3,6 +3,7 @@ package enum AlarmCode: String, CaseIterable {
     // Nodes and links
     case noLeader = "no-leader"
     case nodeDown = "node-down"
+    case nodeEmpty = "node-empty"
     case linkBroken = "link-broken"
     case nodeCutOff = "node-cut-off"
     case otherCluster = "other-cluster"

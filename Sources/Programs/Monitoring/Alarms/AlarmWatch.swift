@@ -118,7 +118,9 @@ package final class AlarmWatch: AdminHandler {
 
     /// Asks the other nodes for their reports, but only while this node misses one of them, or a leader.
     private func checkContacts() {
-        let missesNode = context.peers.contacts.contains { !$0.isReachable } || nodes.contains(where: replica.isForeign)
+        let missesNode =
+            context.peers.contacts.contains { !$0.isReachable }
+            || nodes.contains { replica.isForeign($0) || isEmpty($0) }
         guard missesNode || replica.leaderID == nil else {
             contactAlarms = []
             return

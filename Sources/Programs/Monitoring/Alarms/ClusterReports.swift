@@ -1,4 +1,5 @@
 import HoldfastAdminCore
+import HoldfastBootstrap
 import HoldfastBytes
 import HoldfastNode
 import HoldfastPorts
@@ -12,6 +13,8 @@ package struct ClusterReports {
         package let isConnected: Bool
         /// Whether the node at this member's address belongs to another cluster with the same id.
         var isForeign = false
+        /// Whether the node is running without its data. It then either waits to join, or has a new directory.
+        package var isEmpty = false
         /// The node's report for the overview; nil if it does not respond.
         package let report: Report<NodeOverviewFields>?
 
@@ -25,6 +28,8 @@ package struct ClusterReports {
     package let leader: NodeID?
     /// The leader's report, or the collector's report if the leader has sent none.
     package let best: Report<NodeOverviewFields>
+    /// The collector's `Joining.advice`.
+    var adviceForEmptyNodes = ""
 
     /// All alarms. Without a leader, they leave out those about the cluster's state, which may be out of date.
     package var alarms: [Alarm] {
@@ -39,7 +44,7 @@ package struct ClusterReports {
         let missing = members.filter { member in
             // A cut explains why a node does not answer.
             let isCutOff = broken.contains { $0.isCut && [$0.sender, $0.receiver].contains(Int64(member.id.rawValue)) }
-            return member.isReachable ? member.isForeign : !isCutOff
+            return member.isEmpty || (member.isReachable ? member.isForeign : !isCutOff)
         }
         return (leader == nil ? [noLeader] : [])
             + linkAlarms(about: broken) + missing.map(alarm(about:))
@@ -71,6 +76,7 @@ package struct ClusterReports {
                 "It can reach \(count) of \(members.count) nodes. The others may have a leader, so ask them, too. "
                 + "Start the missing nodes. If they are running, check the network."
         }
+        if members.contains(where: \.isEmpty) { advice = adviceForEmptyNodes }
         if best.status.links.contains(where: { $0.cut }) {
             advice = "Its links were cut with cluster/cut. Run cluster/heal."
         }
@@ -85,6 +91,10 @@ package struct ClusterReports {
                 advice:
                     "It may be left over from an earlier restore. Stop it, empty its directory, and restore it again.")
         }
+        if member.isEmpty {
+            let text = "Node \(id) is running without its data."
+            return Alarm(code: .nodeEmpty, node: id, text: text, advice: advice(forEmpty: member))
+        }
         // Only a leader can remove a node, and a node without a leader may be the one that is cut off.
         let removal = " Replace it only if its data is lost permanently. " + NodeError.replacementAdvice(for: id)
         let advice =
@@ -94,16 +104,30 @@ package struct ClusterReports {
         let text = "Node \(id) is not responding" + (leader == nil ? " to node \(collector)." : ".")
         return Alarm(code: .nodeDown, node: id, text: text, advice: advice)
     }
+
+    private func advice(forEmpty member: Member) -> String {
+        if leader == nil { return "It can join once the cluster has a leader." }
+        let isFormatted = member.isConnected || member.isReachable
+        return isFormatted ? Alarm.adviceForNewDirectory(of: member.id) : adviceForEmptyNodes
+    }
 }
 
 extension AdminHandler {
+    /// Whether `peer` is running with an empty data directory, or with a new one that the cluster has not admitted.
+    func isEmpty(_ peer: NodeID) -> Bool {
+        context.startup?.joining.isEmpty(peer) == true || replica.membership.isUnknownPeer(peer)
+    }
+
     package func gatherReports(_ completion: @escaping (ClusterReports) -> Void) {
         let nodes = nodes
         gatherReports(of: nodes) { [self] documents in
+            let emptyNodes = documents.flatMap { $0?.status.links ?? [] }.filter { $0.empty }.map { $0.node }
             let members = zip(nodes, documents).map { id, report in
-                ClusterReports.Member(
+                // A node that is ready looks empty only to a peer whose log is out of date.
+                let isEmpty = emptyNodes.contains(Int64(id.rawValue)) && report?.status.ready != true
+                return ClusterReports.Member(
                     id: id, isConnected: node.connectedPeers.contains(id), isForeign: replica.isForeign(id),
-                    report: report)
+                    isEmpty: isEmpty, report: report)
             }
             let claimant = members.filter { $0.report?.source.fromLeader == true }
                 .max { $0.report?.source.term ?? 0 < $1.report?.source.term ?? 0 }
@@ -115,7 +139,7 @@ extension AdminHandler {
             completion(
                 ClusterReports(
                     members: members, collector: localID, leader: replica.isLeader ? localID : reported ?? known,
-                    best: best?.report ?? [:]))
+                    best: best?.report ?? [:], adviceForEmptyNodes: context.startup?.joining.advice ?? ""))
         }
     }
 
@@ -142,5 +166,13 @@ extension AdminHandler {
                 }
             }
         }
+    }
+}
+
+extension Alarm {
+    /// Remaining steps of `NodeError.replacementAdvice` for a node that has been formatted and started.
+    static func adviceForNewDirectory(of node: NodeID) -> String {
+        "If you have formatted it with --join, run 'holdfast cluster remove --node \(node)' and then "
+            + "'holdfast cluster add', with --learner for a standby."
     }
 }

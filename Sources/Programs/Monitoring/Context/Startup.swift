@@ -37,6 +37,7 @@ package final class Startup {
         joining.onChange = { [logger = context.logger] in
             logger.audit("changed the membership for a node with auto-format", ["change": "\($0)"])
         }
+        joining.lossAdvice = { [unowned node] in node.replica.witnesses.possibleLoss?.advice }
         context.peers.links.onInquiry = joining.onInquiry
         hub.users.areStale = configuration.access.checksClients
         configuration.access.logPolicy(to: context.logger)

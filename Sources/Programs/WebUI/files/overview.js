@@ -145,6 +145,7 @@ function charts(overview) {
 }
 
 function condition(node) {
+  if (node.empty) return state("Empty", "critical");
   if (!node.reachable) {
     return state(lastSeen(node.id) ? `No response since ${clock(lastSeen(node.id).time)}` : "No response", "critical");
   }
