@@ -10,17 +10,19 @@ struct TailHint: Equatable {
     static let offset: UInt64 = 8192
     /// The hint fills a block, so that the kernel need not read the block first.
     static let blockSize = 4096
-    static let size = 52
+    static let size = 60
     private static let padding = ByteSlice([UInt8](repeating: 0, count: blockSize - size))
     private static let magic: UInt32 = 0x4846_7431
 
-    /// `LogState.epoch` at the time of the write. A later truncation makes `last` void.
+    /// `LogState.epoch` at the time of the write. A later truncation limits `last`.
     var epoch: UInt32
     /// `LogState.sequence` at the time of the write. A later save makes `committed` void.
     var sequence: UInt64
     /// Last entry that the node may have acknowledged.
     var last: UInt64
     var committed: LogPoint
+    /// `Disk.cacheIdentity` at the time of the write. The hint is exact as long as the machine has this boot id.
+    var cacheIdentity: UInt64
 
     func encode() -> [ByteSlice] {
         var writer = ByteWriter(capacity: Self.size)
@@ -29,6 +31,7 @@ struct TailHint: Equatable {
         writer.uint64(sequence)
         writer.uint64(last)
         writer.logPoint(committed)
+        writer.uint64(cacheIdentity)
         writer.uint32(writer.withWrittenBytes { CRC32C.checksum($0) })
         return [writer.finish(), Self.padding]
     }
@@ -39,7 +42,8 @@ struct TailHint: Equatable {
         else { return nil }
         return TailHint(
             epoch: bytes.uint32(at: 4), sequence: bytes.uint64(at: 8), last: bytes.uint64(at: 16),
-            committed: LogPoint(index: bytes.uint64(at: 24), term: bytes.uint64(at: 32), chain: bytes.uint64(at: 40)))
+            committed: LogPoint(index: bytes.uint64(at: 24), term: bytes.uint64(at: 32), chain: bytes.uint64(at: 40)),
+            cacheIdentity: bytes.uint64(at: 48))
     }
 }
 
@@ -68,7 +72,9 @@ extension LogStore {
 
     func writeHint(isSynced: Bool = false) -> [DiskOperation] {
         isHintOutdated = false
-        let hint = TailHint(epoch: state.epoch, sequence: state.sequence, last: last.index, committed: committed)
+        let hint = TailHint(
+            epoch: state.epoch, sequence: state.sequence, last: last.index, committed: committed,
+            cacheIdentity: disk.cacheIdentity)
         guard isSynced else { return [.hint(stateFile, offset: TailHint.offset, hint.encode())] }
         return [.write(stateFile, offset: TailHint.offset, hint.encode()), .sync(stateFile)]
     }

@@ -30,7 +30,9 @@ import Testing
 
     /// Puts back the hint of an earlier moment, as a power failure may.
     private func forgetHints(after last: UInt64) {
-        let hint = TailHint(epoch: 0, sequence: 0, last: last, committed: .zero).encode().flatMap(\.array)
+        let boot = fixture.disk.cacheIdentity
+        let hint = TailHint(epoch: 0, sequence: 0, last: last, committed: .zero, cacheIdentity: boot).encode()
+            .flatMap(\.array)
         fixture.disk.losePower()
         fixture.disk.damage(fixture.path(FileNames.state)) { $0.replaceSubrange(Int(TailHint.offset)..., with: hint) }
     }

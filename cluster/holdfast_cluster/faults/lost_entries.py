@@ -16,7 +16,7 @@ from holdfast_cluster.faults.cuts import both_ways, cut, place
 from holdfast_cluster.faults.disks import await_sealed_segment, flip
 from holdfast_cluster.faults.placed import placed
 from holdfast_cluster.faults.rounds import LIVENESS_SECONDS, Round
-from holdfast_cluster.faults.segments import HEADER, Entry, newest_entries
+from holdfast_cluster.faults.segments import HEADER, Entry, hinted_index, newest_entries
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 
@@ -89,8 +89,10 @@ def flip_newest(round_: Round, entries: list[Entry]) -> str:
 
 @tail_fault("torn-newest", "the newest entries of one turn into zeros")
 def torn_newest(round_: Round, entries: list[Entry]) -> str:
-    first = round_.pick(entries)
-    # Half a header stays. Without any trace of the lost entries, no node could detect the loss.
+    # Zeros in an unfinished write are no loss, so the damage starts in a finished one.
+    hinted = hinted_index(entries[0].path)
+    first = round_.pick([entry for entry in entries if entry.index <= hinted] or entries)
+    # Half a header stays, so the log looks as after a torn write. Only the tail hint reveals the loss.
     start = first.start + HEADER.size // 2
     with open(first.path, "r+b") as handle:
         handle.seek(start)

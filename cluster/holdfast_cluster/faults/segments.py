@@ -9,6 +9,8 @@ from holdfast_cluster.nodes import Node
 FIRST_POSITION = 8192
 # Magic, salt, index and payload length
 HEADER = struct.Struct(">4s4xQQ32xI36x")
+# Index of the last entry in the state file's `TailHint`
+HINT = struct.Struct(">8208xQ")
 
 
 class Entry(NamedTuple):
@@ -30,6 +32,11 @@ def entries_of(path: Path) -> list[Entry]:
         entries.append(Entry(path, index, start, start + HEADER.size + length))
         start = (entries[-1].end + 7) // 8 * 8
     return entries
+
+
+def hinted_index(segment: Path) -> int:
+    """Last entry that the log of `segment` may have acknowledged. Later entries belong to an unfinished write."""
+    return HINT.unpack_from(segment.with_name("term-and-vote").read_bytes())[0]
 
 
 def segments_of(node: Node) -> list[Path]:

@@ -28,8 +28,11 @@ struct LogDirectory {
             state.flushed = base
             let slot = state.encode()
             let block = [slot, LogState.padding]
-            let hint = TailHint(epoch: 0, sequence: state.sequence, last: base.index, committed: .zero).encode()
-            try disk.replace(directory + "/" + FileNames.state, with: block + block + hint, directory: directory)
+            let hint = TailHint(
+                epoch: 0, sequence: state.sequence, last: base.index, committed: .zero,
+                cacheIdentity: disk.cacheIdentity)
+            let contents = block + block + hint.encode()
+            try disk.replace(directory + "/" + FileNames.state, with: contents, directory: directory)
             let parent = directory.lastIndex(of: "/").map { String(directory[..<$0]) } ?? ""
             try disk.syncDirectory(parent)
         }

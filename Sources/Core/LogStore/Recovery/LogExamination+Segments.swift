@@ -289,12 +289,13 @@ extension LogExamination {
 
     var tailReadFailure: DiskError? { segments.last?.scan.tailReadFailure }
 
-    /// Last entry that was written according to the hint, if the log ends before it.
+    /// Last entry that was written according to the hint, if the log ends before it and no truncation explains that.
     private var vanishedEnd: UInt64? {
-        hint.flatMap { $0.epoch == state.epoch && $0.last > last.index ? $0.last : nil }
+        guard let hint, hint.last > last.index else { return nil }
+        return state.isStale(epoch: hint.epoch, index: last.index + 1) ? nil : hint.last
     }
 
-    /// Whether acknowledged entries may have followed the last entry. Even a torn tail may be damage to such entries.
+    /// Whether acknowledged entries may have followed the last entry.
     var mayHaveLostTail: Bool {
         guard let active = segments.last else { return false }
         guard hint != nil, !active.hasGuessedHeader else { return true }
@@ -303,7 +304,21 @@ extension LogExamination {
         let hasRegularSize = active.size == settings.segmentBytes || hasGrown
         let isShortened = !hasRegularSize && active.size < active.scan.end + UInt64(EntryHeader.size)
         let endsInDamage = active.scan.damage.last?.last == last.index
-        return active.scan.hasTornTail || tailReadFailure != nil || vanishedEnd != nil || isShortened || endsInDamage
+        let mayBeDamage = active.scan.tornTail.map { !isInterruptedWrite($0, hasRegularSize: hasRegularSize) } ?? false
+        return mayBeDamage || tailReadFailure != nil || vanishedEnd != nil || isShortened || endsInDamage
+    }
+
+    /// Whether a torn tail that the hint does not name is a write that never finished, and so was never acknowledged.
+    private func isInterruptedWrite(_ tail: TornTail, hasRegularSize: Bool) -> Bool {
+        guard committed.index <= last.index else { return false }
+        return switch tail {
+        case .unwrittenSector: true
+        case .endOfFile: hasRegularSize
+        // Within one boot, the hint names every acknowledged entry.
+        case .garbled: hint?.cacheIdentity == disk.cacheIdentity
+        // Even the hint of this boot is outdated if the volume was detached, so clear damage always counts.
+        case .wrongByte: false
+        }
     }
 
     /// Determines the last entry of the log.
@@ -320,7 +335,7 @@ extension LogExamination {
             last = LogPoint(index: index, term: active.header.previous.term, chain: active.header.previousChainChecksum)
             lastIdentity = active.header.previous
         }
-        if active.scan.hasTornTail {
+        if active.scan.tornTail != nil {
             report(path(FileNames.segment(active.header.first)), "torn tail truncated after entry \(index)")
         } else if let vanishedEnd {
             report(path(FileNames.segment(active.header.first)), "entries \(index + 1) to \(vanishedEnd) are gone")

@@ -140,13 +140,16 @@ struct LogRecovery {
         let tail = examination.segments.last?.scan
         let active = store.segments[store.segments.count - 1]
         // Bytes that cannot be read now may be readable later. The truncation ensures that they never count as entries.
-        let isTruncated = examination.mayHaveLostTail
+        let isTruncated = examination.mayHaveLostTail || tail?.tornTail != nil
         if let tail { try rewriteTail(of: active, tail) }
         if isTruncated { store.state.recordTruncation(after: store.last.index) }
         try store.execute([.sync(active.file), .syncDirectory(directory)])
         store.state.unsyncedCacheIdentity = 0
         if state.flushed != store.last || state != examination.state { try store.execute(store.saveState()) }
-        if examination.hint == nil { try store.execute(store.writeHint(isSynced: true)) }
+        // The old hint is evidence of a loss, so it is replaced only after the state has recorded that loss.
+        if examination.hint?.cacheIdentity != disk.cacheIdentity {
+            try store.execute(store.writeHint(isSynced: examination.hint == nil))
+        }
         if isTruncated { try updateEpoch(ifEmpty: active) }
         if isTruncated, tail?.missingThrough == nil { try eraseTornHeader(of: active) }
         // If the end of the last segment is missing, the right offset for the next entry is unknown.
@@ -167,7 +170,7 @@ struct LogRecovery {
         }
     }
 
-    /// Fills the place of the next header with zeros, so that the next recovery does not count the same loss again.
+    /// Fills the place of the next header with zeros, so that the next recovery does not find the same torn tail again.
     private func eraseTornHeader(of segment: Segment) throws(LogStoreError) {
         let pages = (segment.end + UInt64(EntryHeader.size) - 1) / WriteBatch.page + 1
         let zeros = ByteSlice([UInt8](repeating: 0, count: Int(pages * WriteBatch.page - segment.end)))

@@ -33,8 +33,8 @@ enum RecoveryDecision: Equatable {
     case accept
     /// The log ends before this entry, of which there is no trace.
     case end
-    /// The entry looks like an interrupted write. The log ends before it, and its bytes are marked as stale. The entry
-    /// may also be damaged and acknowledged, so the node rejoins.
+    /// The entry looks like an interrupted write. The log ends before it, and its bytes are marked as stale. If the
+    /// entry may also be damaged and acknowledged (`TornTail`), the node rejoins.
     case cut
     /// Keep the entry as damaged. Its header tells where the next entry is.
     case damagedPayload

@@ -8,8 +8,8 @@ struct SegmentScan {
     var damage: [DamagedRange] = []
     /// Offset for the next entry's header, in bytes.
     var end: UInt64 = SegmentHeader.regionSize
-    /// Whether remains of an interrupted write follow at `end`. They must never count as entries.
-    var hasTornTail = false
+    /// Remains of an entry that follow at `end`; nil if there are none. They must never count as entries.
+    var tornTail: TornTail?
     /// Last index of the missing entries at the end of the segment; nil if none are missing.
     var missingThrough: UInt64?
     /// End of the last unreadable block, and the reason why it could not be read.
@@ -48,6 +48,8 @@ struct SegmentScanner {
     /// Highest index in the headers that the scan has skipped. All entries up to this index were written once. If the
     /// scan does not find one of them, that entry counts as missing, and the log does not end before it.
     private var highestSkippedIndex: UInt64 = 0
+    /// Offset of the last stale header that the search for `candidates` has found; 0 if there is none.
+    private var lastStaleOffset: UInt64 = 0
 
     init(
         _ disk: any Disk, _ file: DiskFile, header: SegmentHeader, chainBefore: UInt64?, state: LogState,
@@ -84,7 +86,7 @@ struct SegmentScanner {
             case (.damagedHeader, _, .some(let successor)): recordDamagedHeaders(until: successor)
             case (.missing, _, _): return recordMissingTail()
             case (.cut, _, _):
-                scan.hasTornTail = true
+                scan.tornTail = try classifyTornTail(found)
                 return finish()
             case (.end, _, _): return finish()
             default: fatalError("SegmentScanner: \(decision) at \(expected)")
@@ -98,6 +100,13 @@ struct SegmentScanner {
         scan.unreadable = window.unreadable
         scan.tailReadFailure = window.unreadable.flatMap { $0.end > offset ? $0.failure : nil }
         return scan
+    }
+
+    private mutating func classifyTornTail(_ found: EntryHeader?) throws(DiskError) -> TornTail {
+        let inspection = TornTailInspection(
+            offset: offset, salt: header.salt, index: expected, hasStaleHeaders: lastStaleOffset > offset)
+        if let found { return try inspection.classifyPayload(of: found, in: &window) }
+        return try inspection.classifyHeader(in: &window) { [self] in !isCurrent($0) }
     }
 
     private mutating func examineHeader() throws(DiskError) -> (HeaderEvidence, EntryHeader?) {
@@ -253,9 +262,11 @@ struct SegmentScanner {
             guard let bytes = try window.bytes(at: start, count: count) else { break }
             for distance in SegmentScanner.magicOffsets(in: bytes) {
                 let headerOffset = start + UInt64(distance)
-                guard let headerBytes = try window.bytes(at: headerOffset, count: EntryHeader.size),
-                    let header = decodeCurrentHeader(headerBytes)
-                else { continue }
+                guard let headerBytes = try window.bytes(at: headerOffset, count: EntryHeader.size) else { continue }
+                guard let header = decodeCurrentHeader(headerBytes) else {
+                    if EntryHeader.decode(headerBytes) != nil { lastStaleOffset = headerOffset }
+                    continue
+                }
                 found.append(
                     HeaderCandidate(
                         offset: headerOffset, index: header.index, flushedMark: header.flushedMark, epoch: header.epoch,

@@ -77,13 +77,16 @@ extension Nemesis {
         else { return }
         // Synced writes that vanish without a trace in a power failure are a disk that lies about its flush.
         if fault == .staleSector || fault == .misdirectedWrite, !machine.isUp { return }
+        let mayHaveLostPower = !machine.isUp
         simulation.crash(machine, .killed)
         machine.recordDamage()
         let size = machine.disk.contents(path)?.count ?? 0
         let sector = 512 * random.below(max(size / 512, 1))
         let other = 512 * random.below(max(size / 512, 1))
         let slot = random.pick([0, 4096])
-        let byte = random.below(max(size, 1))
+        var byte = random.below(max(size, 1))
+        // After a power failure, a log file that ends at a page boundary looks as if it had been growing.
+        if fault == .truncatedFile, mayHaveLostPower, byte.isMultiple(of: 4096) { byte += 1 }
         let bit = UInt8(1) << UInt8(random.below(8))
         let stale = stale(path, on: machine.disk)
         let before = machine.disk.contents(path)

@@ -32,7 +32,8 @@ struct TailDamage: CustomStringConvertible {
     }
 
     /// Whether a node can detect the damage after a power failure, when its record of the log's end is out of date.
-    var leavesTrace: Bool { kind != .lostWrites }
+    /// A file that is cut at a page boundary may look as if the power had failed while it grew.
+    var leavesTrace: Bool { kind != .lostWrites && !(kind == .shortenedFile && byte.isMultiple(of: 4096)) }
     var description: String { "\(kind) at entry \(entry.index)" }
 
     func apply(to disk: SimulatedDisk) {

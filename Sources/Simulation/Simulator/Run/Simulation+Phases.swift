@@ -112,7 +112,7 @@ extension Simulation {
         }
         for machine in machines where !core.contains(where: { $0 === machine }) { crash(machine, .killed) }
         for machine in core where !machine.isUp { start(machine) }
-        // A torn tail may hide acknowledged entries, so its node rightly waits for all others.
+        // A torn tail that looks like damage may hide acknowledged entries, so its node rightly waits for all others.
         if core.count(where: { $0.node?.replica.isRejoining == false }) < majority {
             for machine in machines where !machine.isUp { start(machine) }
         }
