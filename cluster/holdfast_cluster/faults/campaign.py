@@ -184,6 +184,9 @@ class Campaign:
         if stage in ("forgetful", "rebooting"):
             kind = storage.ForgetfulStorage if stage == "forgetful" else storage.RebootingStorage
             return kind(storage.build_forgetful(default_root() / "faults-build"))
+        if stage == "volatile":
+            program = storage.build_forgetful(default_root() / "faults-build", storage.VOLATILE_DISK)
+            return storage.VolatileStorage(program)
         return storage.PlainStorage()
 
     def open_stage(self, name: str, ports: Ports) -> Stage:
@@ -201,7 +204,7 @@ class Campaign:
         )
         try:
             stage.open()
-            if self.arguments.lying_disks and name == "forgetful":
+            if self.arguments.lying_disks and name in ("forgetful", "volatile"):
                 narrow(stage.storage, storage.ForgetfulStorage).lie()
         except BaseException:
             stage.close()

@@ -1,6 +1,7 @@
 """Fault classes for disks that fail, fill up, stall, lose unsynced data or are damaged."""
 
 import subprocess
+import time
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -11,12 +12,14 @@ from holdfast_cluster.faults.placed import placed
 from holdfast_cluster.faults.rounds import Round
 from holdfast_cluster.faults.segments import FIRST_POSITION, HEADER, entries_of, segments_of
 from holdfast_cluster.faults.spaces import die_with_parent
-from holdfast_cluster.faults.storage import ForgetfulStorage, SmallStorage
+from holdfast_cluster.faults.storage import ForgetfulStorage, SmallStorage, VolatileStorage
 from holdfast_cluster.nodes import Node
 from holdfast_cluster.waiting import wait_until
 
 # Speed of a node's background check of its log (ReplicationSettings.scrubBytes)
 CHECKED_BYTES_PER_SECOND = 4 << 20
+# Time in which two nodes must serve after a power failure, or count as waiting for the third
+MAJORITY_SECONDS = 15
 
 
 def await_stop(node: Node, reason: str, seconds: float = 20) -> None:
@@ -150,6 +153,36 @@ def power_loss_one(round_: Round) -> None:
     cut_power(round_, [node], round_.seed)
     round_.await_failover()
     round_.hold(0, 1)
+
+
+@fault(
+    "power-loss-ext4",
+    "all nodes lose power under ext4, on disks with a volatile write cache; two nodes start first",
+    stage="volatile",
+    needs={"fuse", "loop"},
+    second=False,
+)
+def power_loss_ext4(round_: Round) -> None:
+    storage, nodes = narrow(round_.stage.storage, VolatileStorage), round_.cluster.nodes
+    round_.hold(0, 0.5)
+    lost, cached = (sum(column) for column in zip(*storage.cut_power(nodes, round_.seed)))
+    round_.injected(f"power of all nodes lost, {lost} of {cached} unflushed sectors with it", 1 if cached else 0)
+    for node in nodes:
+        if round_.random.random() < 0.5:
+            storage.recycle_spares(node)
+    absent = round_.pick(nodes)
+    known = {node: len(node.log.read_bytes()) for node in round_.others(absent)}
+    for node in known:
+        node.start()
+    try:
+        round_.stage.records.wait_served(time.monotonic(), MAJORITY_SECONDS)
+        round_.outcome.majority_served = True
+    except ClusterError:
+        round_.outcome.majority_served = False
+    for node, position in known.items():
+        if b"torn tail" in node.log.read_bytes()[position:]:
+            round_.say(f"{node} has a torn tail")
+    round_.say(f"two nodes {'serve without' if round_.outcome.majority_served else 'wait for'} {absent}")
 
 
 @fault(

@@ -38,6 +38,7 @@ class Outcome:
     rocketmq_failover, rocketmq_recovery: the same for the RocketMQ clients
     advised_failover: the same for a Kafka producer that has only the timeout that the handbook advises
     unavailable: longest time without an acknowledgement
+    majority_served: whether two nodes served without the third after a power failure; None in other classes
     histories: what each workload's clients did and saw; complete: the workloads that were read back
     findings: [workload, kind, words] of errors that the suite saw itself, such as a node that exited
     verdicts: a `RoundVerdict` for each workload; operations: a sample of them for the report
@@ -61,6 +62,7 @@ class Outcome:
     rocketmq_recovery: float | None = None
     advised_failover: float | None = None
     unavailable: float = 0.0
+    majority_served: bool | None = None
     nodes: int = 3
     histories: dict = field(default_factory=dict, repr=False)
     complete: list = field(default_factory=list)

@@ -215,4 +215,6 @@ def summary(outcomes: Sequence[Outcome], run: dict[str, Any]) -> str:
     tables = [table(class_rows(outcomes)), table(workload_rows(outcomes), left=(0, 2, 3))]
     if len(goals := goal_rows(outcomes)) > 1:
         tables.append(table(goals))
+    if served := [outcome.majority_served for outcome in outcomes if outcome.majority_served is not None]:
+        tables.append(f"After a power failure of all nodes, two nodes served in {sum(served)} of {len(served)} rounds.")
     return "\n\n".join([*tables, wrapped(verdict(outcomes, run), 0)])

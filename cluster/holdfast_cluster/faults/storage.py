@@ -1,4 +1,4 @@
-"""Storage for the nodes of a stage: the machine's disk, small file systems, or one that loses unsynced data."""
+"""Storage for the nodes of a stage: the machine's disk, small file systems, or some that lose unsynced data."""
 
 import errno
 import os
@@ -10,11 +10,13 @@ from pathlib import Path
 
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.faults.placed import PlacedNode, placed
+from holdfast_cluster.faults.segments import segments_of
 from holdfast_cluster.faults.spaces import die_with_parent
 from holdfast_cluster.nodes import Cluster, Node
 from holdfast_cluster.waiting import wait_until
 
 FORGETFUL = Path(__file__).with_name("forgetful.c")
+VOLATILE_DISK = Path(__file__).with_name("volatile_disk.c")
 SMALL_MEGABYTES = 256
 SYNC_MILLISECONDS = 3
 
@@ -45,6 +47,16 @@ def mount(*arguments: str) -> None:
         raise ClusterError(f"mount {' '.join(arguments)}: {done.stderr.strip()}")
 
 
+def create_ext4(image: Path, *options: str) -> None:
+    with open(image, "wb") as handle:
+        handle.truncate(SMALL_MEGABYTES << 20)
+    subprocess.run(["mkfs.ext4", "-q", "-m", "0", "-F", *options, str(image)], check=True, capture_output=True)
+
+
+def is_half_full(point: Path) -> bool:
+    return shutil.disk_usage(point).free < SMALL_MEGABYTES << 19
+
+
 class SmallStorage(PlainStorage):
     """A small ext4 file system for each node, in a file. Without a watermark, nodes take records until it is full."""
 
@@ -58,9 +70,7 @@ class SmallStorage(PlainStorage):
             node.directory.mkdir(parents=True)
             image, point = node.directory / "image", node.directory / "disk"
             point.mkdir()
-            with open(image, "wb") as handle:
-                handle.truncate(SMALL_MEGABYTES << 20)
-            subprocess.run(["mkfs.ext4", "-q", "-m", "0", "-F", str(image)], check=True, capture_output=True)
+            create_ext4(image)
             mount("-o", "loop", str(image), str(point))
             self.points[node.number] = point
             node.data = point / "data"
@@ -88,7 +98,7 @@ class SmallStorage(PlainStorage):
             self.free(node)
 
     def is_worn(self) -> bool:
-        return any(shutil.disk_usage(point).free < SMALL_MEGABYTES << 19 for point in self.points.values())
+        return any(map(is_half_full, self.points.values()))
 
     def close(self) -> None:
         for point in self.points.values():
@@ -112,10 +122,17 @@ class ForgetfulStorage(PlainStorage):
         for node in cluster.nodes:
             self.stores[node.number] = node.directory / "platter"
             self.points[node.number] = node.directory / "disk"
-            self.stores[node.number].mkdir(parents=True)
-            self.points[node.number].mkdir()
+            self.points[node.number].mkdir(parents=True)
+            node.data = self._create(node.number) / "data"
             self._mount(node.number)
-            node.data = self.points[node.number] / "data"
+
+    def _create(self, number: int) -> Path:
+        """Creates an empty disk. Returns the folder in which `_mount` shows its files."""
+        self.stores[number].mkdir()
+        return self.points[number]
+
+    def _unmount(self, number: int) -> None:
+        subprocess.run(["umount", "-l", str(self.points[number])], check=False)
 
     def _mount(self, number: int) -> None:
         point = self.points[number]
@@ -132,7 +149,7 @@ class ForgetfulStorage(PlainStorage):
             )
         wait_until(lambda: self.servers[number].poll() is not None or os.path.ismount(point), 10, "the mount")
         if self.servers[number].poll() is not None:
-            raise ClusterError(f"the forgetful file system exited with code {self.servers[number].returncode}")
+            raise ClusterError(f"{self.program.name} exited with code {self.servers[number].returncode}")
 
     def stall(self, node: Node, is_stalled: bool) -> None:
         """Stops the disk from answering, or lets it answer again."""
@@ -146,13 +163,16 @@ class ForgetfulStorage(PlainStorage):
     def cut_power(self, nodes: Sequence[Node], seed: int) -> list[list[int]]:
         """Ends the nodes and loses what they have not synced, or a part of it that depends on `seed`.
 
-        Returns [pages lost, unsynced pages, changed names lost] for each node.
+        Returns the numbers that each disk prints: here, [pages lost, unsynced pages, changed names lost].
         """
         for node in nodes:
             # The node may notice the dead disk before it is killed. These are the errors of its calls then.
             if isinstance(node, PlacedNode):
                 node.may_stop_now(
-                    "Software caused connection abort", "Input/output error", "Transport endpoint is not connected"
+                    "Software caused connection abort",
+                    "Input/output error",
+                    "Transport endpoint is not connected",
+                    "Read-only file system",
                 )
             self.servers[node.number].stdin.write(f"{seed * 100 + node.number}\n")
             self.servers[node.number].stdin.flush()
@@ -165,7 +185,7 @@ class ForgetfulStorage(PlainStorage):
             node.wait_gone(10)
             words, _ = self.servers[node.number].communicate(timeout=20)
             lost.append([int(word) for word in words.split() if word.isdigit()])
-            subprocess.run(["umount", "-l", str(self.points[node.number])], check=True)
+            self._unmount(node.number)
             self._mount(node.number)
         return lost
 
@@ -176,7 +196,7 @@ class ForgetfulStorage(PlainStorage):
     def close(self) -> None:
         for number, server in self.servers.items():
             server.send_signal(signal.SIGCONT)
-            subprocess.run(["umount", "-l", str(self.points[number])], check=False)
+            self._unmount(number)
             server.kill()
             server.wait()
             server.stdin.close()
@@ -215,11 +235,54 @@ class RebootingStorage(ForgetfulStorage):
         return lost
 
 
-def build_forgetful(directory: Path) -> Path:
-    """Compiles the forgetful file system into `directory` and returns the path of the program."""
+class VolatileStorage(RebootingStorage):
+    """A small ext4 for each node, on a block device that loses unflushed writes. See volatile_disk.c.
+
+    Only all nodes can lose power together, because each node's mount namespace also holds the other file systems.
+    """
+
+    topic_settings = {}
+    serve_settings = SmallStorage.serve_settings
+
+    def _root(self, number: int) -> Path:
+        return self.points[number].with_name("ext4")
+
+    def _create(self, number: int) -> Path:
+        # Blocks are as large as on a large disk, and the kernel has nothing to initialise in the background.
+        create_ext4(self.stores[number], "-b", "4096", "-E", "lazy_itable_init=0")
+        self._root(number).mkdir()
+        return self._root(number)
+
+    def _mount(self, number: int) -> None:
+        super()._mount(number)
+        mount("-t", "ext4", "-o", "loop", str(self.points[number] / "device"), str(self._root(number)))
+
+    def _unmount(self, number: int) -> None:
+        subprocess.run(["umount", str(self._root(number))], check=False)
+        super()._unmount(number)
+
+    def is_worn(self) -> bool:
+        return any(is_half_full(self._root(number)) for number in self.points)
+
+    @staticmethod
+    def recycle_spares(node: Node) -> None:
+        """Fills the spare files of a stopped node with an old segment, as if the node had recycled that one.
+
+        The suite keeps all its records, so nodes never delete a segment themselves. A torn write leaves old entries in
+        a recycled file, and zeros in a new one.
+        """
+        for oldest in segments_of(node)[:-1][:1]:
+            for spare in oldest.parent.glob("*.spare"):
+                with open(spare, "r+b", buffering=0) as handle:
+                    handle.write(oldest.read_bytes()[: spare.stat().st_size])
+                    os.fsync(handle.fileno())
+
+
+def build_forgetful(directory: Path, source: Path = FORGETFUL) -> Path:
+    """Compiles a FUSE program that loses unsynced data into `directory`, and returns its path."""
     return compile_c(
-        FORGETFUL,
-        directory / "forgetful",
+        source,
+        directory / source.stem,
         "-Wno-format-truncation",
         "-D_FILE_OFFSET_BITS=64",
         "-I/usr/include/fuse3",

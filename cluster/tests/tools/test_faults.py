@@ -51,11 +51,11 @@ def known():
     return found
 
 
-def play(known, names):
-    """Plays one round of each of these classes that can run here."""
+def play(known, names, rounds=1):
+    """Plays each of these classes that can run here."""
     names = [name for name in names if known[name] is None]
     done = subprocess.run(
-        command("--brief", *(word for name in names for word in ("--only", name))),
+        command("--brief", "--rounds", str(rounds), *(word for name in names for word in ("--only", name))),
         capture_output=True,
         text=True,
         timeout=890,
@@ -99,6 +99,15 @@ def read_report(folder):
 def test_a_cut_a_damaged_log_and_a_power_loss_pass(known):
     output = play(known, ("isolate-leader", "flip-log", "power-loss"))
     assert re.search(r"leader-only acks lost [1-9]", " ".join(output.split()))
+
+
+@pytest.mark.slow(seconds=30)
+@pytest.mark.timeout(900)
+def test_two_nodes_serve_after_power_failures_under_ext4(known):
+    """A torn write occasionally looks like damage, so one round may need the third node."""
+    if known["power-loss-ext4"]:
+        pytest.skip(known["power-loss-ext4"])
+    assert re.search(r"two nodes served in [23] of 3 rounds", play(known, ("power-loss-ext4",), rounds=3))
 
 
 @pytest.mark.slow(seconds=30)
@@ -181,12 +190,13 @@ def test_a_short_measurement_ends_with_its_table(known, words):
 
 @pytest.mark.long
 @pytest.mark.slow(seconds=35)
-def test_a_lying_disk_is_noticed(known):
+@pytest.mark.parametrize("name", ["power-loss", "power-loss-ext4"])
+def test_a_lying_disk_is_noticed(known, name):
     """If syncs do nothing, a power cut loses acknowledged records, and the suite must fail."""
-    if known["power-loss"]:
-        pytest.skip(known["power-loss"])
+    if known[name]:
+        pytest.skip(known[name])
     done = subprocess.run(
-        command("--lying-disks", "--brief", "--only", "power-loss", "--rounds", "1"),
+        command("--lying-disks", "--brief", "--only", name, "--rounds", "1"),
         capture_output=True,
         text=True,
         timeout=400,
