@@ -23,7 +23,7 @@ extension FuzzTarget {
             let others: [BackupObject] = [
                 .manifest(base), .state(base, offset: 0), .writer(writers[1], after: 5), .removals(parts[0]),
                 .remoteSegment(writers[0], counter: 3), .remoteSegment(writers[1], counter: 1), .probe(4),
-                .witness(node: 2),
+                .marker(node: 2),
                 .claim(RemoteSegmentID(timeline: TimelineID(2), writer: writers[0], counter: 3)),
             ]
             let removal = Removal(entry: 5, timeMs: 6, kind: .queuePurged, name: "q")

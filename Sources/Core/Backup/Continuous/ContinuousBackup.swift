@@ -27,8 +27,8 @@ package final class ContinuousBackup {
     private var probeTick: Int? = 0
     /// The timeline that this follower has last looked for, and the tick of the next search; nil while one runs.
     private var search: (timeline: TimelineID?, tick: Int)? = (nil, 0)
-    /// The timeline of this follower's last witness, and the tick of the next one; nil while one is being stored.
-    private var witness: (timeline: TimelineID?, tick: Int)? = (nil, 0)
+    /// The timeline of this follower's last marker, and the tick of the next one; nil while one is being stored.
+    private var marker: (timeline: TimelineID?, tick: Int)? = (nil, 0)
     /// Set while this follower's bucket lacks the cluster's timeline.
     private var searchFailure: ObjectStoreError?
     /// The last entry whose time was read from the disk, because it was the oldest one that the bucket lacks.
@@ -99,7 +99,7 @@ package final class ContinuousBackup {
         requests.cancelAll()
         probeTick = 0
         search = (nil, 0)
-        witness = (nil, 0)
+        marker = (nil, 0)
         searchFailure = nil
         sweepFailure = nil
         missing = nil
@@ -116,8 +116,8 @@ package final class ContinuousBackup {
         {
             look(for: timeline.id, newest: newest.base)
         }
-        if !isLeading, let witness, witness.timeline != timeline.id || witness.tick <= context.ticks {
-            storeWitness(of: timeline.id)
+        if !isLeading, let marker, marker.timeline != timeline.id || marker.tick <= context.ticks {
+            storeMarker(of: timeline.id)
         }
     }
 
@@ -153,14 +153,14 @@ package final class ContinuousBackup {
     }
 
     /// Shows the leaders that this follower has their bucket, if a topic may get remote segments.
-    private func storeWitness(of timeline: TimelineID) {
-        let pause = { [unowned self] (time: Duration) in witness = (timeline, context.tick(in: time)) }
+    private func storeMarker(of timeline: TimelineID) {
+        let pause = { [unowned self] (time: Duration) in marker = (timeline, context.tick(in: time)) }
         let soon = context.settings.tiering.checkInterval
         guard machine.broker.remoteUsage.topics > 0 else { return pause(soon) }
-        witness = nil
+        marker = nil
         requests.list(timeline.writersPrefix) { [unowned self] page in
             if page.objects.isEmpty { return pause(soon) }
-            let name = BackupObject.witness(node: UInt64(context.node.rawValue)).name(in: timeline)
+            let name = BackupObject.marker(node: UInt64(context.node.rawValue)).name(in: timeline)
             requests.put(name, [BackupObject.placeholder]) { [unowned self] in
                 pause(context.settings.backup.baseBackupInterval)
             }

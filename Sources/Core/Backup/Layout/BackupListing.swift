@@ -73,7 +73,7 @@ package struct BackupListing: Sendable {
             case .writer(let id, let after): writers.append((id, after))
             case .probe(let token): probes.append(token)
             case .claim(let segment): claims.append(segment)
-            case .witness, nil: break
+            case .marker, nil: break
             }
         }
     }

@@ -36,7 +36,7 @@ package struct PartName: Hashable, Sendable {
 ///     TIMELINE/parts/FIRST-LAST-TIME-STORED-STORED-WRITER-COUNTER[-SIZE]
 ///     TIMELINE/probes/TOKEN
 ///     TIMELINE/removals/(as for a part)
-///     TIMELINE/witnesses/NODE
+///     TIMELINE/markers/NODE
 ///     TIMELINE/writers/AFTER-WRITER
 ///
 /// A writer is INDEX-TOKEN. Numbers are decimal. The first one has 20 digits, so that a list is sorted by it.
@@ -56,7 +56,7 @@ package enum BackupObject: Hashable, Sendable {
     /// The `RemovalList` of a part's entries. Most parts have none.
     case removals(PartName)
     /// A follower has found the timeline in its own bucket. See `BucketCheck`.
-    case witness(node: UInt64)
+    case marker(node: UInt64)
     /// A leader stores it before anything else. The leader continues the timeline after the entry `after`.
     case writer(WriterID, after: UInt64)
 
@@ -76,7 +76,7 @@ package enum BackupObject: Hashable, Sendable {
         case .part(let part): timeline.partsPrefix + Self.text(part)
         case .probe(let token): timeline.prefix + "probes/" + ObjectName.text([token])
         case .removals(let part): timeline.prefix + "removals/" + Self.text(part)
-        case .witness(let node): timeline.prefix + "witnesses/" + ObjectName.text([node])
+        case .marker(let node): timeline.prefix + "markers/" + ObjectName.text([node])
         case .writer(let writer, let after):
             timeline.writersPrefix + ObjectName.text([after, writer.index, writer.token])
         }
@@ -113,7 +113,7 @@ package enum BackupObject: Hashable, Sendable {
             return .claim(RemoteSegmentID(timeline: TimelineID(numbers[0]), writer: writer, counter: numbers[3]))
         case ("packs", 3, 3): return .remoteSegment(WriterID(index: numbers[0], token: numbers[1]), counter: numbers[2])
         case ("probes", 1, 3): return .probe(numbers[0])
-        case ("witnesses", 1, 3): return .witness(node: numbers[0])
+        case ("markers", 1, 3): return .marker(node: numbers[0])
         case ("writers", 3, 3):
             return numbers[0] < 1 << 62
                 ? .writer(WriterID(index: numbers[1], token: numbers[2]), after: numbers[0]) : nil

@@ -6,11 +6,11 @@ import HoldfastRaft
 /// Makes sure that the leader's bucket is the cluster's, before it gets the only copy of any record. A leader with
 /// wrong settings finds an empty bucket, and begins a timeline there that no other node sees.
 ///
-/// The bucket must have a `BackupObject.witness` of enough followers for a majority. It should also have a remote
+/// The bucket must have a `BackupObject.marker` of enough followers for a majority. It should also have a remote
 /// segment or a base backup of the newest segment's timeline, or the segments end up in two buckets. That loses no
 /// record, and an emptied bucket looks the same. So this second rule ends when low disks block writes.
 final class BucketCheck {
-    /// Number of attempts that may fail without an error. Followers need a moment to store their witnesses.
+    /// Number of attempts that may fail without an error. Followers need a moment to store their markers.
     private static let quietAttempts = 5
 
     private(set) var isPassed = false
@@ -34,19 +34,19 @@ final class BucketCheck {
         guard let tick = attemptTick, tick <= replica.context.ticks else { return }
         attemptTick = nil
         let newest = replica.broker.remoteSegmentsByPartition.compactMap { $0.last?.id }.max { $0.precedes($1) }
-        guard let old = newest?.timeline, !replica.diskSpace.areWritesBlocked else { return findWitnesses() }
+        guard let old = newest?.timeline, !replica.diskSpace.areWritesBlocked else { return findMarkers() }
         find([old.remoteSegmentsPrefix, old.baseBackupsPrefix], needed: 1) { [unowned self] isFound in
-            if isFound { return findWitnesses() }
+            if isFound { return findMarkers() }
             refuse(
                 "it contains nothing from timeline \(old.text), which has the cluster's newest remote segment; "
                     + "correct the object-store settings, copy the objects to this bucket, or delete their records")
         }
     }
 
-    private func findWitnesses() {
+    private func findMarkers() {
         let voters = replica.raft.membership.voters
         let others = voters.filter { $0 != replica.context.node.rawValue }
-        let names = others.map { BackupObject.witness(node: UInt64($0)).name(in: timeline) }
+        let names = others.map { BackupObject.marker(node: UInt64($0)).name(in: timeline) }
         find(names[...], needed: voters.count / 2 + 1 - (voters.count - others.count)) { [unowned self] isFound in
             guard isFound else {
                 return refuse(

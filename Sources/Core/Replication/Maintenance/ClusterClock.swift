@@ -125,8 +125,8 @@ package final class ClusterClock {
         // A clock that is behind the log is one of the wrong ones, so fewer of the other clocks can be wrong. This only
         // narrows the range: the log itself is ahead if a majority was once wrong.
         let logged = Duration.milliseconds(machine.clock - Self.tolerance.wholeMilliseconds) - now.sinceStart
-        let witnesses = needed - known.count { $0.upperBound < logged }
-        let earliest = witnesses > 0 ? max(range.lowerBound, reached[witnesses - 1]) : range.lowerBound
+        let required = needed - known.count { $0.upperBound < logged }
+        let earliest = required > 0 ? max(range.lowerBound, reached[required - 1]) : range.lowerBound
         offsets = min(earliest, range.upperBound)...range.upperBound
     }
 

@@ -165,7 +165,7 @@ final class BackupCheck {
         if let wrong = objects.onSent(request.name, bytes: bytes, own: sites[site].own) { return onViolation(wrong) }
         guard bytes != nil, let object = BucketHistory.parse(request.name)?.object else { return }
         if case .probe = object { return }
-        if case .witness = object { return }
+        if case .marker = object { return }
         putCount += 1
         if case .remoteSegment = object { hasRemoteSegments = true }
         if case .part(let part) = object, !isFlushed(site, part.last) {

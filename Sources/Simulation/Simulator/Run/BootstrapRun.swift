@@ -18,7 +18,7 @@ package final class BootstrapRun: CommitWaiter {
     private let trace: ((UInt64, String, String, String) -> Void)?
     private var random: SimulationRandom
     /// Whether a node often loses its disk right after it has told an empty node of the cluster.
-    private let losesWitnesses: Bool
+    private let losesAnswers: Bool
     private var ticks = 0
     private var hasFaults = true
     private var messages: [Message] = []
@@ -43,7 +43,7 @@ package final class BootstrapRun: CommitWaiter {
         settings.raft.heartbeatTicks = 3
         if seed % 2 == 0 { settings.snapshotIntervalEntries = 10 }
         cluster = SimulatedCluster(empty: seed % 5 == 0 ? 5 : 3, seed: seed, settings: settings)
-        losesWitnesses = seed % 3 == 0
+        losesAnswers = seed % 3 == 0
         random = SimulationRandom(seed: seed)
         entropy = SeededEntropy(seed: ~seed)
         self.trace = trace
@@ -56,7 +56,7 @@ package final class BootstrapRun: CommitWaiter {
             let rate = random.pick([20, 60, 200])
             let losesMany = random.chance(perMille: 500)
             for _ in 0..<400 {
-                if !losesWitnesses, random.chance(perMille: rate) { try injectFault(losesMany: losesMany) }
+                if !losesAnswers, random.chance(perMille: rate) { try injectFault(losesMany: losesMany) }
                 try tick()
             }
             hasFaults = false
@@ -117,7 +117,7 @@ package final class BootstrapRun: CommitWaiter {
     // MARK: Inquiries
 
     private func send(_ bytes: ByteSlice, _ from: NodeID, _ to: NodeID, isAnswer: Bool) {
-        let limit = losesWitnesses && running[from] == nil ? 16 : 256
+        let limit = losesAnswers && running[from] == nil ? 16 : 256
         for _ in 0..<(hasFaults ? random.below(3) : 1) {
             messages.append((ticks + (hasFaults ? random.skewed(below: limit) : 0), from, to, isAnswer, bytes))
         }
@@ -130,7 +130,7 @@ package final class BootstrapRun: CommitWaiter {
         } else {
             let answer = empty[to]?.state.onInquiry(bytes, from: from) ?? running[to]?.onInquiry(bytes, from: from)
             if let answer { send(answer, to, from, isAnswer: true) }
-            if hasFaults, losesWitnesses, running[to] != nil, random.chance(perMille: 700) {
+            if hasFaults, losesAnswers, running[to] != nil, random.chance(perMille: 700) {
                 try wipe(cluster.member(to.rawValue))
             }
         }

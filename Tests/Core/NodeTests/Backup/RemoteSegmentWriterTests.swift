@@ -228,7 +228,7 @@ private final class TieringRig {
         let rig = try TieringRig()
         let own = [2, 3].map { SimulatedBucket(seed: $0, clock: rig.cluster.clock) }
         for (member, bucket) in zip(rig.cluster.members, [rig.bucket] + own) { try rig.restart([member], with: bucket) }
-        // The first bucket has the witnesses of the old timeline.
+        // The first bucket has the markers of the old timeline.
         for name in rig.bucket.names { rig.bucket.remove(name) }
         rig.cluster.run(milliseconds: 3_000)
         try rig.produce(16)
