@@ -138,7 +138,8 @@ extension FuzzTarget {
                 try disk.write([], to: "s", in: "d")
                 let file = try disk.open("d/s", .readWrite)
                 _ = try SnapshotFile.write(
-                    disk, file, group: 0, point: LogPoint(index: 5, term: 2, chain: 3), baseEpoch: 0,
+                    disk, file, group: 0, point: LogPoint(index: 5, term: 2, chain: 3), firstNeededIndex: 4,
+                    baseEpoch: 0,
                     membership: ByteSlice([9]), state: state)
                 return ByteSlice(disk.contents("d/s") ?? [])
             }

@@ -49,7 +49,9 @@ extension FuzzTarget {
         for number in 0..<10 {
             try append(to: store, on: disk, size: 1500)
             guard number == 5 else { continue }
-            let job = store.snapshotWriteJob(index: 3, membership: ByteSlice([9])) { [ByteSlice([1, 2, 3])] }
+            let job = store.snapshotWriteJob(index: 3, lowestLiveIndex: nil, membership: ByteSlice([9])) {
+                [ByteSlice([1, 2, 3])]
+            }
             try job.work(disk)
             if let written = job.result { try run(store.onSnapshotWritten(written), on: disk) }
         }

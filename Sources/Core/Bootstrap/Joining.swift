@@ -47,7 +47,7 @@ package final class Joining {
 
     /// Returns the answer for an empty node; nil if the inquiry is malformed.
     package func onInquiry(_ frame: ByteSlice, from peer: NodeID) -> ByteSlice? {
-        node.replica.witnesses.onEmptyPeer(peer)
+        node.replica.onEmptyPeer(peer)
         lastInquiries[peer] = node.clock.now
         // A leader that has just lost its majority admits nobody: `holdfast recover` will change the cluster id.
         let voters = node.replica.raft.membership.voters

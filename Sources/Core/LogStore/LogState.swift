@@ -21,9 +21,10 @@ struct LogState: Equatable, Sendable {
     /// first.
     static let padding = ByteSlice([UInt8](repeating: 0, count: 4096 - slotSize))
     static let magic: UInt32 = 0x4846_7631
-    static let version: UInt32 = 5
+    static let version: UInt32 = 6
     static let maximumTruncations = 32
     static let maximumLaterMembers = 16
+    static let maximumGenerationBytes = 128
 
     var group: UInt32 = 0
     var sequence: UInt64 = 0
@@ -48,8 +49,6 @@ struct LogState: Equatable, Sendable {
     /// Id of the machine's boot (`Disk.cacheIdentity`) in which entries were written without a sync; 0 if all entries
     /// are synced. Another id at startup means that these entries may be lost.
     var unsyncedCacheIdentity: UInt64 = 0
-    /// True if the node may have lost entries that it had acknowledged, and has not caught up yet.
-    var isRejoining = false
     /// Number of times that the node may have lost acknowledged entries.
     var lossCount: UInt64 = 0
     var bootEpochs = BootEpochs()
@@ -61,20 +60,16 @@ struct LogState: Equatable, Sendable {
     var creationTime: UInt64 = 0
     /// True if the directory may be an older copy, and the node has not learned the cluster's term yet.
     var isOldCopy = false
-    /// Highest term that a lost entry can have while the node rejoins; `UInt64.max` after a rollback.
+    /// See `LogStore.lossTerm`.
     var lossTerm: UInt64 = 0
     /// See `LogStore.committed`.
     var committed: LogPoint = .zero
-    /// See `LogStore.resumeTerm`.
-    var resumeTerm: UInt64 = 0
+    /// See `LogStore.generation`.
+    var generation: [UInt8] = []
     /// See `LogStore.isKnownCopy`.
     var isKnownCopy = false
     /// See `LogStore.laterMembers`.
     var laterMembers: [UInt32] = []
-    /// See `LogStore.awaitedEntry`.
-    var awaitedEntry: LogPoint = .zero
-    /// See `LogStore.appliedAtDeletion`.
-    var appliedAtDeletion: LogPoint = .zero
 
     mutating func recordOldCopy() {
         isOldCopy = true
@@ -84,8 +79,7 @@ struct LogState: Equatable, Sendable {
 
     /// Records a possible loss. No acknowledged entry has a higher term than the saved one.
     mutating func recordLoss() {
-        lossTerm = max(lossTerm, term)
-        isRejoining = true
+        lossTerm = max(lossTerm, term, 1)
         lossCount += 1
     }
 
@@ -127,7 +121,6 @@ struct LogState: Equatable, Sendable {
         }
         writer.uint64(unsyncedCacheIdentity)
         writer.uint64(lossCount)
-        writer.uint32(isRejoining ? 1 : 0)
         writer.logPoint(begin)
         writer.uint64(creationTime)
         writer.uint32(isOldCopy ? 1 : 0)
@@ -135,12 +128,11 @@ struct LogState: Equatable, Sendable {
         bootEpochs.encode(into: &writer)
         writer.uint64(lossTerm)
         writer.logPoint(committed)
-        writer.uint64(resumeTerm)
+        writer.uint8(UInt8(generation.count))
+        for byte in generation { writer.uint8(byte) }
         writer.uint8(isKnownCopy ? 1 : 0)
         writer.uint8(UInt8(laterMembers.count))
         for member in laterMembers { writer.uint32(member) }
-        writer.logPoint(awaitedEntry)
-        writer.logPoint(appliedAtDeletion)
         writer.bytes([UInt8](repeating: 0, count: LogState.slotSize - writer.count))
         writer.patch(writer.withWrittenBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[8...])) }, at: 4)
         return writer.finish()
@@ -185,7 +177,6 @@ struct LogState: Equatable, Sendable {
         }
         state.unsyncedCacheIdentity = try reader.uint64()
         state.lossCount = try reader.uint64()
-        state.isRejoining = try reader.uint32() == 1
         state.begin = try reader.logPoint()
         state.creationTime = try reader.uint64()
         state.isOldCopy = try reader.uint32() == 1
@@ -193,13 +184,13 @@ struct LogState: Equatable, Sendable {
         state.bootEpochs = try BootEpochs(reading: &reader)
         state.lossTerm = try reader.uint64()
         state.committed = try reader.logPoint()
-        state.resumeTerm = try reader.uint64()
+        let generationBytes = try reader.uint8()
+        guard generationBytes <= maximumGenerationBytes else { throw .badValue("generation", Int64(generationBytes)) }
+        for _ in 0..<generationBytes { state.generation.append(try reader.uint8()) }
         state.isKnownCopy = try reader.uint8() == 1
         let memberCount = try reader.uint8()
         guard memberCount <= maximumLaterMembers else { throw .badValue("later members", Int64(memberCount)) }
         for _ in 0..<memberCount { state.laterMembers.append(try reader.uint32()) }
-        state.awaitedEntry = try reader.logPoint()
-        state.appliedAtDeletion = try reader.logPoint()
         guard state.baseEpoch <= state.epoch, state.logStart > 0 else {
             throw .badValue("base epoch", Int64(state.baseEpoch))
         }

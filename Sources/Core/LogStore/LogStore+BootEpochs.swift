@@ -52,12 +52,12 @@ extension LogStore {
         return state == before ? [] : saveState()
     }
 
-    /// Records that the data is an older copy. `start` and `lossCount` are this node's boot epoch and loss count, as a
-    /// peer remembers them.
+    /// Records that the data is an older copy. `start` is this node's boot epoch as a peer remembers it. `lossCount` is
+    /// the lowest number of losses, this one included.
     package func recordOldCopy(start: BootEpochs.Start?, lossCount: UInt64) -> [DiskOperation] {
-        state.lossCount = max(state.lossCount, lossCount)
         state.isKnownCopy = true
         state.recordOldCopy()
+        state.lossCount = max(state.lossCount, lossCount)
         state.bootEpochs.add(tag: entropy(), after: start)
         return saveState()
     }

@@ -63,9 +63,10 @@ package final class LogStore {
     package var writtenBytes: Int64 { segments.reduce(0) { $0 + Int64($1.end) } }
     package var term: UInt64 { state.term }
     package var vote: UInt32? { state.vote }
-    package var isRejoining: Bool { state.isRejoining }
+    /// Whether the node may have lost entries that it had acknowledged, and has not caught up yet.
+    package var isRejoining: Bool { state.lossTerm > 0 }
     package var lossCount: UInt64 { state.lossCount }
-    /// Highest term that a lost entry can have while the node rejoins; `UInt64.max` after a rollback.
+    /// Highest term that a lost entry can have; 0 if none is lost, and `UInt64.max` after a rollback.
     package var lossTerm: UInt64 { state.lossTerm }
     /// Snapshot in use; nil if there is none.
     package var newestSnapshot: SnapshotMetadata? { snapshots.current }
@@ -107,17 +108,17 @@ package final class LogStore {
     }
 
     package func endRejoining() -> [DiskOperation] {
-        state.isRejoining = false
         state.lossTerm = 0
         state.laterMembers = []
         return saveState()
     }
 
-    /// Lowest term that can have begun after an operator last accepted a loss; 0 if that never happened.
-    package var resumeTerm: UInt64 { state.resumeTerm }
+    /// Encoded generation of the cluster, in at most 128 bytes; empty for the first. This module does not interpret it.
+    package var generation: [UInt8] { state.generation }
 
-    package func saveResumeTerm(_ term: UInt64) -> [DiskOperation] {
-        state.resumeTerm = term
+    package func save(generation: [UInt8]) -> [DiskOperation] {
+        guard generation.count <= LogState.maximumGenerationBytes else { fatalError("LogStore: \(generation)") }
+        state.generation = generation
         return saveState()
     }
 

@@ -61,10 +61,10 @@ extension LogStore {
         isHintOutdated = true
     }
 
-    /// Gives up the committed entries after the log's end, as an operator would. The next save stores that.
-    package func acceptLossOfTail() {
+    /// Gives up the committed entries after the log's end, and enters `generation`. The next save stores both.
+    package func acceptLossOfTail(generation: [UInt8]) {
         recordCommit(index: lastIndex, term: lastTerm)
-        state.resumeTerm = term + 1
+        state.generation = generation
     }
 
     /// Stores `committed` without a sync, unless an append has done so.

@@ -11,8 +11,8 @@ package struct LogView: Hashable, Sendable {
     package private(set) var written: LogIndex
     package private(set) var flushed: LogIndex
     /// Number of times that entries were removed from the end of the log. Shows whether the report of a finished write
-    /// is outdated; see `Raft.onFlushed(_:generation:)`.
-    package private(set) var generation: UInt64 = 0
+    /// is outdated; see `Raft.onFlushed(_:epoch:)`.
+    package private(set) var epoch: UInt64 = 0
 
     /// Creates the view of a log that was read from disk, so all entries are flushed.
     package init(base: Position, runs: [TermRun], last: LogIndex) {
@@ -112,7 +112,7 @@ extension LogView {
         submitted = min(submitted, index)
         written = min(written, index)
         flushed = min(flushed, index)
-        generation += 1
+        epoch += 1
     }
 
     mutating func submit() { submitted = last }
@@ -141,9 +141,9 @@ extension LogView {
 
     /// Empties the log. The next entry follows `position`.
     mutating func reset(to position: Position) {
-        let generation = generation + 1
+        let epoch = epoch + 1
         self = LogView(base: position, runs: [], last: position.index)
-        self.generation = generation
+        self.epoch = epoch
     }
 
     private mutating func dropRuns(through index: LogIndex) {

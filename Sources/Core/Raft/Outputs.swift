@@ -22,9 +22,28 @@ package enum RaftOutput: Hashable, Sendable {
     case readFailed(id: UInt64)
     /// This member has recovered its lost entries. Persist this, or the member must catch up again after a restart.
     case rejoined
+    /// A peer's report has shown that this member runs from an old copy. Persist `Raft.trust` and `Raft.lossCount`.
+    case oldCopy(knownBy: MemberID, OldCopyDiscovery)
+    /// This old copy has entered the cluster's term. Persist `Raft.trust`.
+    case termLearned(Term)
+    /// Persist `Raft.laterMembers`.
+    case saveLaterMembers([MemberID])
+    /// Persist the generation and `Raft.knownCommit` before any later write, and report to all peers.
+    case saveGeneration(Generation)
+    /// This sole voter and `peer` have committed different entries at `index`. Stop the member after pending writes.
+    case forked(index: LogIndex, peer: MemberID)
     /// The leader's entry at `index` differs from a committed entry of this log. The caller must stop the member.
     case conflict(index: LogIndex, leader: MemberID)
     case role(RoleChange)
+}
+
+/// Time at which a member has found out that it runs from an old copy.
+package enum OldCopyDiscovery: Hashable, Sendable {
+    case early
+    /// The member has already followed a leader, which it may have helped to elect.
+    case late
+    /// The member has known it, and has got further evidence.
+    case again
 }
 
 package enum Role: Hashable, Sendable {

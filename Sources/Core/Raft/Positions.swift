@@ -36,8 +36,11 @@ package struct TermRun: Hashable, Sendable {
 package struct Membership: Hashable, Sendable {
     package var voters: [MemberID]
     package var learners: [MemberID]
+    /// True if the next entry may remove one of two voters. See `MembershipChange.prepareShrink`.
+    package var isShrinking: Bool
 
-    package init(voters: [MemberID], learners: [MemberID] = []) {
+    package init(voters: [MemberID], learners: [MemberID] = [], isShrinking: Bool = false) {
+        self.isShrinking = isShrinking
         self.voters = voters.sorted()
         self.learners = learners.sorted()
     }

@@ -25,8 +25,8 @@ package enum Quorum {
 /// Votes of one election. Each node counts with its first reply.
 ///
 /// A voter that may have lost acknowledged entries marks its vote as rejoining. A candidate needs the votes of a
-/// majority of the voters. Unless a majority is unmarked, it also needs those of all witnesses: the nodes that may have
-/// the lost entries. `LostEntries.md` has examples.
+/// majority of the voters. Unless a majority is unmarked, it also needs those of the whole recovery quorum: the nodes
+/// that may have the lost entries. `LostEntries.md` has examples.
 package struct VoteTally: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
         case pending
@@ -47,12 +47,14 @@ package struct VoteTally: Hashable, Sendable {
         if isGranted, isRejoining { rejoining.append(member) }
     }
 
-    package func outcome(voters: [MemberID], witnesses: [MemberID]) -> Outcome {
+    package func outcome(voters: [MemberID], recoveryQuorum: [MemberID]) -> Outcome {
         let quorum = Quorum.size(voters: voters.count)
         let fullVotes = voters.count { granted.contains($0) && !rejoining.contains($0) }
         let refusals = voters.count(where: refused.contains)
         if fullVotes >= quorum { return .won }
-        if voters.count(where: granted.contains) >= quorum, witnesses.allSatisfy(granted.contains) { return .won }
+        if voters.count(where: granted.contains) >= quorum, recoveryQuorum.allSatisfy(granted.contains) {
+            return .won
+        }
         if voters.isEmpty { return .lost }
         let others = voters.count - refusals - voters.count(where: rejoining.contains)
         return refusals > 0 && others < quorum ? .lost : .pending

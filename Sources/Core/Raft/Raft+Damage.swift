@@ -9,6 +9,13 @@ extension Raft {
     /// Returns `index`, but at most the index before the first damaged entry.
     func readable(_ index: LogIndex) -> LogIndex { min(index, damagedFrom.map { $0 - 1 } ?? .max) }
 
+    /// Whether the log has damage that is not just its tail: intact entries follow it, or a snapshot covers it.
+    var hasInnerDamage: Bool {
+        guard let first = damagedFrom else { return false }
+        let count = damagedRanges.reduce(0) { $0 + min($1.upperBound, log.last) + 1 - min($1.lowerBound, log.last + 1) }
+        return first + count <= log.last || first <= machine.committed
+    }
+
     func mayReplace(from index: LogIndex) -> Bool {
         guard let damagedFrom, index <= log.last else { return true }
         return index > protectedIndex && (index < damagedFrom || isDamageReplaceable)

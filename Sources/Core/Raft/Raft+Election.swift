@@ -1,27 +1,6 @@
 // Elections (paper §5.2, §5.4.1), PreVote (thesis §9.6) and changes of role.
 
 extension Raft {
-    /// True if this member may campaign. It needs an intact log and a state machine, and must not be fetching a
-    /// snapshot. It must also be a voter, with two exceptions:
-    ///
-    /// - A voter that the newest membership removes may campaign until its removal is committed. Perhaps no other voter
-    ///   has a log that is new enough to win (thesis §4.2.2).
-    /// - A learner may campaign after a candidate with an older log has asked for its vote. Its log may lack the entry
-    ///   that made it a voter. This is safe, because it needs a majority of the voters that its own log names. Example:
-    ///
-    /// 1. Node 2 leads voters 1, 2 and 3. It promotes learner 4, but is cut off before anybody else has that entry.
-    /// 2. Node 1 leads the next term. It reaches only node 4, and goes down permanently.
-    /// 3. Node 2 now counts four voters, so it needs the vote of node 4. Node 4 refuses, because its own log is newer.
-    /// 4. Node 3 needs the vote of node 2. Node 2 refuses, because its own log is longer. Only node 4 can win.
-    var isPromotable: Bool {
-        let isEligible =
-            membership.voters.contains(id)
-            || memberships.membership(at: machine.committed).voters.contains(id)
-            || (mayCampaignAsLearner && membership.learners.contains(id))
-        guard log.lastPosition >= max(knownCommit, reportedCommit) else { return false }
-        return isEligible && receiving == nil && damagedFrom == nil && !lacksState && !mustNotCampaign
-    }
-
     /// False if the term of the last entry is only guessed after damage, because the log may then be newer than it
     /// seems. The same holds for any rejoining member, whose marked vote is safe nevertheless.
     private var mayGrantVotes: Bool { !isGuess(log.last) || isRejoining }
@@ -43,7 +22,7 @@ extension Raft {
         contact.tick()
         electionElapsed += 1
         guard electionElapsed >= electionTimeout else { return }
-        if isPromotable { return becomePreCandidate() }
+        if campaignBlocker == nil { return becomePreCandidate() }
         // This member may not campaign. It still forgets its unreachable leader, so that it can vote for a new one.
         resetElectionTimer()
         leader = nil
@@ -89,6 +68,7 @@ extension Raft {
             resetElectionTimer()
             campaignCount = 0
             mayCampaignAsLearner = false
+            decisionExpiry = 0
         } else if role == .candidate {
             resetElectionTimer()
         }
@@ -192,7 +172,7 @@ extension Raft {
     /// True if a candidate's log is at least as up to date as this log, including unflushed entries (paper §5.4.1),
     /// and other entries that are known to be committed.
     private func isUpToDate(_ last: Position) -> Bool {
-        return last >= max(localPosition, knownCommit, reportedCommit)
+        return last >= max(localPosition, newestCommit)
     }
 
     private mutating func castVote(for candidate: MemberID) {
@@ -222,15 +202,17 @@ extension Raft {
         recordVote(of: id, isGranted: true, isMarked: mayHaveLostEntries(missingFrom: voteRequest()))
     }
 
-    /// Counts a vote. The witnesses that are not voters are asked only after the first marked vote.
+    /// Counts a vote. The rest of the recovery quorum is asked only after the first marked vote.
     private mutating func recordVote(of node: MemberID, isGranted: Bool, isMarked: Bool) {
         if isMarked, tally.rejoining.isEmpty {
-            requestVotes(of: witnesses.filter { $0 != id && !membership.voters.contains($0) })
+            requestVotes(of: recoveryQuorum.filter { $0 != id && !membership.voters.contains($0) })
         }
         tally.record(node, isGranted: isGranted, isRejoining: isMarked)
     }
 
-    private var electionOutcome: VoteTally.Outcome { tally.outcome(voters: membership.voters, witnesses: witnesses) }
+    private var electionOutcome: VoteTally.Outcome {
+        tally.outcome(voters: membership.voters, recoveryQuorum: recoveryQuorum)
+    }
 
     mutating func evaluateVotes() {
         switch electionOutcome {

@@ -41,8 +41,8 @@ extension Raft {
     }
 
     /// Whether `theirs`, an entry of the leader, contradicts an intact entry that is known here to be committed. That
-    /// happens only beyond the fault model, or after an operator has accepted a loss. This log may then have the last
-    /// copy of acknowledged records, so it must not change.
+    /// happens only beyond the fault model. This log may then have the last copy of acknowledged records, so it must
+    /// not change.
     mutating func reportsConflict(with theirs: Position, of leader: MemberID) -> Bool {
         guard theirs.index <= protectedIndex else { return false }
         // An entry whose term is unknown here cannot have had a higher term than the later ones.
@@ -56,9 +56,6 @@ extension Raft {
     package var protectedPosition: Position {
         log.lastPosition(atOrBelow: protectedIndex, termAtMost: .max) ?? .zero
     }
-
-    /// Whether the appends of the present leader have shown that it has the entry at `protectedPosition`.
-    package var isProtectedEntryVerified: Bool { verified >= protectedIndex }
 
     var protectedIndex: LogIndex {
         let known = log.lastPosition(atOrBelow: knownCommit.index, termAtMost: knownCommit.term)?.index ?? 0
@@ -115,19 +112,19 @@ extension Raft {
         send(.heartbeatReply(reply), to: sender)
     }
 
-    /// Reports that all entries through `position` are on disk. `generation` is the value of `logGeneration` when the
+    /// Reports that all entries through `position` are on disk. `epoch` is the value of `logEpoch` when the
     /// write began. If the log was truncated since, the report is ignored: these indexes may belong to new entries now.
-    package mutating func onFlushed(_ position: Position, generation: UInt64) {
+    package mutating func onFlushed(_ position: Position, epoch: UInt64) {
         defer { finishInput() }
-        guard generation == log.generation, position.index <= log.submitted, log.contains(position) else { return }
+        guard epoch == log.epoch, position.index <= log.submitted, log.contains(position) else { return }
         raiseFlushed(to: position.index)
     }
 
     /// Reports that the operating system has all entries through `position`, on disk or not. Only for entries that may
     /// be committed before they are on disk; see `RelaxedCommit.md`.
-    package mutating func onWritten(_ position: Position, generation: UInt64) {
+    package mutating func onWritten(_ position: Position, epoch: UInt64) {
         defer { finishInput() }
-        guard generation == log.generation, position.index <= log.submitted, log.contains(position) else { return }
+        guard epoch == log.epoch, position.index <= log.submitted, log.contains(position) else { return }
         let before = log.written
         guard log.write(through: position.index) else { return }
         if role == .leader {

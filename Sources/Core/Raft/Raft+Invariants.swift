@@ -34,6 +34,8 @@ extension Raft {
         case .candidate: if leader != nil || vote != id { return "candidate without its own vote" }
         case .leader: if leader != id || !outbox.isSaved { return "leader in a term that is not saved" }
         }
+        if role != .follower && trust == .oldCopy { return "an old copy as \(role)" }
+        if term < generation.term { return "term before the generation" }
         if role != .follower && receiving != nil { return "receiving a snapshot as \(role)" }
         let hasNoLeaderState = peers.isEmpty && reads.isEmpty && transfer == nil
         if role != .leader && !hasNoLeaderState { return "leader state in a \(role)" }
@@ -54,7 +56,7 @@ extension Raft {
 extension Raft {
     /// The whole state on one line, for the message about a broken invariant.
     package var description: String {
-        let who = "member \(id) \(role) term \(term) vote \(vote ?? 0) leader \(leader ?? 0)"
+        let who = "member \(id) \(role) term \(term) vote \(vote ?? 0) leader \(leader ?? 0) trust \(trust)"
         let logState = "\(cursors) base \(log.base) runs \(log.runs) snapshot \(snapshot) verified \(verified)"
         let others = peers.map { "\($0.id): \($0.progress)" }.joined(separator: ", ")
         return "\(who); \(logState); membership \(membership); peers [\(others)]; loads \(loads)"

@@ -9,6 +9,7 @@ extension Raft {
     package mutating func change(_ change: MembershipChange) -> ChangeResult {
         defer { finishInput() }
         if let refusal = refusal(of: change) { return .refused(refusal) }
+        if membership.needsShrinkEntry(before: change) { return .refused(.notReady) }
         let next = membership.applying(change)
         log.append(count: 1, term: term)
         log.submit()
@@ -32,7 +33,7 @@ extension Raft {
 
     private func validateMembers(of change: MembershipChange) -> ChangeRefusalReason? {
         switch change {
-        case .restate: return nil
+        case .restate, .prepareShrink: return nil
         case .addLearner(let member):
             if member == 0 { return .unknownMember }
             return membership.contains(member) ? .alreadyMember : nil
@@ -47,6 +48,8 @@ extension Raft {
 
     /// Refuses a change if the new voters have no working majority: the group could neither commit nor undo the change.
     private func validateQuorum(of change: MembershipChange) -> ChangeRefusalReason? {
+        // Both voters must store the entry that prepares the removal of one.
+        if membership.needsShrinkEntry(before: change) { return validateMajority(of: membership.voters) }
         let voters = membership.applying(change).voters
         return voters == membership.voters ? nil : validateMajority(of: voters)
     }
@@ -61,10 +64,16 @@ extension Raft {
 }
 
 extension Membership {
+    /// Whether `MembershipChange.prepareShrink` must be committed before `change`.
+    package func needsShrinkEntry(before change: MembershipChange) -> Bool {
+        voters.count == 2 && !isShrinking && applying(change).voters.count == 1
+    }
+
     /// Membership after `change`. Unchanged if `change` has no effect, such as adding a member again.
     package func applying(_ change: MembershipChange) -> Membership {
         switch change {
-        case .restate: self
+        case .restate: Membership(voters: voters, learners: learners)
+        case .prepareShrink: Membership(voters: voters, learners: learners, isShrinking: voters.count == 2)
         case .addLearner(let member):
             contains(member) ? self : Membership(voters: voters, learners: learners + [member])
         case .promote(let member):

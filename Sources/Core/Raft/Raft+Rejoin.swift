@@ -3,34 +3,61 @@
 // `cluster/holdfast_cluster/model/voting.m` checks it.
 
 extension Membership {
-    /// Nodes that may have the entries which a voter has lost, ascending. A lost entry may have promoted a learner.
-    /// With fewer than three voters, one of them can even commit changes that no other member sees, so
-    /// `possibleMembers` are witnesses, too.
-    package func witnesses(possibleMembers: [MemberID]) -> [MemberID] {
-        let outsiders = voters.count < 3 ? possibleMembers : []
-        return Set(voters + learners + outsiders).sorted()
+    /// Whether one voter can commit changes of the membership that no other member sees.
+    var mayHaveSoleVoter: Bool { voters.count < 2 || isShrinking }
+
+    /// Whether a node with this membership must count as an old copy at its start. A sole voter could lead before it
+    /// meets the peers that would recognise a copy.
+    package func mayHaveGrown(around node: MemberID, peers: [MemberID]) -> Bool {
+        voters == [node] && (!learners.isEmpty || peers.contains { $0 != node })
     }
 }
 
 extension Raft {
-    /// Nodes whose votes a candidate needs if it has no majority of unmarked votes. See `VoteTally`.
-    package var witnesses: [MemberID] {
-        membership.witnesses(possibleMembers: possibleMembers).filter { !waivedWitnesses.contains($0) }
+    /// Nodes that may have a commit which a voter has lost, ascending. A candidate needs all their votes, unless a
+    /// majority of its votes is unmarked (`VoteTally`).
+    package var recoveryQuorum: [MemberID] { recoveryQuorum(of: membership, formerVoters: formerVoters) }
+
+    /// Voters before the newest membership; empty if that is known to be committed. Other leaders may have gone on with
+    /// these voters.
+    var formerVoters: [MemberID] {
+        let index = membershipIndex
+        guard index > machine.committed else { return [] }
+        let isCommitted = [knownCommit, newestCommit].contains {
+            $0.index >= index && (log.contains($0) || log.term(at: index) == $0.term)
+        }
+        return isCommitted ? [] : memberships.membership(at: index - 1).voters
     }
+
+    /// Of three or more voters, at least two store each commit, even one that changes the voters. One of two voters can
+    /// promote a learner, and go on with that alone. A sole voter can add any node.
+    func recoveryQuorum(of membership: Membership, formerVoters: [MemberID]) -> [MemberID] {
+        var nodes = membership.voters
+        if nodes.count < 3 { nodes += membership.learners + formerVoters + laterMembers }
+        if membership.mayHaveSoleVoter { nodes += settings.peers }
+        let empty = reports.empty.filter { isRecent($0.time) && !membership.voters.contains($0.id) }.map(\.id)
+        return Set(isResuming ? generation.members : nodes).sorted().filter { !empty.contains($0) }
+    }
+
+    /// True if the log may lack entries that this member has reported as written.
+    package var isRejoining: Bool { trust != .intact }
 
     /// Whether this member must mark its vote for `candidate`. No mark is needed if the candidate's log is certainly as
     /// up to date as this log was before the loss.
     func mayHaveLostEntries(missingFrom candidate: VoteRequest) -> Bool {
-        guard isRejoining else { return false }
+        guard let lossTerm = trust.lossTerm else { return false }
         return candidate.last.term < lossTerm || candidate.last.term == lossTerm && !candidate.ledLastTerm
     }
 
     /// Reports that this member may have lost acknowledged entries, of terms up to `term`. `count` is its total number
     /// of such losses.
     package mutating func onLoss(lossCount count: UInt64, upTo term: Term) {
-        isRejoining = true
+        recordLoss(count: count, trust.isRolledBack ? trust : .lostTail(upTo: max(term, trust.lossTerm ?? 0)))
+    }
+
+    mutating func recordLoss(count: UInt64, _ next: LogTrust) {
+        setTrust(next)
         lossCount = count
-        lossTerm = term
         ledLastTerm = false
         rejoinGoal = nil
     }
@@ -43,16 +70,6 @@ extension Raft {
     /// Last entry of the log before any damage, flushed or not.
     package var lastIntactPosition: Position {
         log.lastPosition(atOrBelow: readable(log.last), termAtMost: .max) ?? log.base
-    }
-
-    /// Forgets that the lost entries were committed, so that a log without them can win. Only an operator decides this.
-    package mutating func acceptLossOfCommittedEntries() { knownCommit = min(knownCommit, lastIntactPosition) }
-
-    /// Makes this member a follower without a leader, at least in term `newTerm`. For a member that runs from an older
-    /// copy of its data, and so may have forgotten terms.
-    package mutating func revertToFollower(term newTerm: Term) {
-        defer { finishInput() }
-        becomeFollower(term: max(term, newTerm), leader: nil)
     }
 
     /// Whether this log certainly does not have the entry at `position`. Term 0 stands for any term.
@@ -95,7 +112,8 @@ extension Raft {
     mutating func endRejoining() {
         rejoinGoal = nil
         guard isRejoining else { return }
-        isRejoining = false
+        setTrust(.intact)
+        laterMembers = []
         outbox.put(.rejoined)
     }
 }

@@ -41,7 +41,8 @@ extension Raft {
         heartbeatElapsed = 0
         broadcastHeartbeat()
         for number in peers.indices {
-            peers[number].progress.recordHeartbeatSent(passesAppends: backlogged.contains(peers[number].id))
+            let passesAppends = conditions.backlogged.contains(peers[number].id)
+            peers[number].progress.recordHeartbeatSent(passesAppends: passesAppends)
             if peers[number].progress.state == .snapshot { offerSnapshot(to: number) }
         }
     }
@@ -229,8 +230,10 @@ extension Raft {
 
     /// Reports that bytes of an incomplete message have arrived from `peer`. Its heartbeats or replies may wait behind
     /// them. A follower whose heartbeats are overdue replies unasked, so that its leader keeps its quorum.
-    package mutating func onContact(with peer: MemberID) {
+    package mutating func onContact(with peer: MemberID, isRecognized: Bool = true) {
         defer { finishInput() }
+        // A leader counts no reply of a peer that it does not recognize, and so no contact either.
+        guard trusts(peer), isRecognized || role != .leader else { return }
         if let number = peerIndex(peer) { return markActive(number) }
         guard role == .follower, leader == peer, contact.isRunning else { return }
         electionElapsed = 0
@@ -242,6 +245,8 @@ extension Raft {
     package mutating func onPeerDisconnected(_ peer: MemberID) {
         defer { finishInput() }
         if !disconnected.contains(peer) { disconnected.append(peer) }
+        reports.remove(peer)
+        excludedPeers.removeAll { $0 == peer }
         resetStanding(of: peer)
         if role == .follower && leader == peer { onLeaderDisconnected() }
         guard let number = peerIndex(peer), peers[number].progress.state != .snapshot else { return }

@@ -24,8 +24,7 @@ extension Raft {
     }
 
     /// Repeats the offer to `peer` at once, if this member leads and has made one.
-    package mutating func repeatSnapshotOffer(to peer: MemberID) {
-        defer { finishInput() }
+    mutating func repeatSnapshotOffer(to peer: MemberID) {
         guard let number = peers.firstIndex(where: { $0.id == peer && $0.progress.state == .snapshot }) else { return }
         offerSnapshot(to: number)
     }
@@ -46,7 +45,9 @@ extension Raft {
     package var isReceivingSnapshot: Bool { receiving != nil }
 
     mutating func stepSnapshot(_ offer: SnapshotOffer, from sender: MemberID) {
-        guard receiving == nil, !reportsConflict(with: offer.position, of: sender) else { return }
+        guard receiving == nil, compareLog(with: sender), !reportsConflict(with: offer.position, of: sender) else {
+            return
+        }
         if log.contains(offer.position) {
             verified = max(verified, offer.position.index)
             commit(through: offer.position.index)
@@ -81,6 +82,19 @@ extension Raft {
         finishRejoining()
         // Reply only if the sender still leads. A new leader learns the position from the reply to its next append.
         if role == .follower && leader == incoming.sender { reply(installed: position.index, to: incoming.sender) }
+    }
+
+    /// Whether this log is known to be the beginning of the log of `peer`, its leader. A snapshot of that leader which
+    /// ends later may then replace the state while the log stays.
+    package func isLogPrefix(of peer: MemberID) -> Bool {
+        role == .follower && leader == peer && receiving == nil && max(verified, machine.committed) == log.last
+    }
+
+    /// Reports that the state machine was loaded from a peer's snapshot that ends at `position`. This member then helps
+    /// to elect no log that ends earlier: it may delete records that would be live there.
+    package mutating func onStateLoaded(at position: Position) {
+        lacksState = false
+        loadedState = max(loadedState, position)
     }
 
     /// Reports that the snapshot could not be fetched or installed. The log has not changed.

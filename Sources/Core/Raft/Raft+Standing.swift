@@ -132,7 +132,5 @@ extension Raft {
     // MARK: The follower's side
 
     /// See `HeartbeatReply.isImpaired`.
-    var isImpaired: Bool {
-        isRejoining || damagedFrom != nil || lacksState || receiving != nil || mustNotCampaign || isDiskStalled
-    }
+    var isImpaired: Bool { isRejoining || conditions.isDiskStalled || impairment != nil }
 }

@@ -1,12 +1,14 @@
 // Dispatch of messages to their handlers. Each handler is in the file of its topic, such as `Raft+Election.swift`.
 
 extension Raft {
-    /// Handles a message from another member. Malformed messages are ignored.
-    package mutating func step(_ message: RaftMessage, from sender: MemberID) {
+    /// Handles a message from another member. Malformed messages are ignored. `isRecognized` is false if the sender has
+    /// another data directory than the log records for its id.
+    package mutating func step(_ message: RaftMessage, from sender: MemberID, isRecognized: Bool = true) {
         defer { finishInput() }
+        guard trust != .oldCopy, trusts(sender) else { return }
         // A leader that asks for votes has stepped down. Its queued data must not keep this member from campaigning.
         if case .preVoteRequest = message, sender == leader { contact.stop() }
-        guard message.isWellFormed, !shouldIgnore(message, from: sender) else { return }
+        guard message.isWellFormed, !shouldIgnore(message, from: sender, isRecognized: isRecognized) else { return }
         if message.term < term { return rejectStaleTerm(message, from: sender) }
         if message.term > term { adoptTerm(of: message, from: sender) }
         dispatch(message, from: sender)
@@ -15,17 +17,21 @@ extension Raft {
     /// True for messages that must have no effect:
     ///
     /// - messages from id 0, or from this member itself;
-    /// - replies from nodes that are not members, except for the votes of witnesses. Their requests are accepted: the
-    ///   membership may be old (paper §6);
+    /// - replies from nodes that are not members or not recognized, except for votes that count only towards the
+    ///   recovery quorum. Their requests are accepted: the membership may be old (paper §6);
     /// - vote requests of a higher term while this member hears from a leader, unless that leader has told the sender
-    ///   to campaign (paper §6, thesis §4.2.3).
-    private func shouldIgnore(_ message: RaftMessage, from sender: MemberID) -> Bool {
+    ///   to campaign (paper §6, thesis §4.2.3);
+    /// - vote requests while this member `awaitsFirstReports`.
+    private func shouldIgnore(_ message: RaftMessage, from sender: MemberID, isRecognized: Bool) -> Bool {
         if sender == 0 || sender == id { return true }
         switch message {
-        case .voteRequest(let request): return !request.isTransfer && hasActiveLeader && message.term > term
-        case .preVoteRequest: return hasActiveLeader && message.term > term
-        case .preVoteReply, .voteReply: return !membership.contains(sender) && !witnesses.contains(sender)
-        default: return message.isReply && !membership.contains(sender)
+        case .voteRequest(let request):
+            return awaitsFirstReports || !request.isTransfer && hasActiveLeader && message.term > term
+        case .preVoteRequest: return awaitsFirstReports || hasActiveLeader && message.term > term
+        case .preVoteReply, .voteReply:
+            if membership.voters.contains(sender) { return !isRecognized }
+            return !membership.contains(sender) && !recoveryQuorum.contains(sender)
+        default: return message.isReply && !(isRecognized && membership.contains(sender))
         }
     }
 

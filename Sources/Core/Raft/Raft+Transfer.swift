@@ -41,14 +41,14 @@ extension Raft {
         guard var pending = transfer else { return }
         pending.elapsed += 1
         transfer = pending.elapsed < settings.electionTicks ? pending : nil
-        guard transfer == nil, pending.isTimeoutNowSent, isPromotable else { return }
+        guard transfer == nil, pending.isTimeoutNowSent, campaignBlocker == nil else { return }
         becomeFollower(term: term, leader: nil)
         becomeCandidate(isTransfer: true)
     }
 
     /// Campaigns without PreVote, because the leader itself wants this election (`isTransfer`).
     mutating func stepTimeoutNow() {
-        guard isPromotable else { return }
+        guard campaignBlocker == nil else { return }
         becomeCandidate(isTransfer: true)
     }
 }

@@ -33,8 +33,9 @@ package struct Raft: ~Copyable, Sendable {
     /// Number of elections that this member has started since it last had a leader.
     var campaignCount = 0
     var tally = VoteTally()
-    /// Set when a voter turns out to have an older log. Cleared when a leader is known. See `isPromotable`.
-    package var mayCampaignAsLearner = false
+    /// Set when a voter turns out to have an older log. Cleared when a leader is known. See `campaignBlocker`.
+    var mayCampaignAsLearner = false
+    var conditions = NodeConditions()
 
     /// Log entries that cannot be read from disk, ascending. See `Raft+Damage.swift`.
     var damagedRanges: [ClosedRange<LogIndex>] = []
@@ -44,31 +45,29 @@ package struct Raft: ~Copyable, Sendable {
     /// Entries whose terms the disk has lost, so that `log` only has guesses; ascending.
     var guessedTerms: [ClosedRange<LogIndex>] = []
 
-    /// True if this member has no state machine, because its only snapshot was damaged. It still votes and acknowledges
-    /// entries. It does not campaign, because it could not serve clients.
-    package var lacksState = false
-    /// Set by the caller if this member's log lacks committed entries, or if its id now belongs to another node. Such a
-    /// log may have an old membership, with which this member could wrongly win an election. Also set while it stops.
-    package var mustNotCampaign = false
-    /// Set by the caller while its disk finishes no write. The member then does not count as caught up.
-    package var isDiskStalled = false
+    /// True if this member has no state machine, because its only snapshot was damaged.
+    package internal(set) var lacksState: Bool
+    /// Last entry of the snapshot from which the state machine was loaded. It is committed. The log may end before.
+    var loadedState: Position
 
-    /// True if the log may lack entries that this member has reported as written. See `Raft+Rejoin.swift`.
-    package internal(set) var isRejoining: Bool
+    // Lost entries. See `LostEntries.md`.
+    package private(set) var trust: LogTrust
     package internal(set) var lossCount: UInt64
-    /// Highest term that a lost entry can have; `Term.max` after a rollback, which also loses terms.
-    var lossTerm: Term
+    package internal(set) var generation: Generation
+    /// Tick at which the operator's decision for `generation` lapses. See `isResuming`.
+    var decisionExpiry = 0
+    /// Connected peers of another generation that cannot enter this one. The caller exchanges only reports with them.
+    package internal(set) var excludedPeers: [MemberID] = []
+    var reports = PeerReports()
+    /// Voters that peers with newer logs have reported to this old copy, ascending. Empty once it has rejoined.
+    package internal(set) var laterMembers: [MemberID]
+    /// Ticks since the start, and the last tick in which this member had a leader.
+    var now = 0
+    var lastLedAt = 0
     /// True if this process has led the term of the last entry, and the log has not changed since.
     var ledLastTerm = false
     /// Last entry that this member has known to be committed while it was on disk here. The log may have lost it.
     package internal(set) var knownCommit: Position
-    /// Set by the caller: the last entry that a connected node has, and knows to be committed. A log that ends earlier
-    /// could win only with the vote of an undetected old copy.
-    package var reportedCommit = Position.zero
-    /// Set by the caller: nodes that may be members although the log does not say so. See `Membership.witnesses`.
-    package var possibleMembers: [MemberID] = []
-    /// Set by the caller: witnesses whose votes are not awaited, because they are empty or an operator has said so.
-    package var waivedWitnesses: [MemberID] = []
     /// Catch-up target: rejoining ends when all entries up to this index are committed and on disk here. Nil until the
     /// leader sends it.
     package internal(set) var rejoinGoal: LogIndex?
@@ -92,8 +91,6 @@ package struct Raft: ~Copyable, Sendable {
     var urgentCommit: LogIndex = 0
     var reads = ReadQueue()
     var transfer: Transfer?
-    /// Followers whose appends still wait at the caller, so that a heartbeat would pass them. Set it before `tick`.
-    package var backlogged: [MemberID] = []
 
     // `loads` has the pending `.loadEntries` requests, and `disconnected` the members without a connection. Both lists
     // survive a change of role.
@@ -112,19 +109,29 @@ package struct Raft: ~Copyable, Sendable {
         snapshotMembership = restored.baseMembership
         term = restored.term
         vote = restored.vote
-        isRejoining = restored.isRejoining
+        trust = restored.trust
+        generation = restored.generation
+        laterMembers = restored.laterMembers
+        lacksState = restored.lacksState
+        loadedState = restored.loadedState
         lossCount = restored.lossCount
-        lossTerm = restored.lossTerm
         knownCommit = restored.knownCommit
         announced = RoleChange(role: .follower, term: restored.term, leader: nil)
         random = SplitMix64(seed: seed)
         resetElectionTimer()
         // If the log has a newer term than the hard state, the write of the hard state was lost. This member has sent
         // no vote in the newer term, because votes wait for that write. So it may still vote.
-        if log.lastPosition.term > term { enterTerm(log.lastPosition.term, vote: nil) }
+        let newestTerm = max(log.lastPosition.term, generation.term)
+        if newestTerm > term { enterTerm(newestTerm, vote: nil) }
         announce()
         // Real nodes check this, too: a member that was restored wrongly must not vote.
         checkInvariants()
+    }
+
+    /// Changes `trust`. Real nodes check the transition, too: a wrong one could lose acknowledged entries.
+    mutating func setTrust(_ next: LogTrust) {
+        guard next == trust || trust.canBecome(next) else { fatalError("trust cannot become \(next): \(description)") }
+        trust = next
     }
 }
 
@@ -168,8 +175,8 @@ extension Raft {
     package var membership: Membership { memberships.current }
     /// Index of the entry that set `membership`; 0 if that entry is no longer in the log.
     package var membershipIndex: LogIndex { memberships.currentIndex }
-    /// Number that changes whenever entries are removed from the end of the log; see `onFlushed(_:generation:)`.
-    package var logGeneration: UInt64 { log.generation }
+    /// Number that changes whenever entries are removed from the end of the log; see `onFlushed(_:epoch:)`.
+    package var logEpoch: UInt64 { log.epoch }
     package var snapshotPosition: Position { snapshot }
     /// True if this member leads and has applied the no-op of its term. Only then does it accept proposals (paper §8).
     package var isReady: Bool {
@@ -203,7 +210,10 @@ extension Raft {
 
     package mutating func tick() {
         defer { finishInput() }
+        now += 1
         if role == .leader { tickLeader() } else { tickElection() }
+        if leader != nil { lastLedAt = now }
+        if trust == .oldCopy { learnTerm() }
     }
 
     /// Reports that this term and vote are on disk. Earlier saves then count as finished, too.
@@ -252,6 +262,6 @@ extension Raft {
     }
 
     mutating func send(_ message: RaftMessage, to receiver: MemberID) {
-        outbox.send(message, to: receiver)
+        if sharesGeneration(with: receiver) { outbox.send(message, to: receiver) }
     }
 }

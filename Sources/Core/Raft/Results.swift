@@ -33,6 +33,9 @@ package enum MembershipChange: Hashable, Sendable {
     /// Writes a new membership entry with the same voters and learners, so that the caller can change other data in it,
     /// such as addresses.
     case restate
+    /// Must be committed before one of two voters is removed. The remaining voter commits alone, so the other might
+    /// never learn of its removal. This entry tells it to wait for all `RaftSettings.peers` if entries are lost.
+    case prepareShrink
 }
 
 package enum ChangeResult: Hashable, Sendable {

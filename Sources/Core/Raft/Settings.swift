@@ -10,10 +10,21 @@ package struct RaftSettings: Hashable, Sendable {
     package var maximumInflightAppends: Int
     /// Lag up to which a member that has caught up stays in sync. See `Raft.isInSync`.
     package var maximumLagTicks = 500
+    /// Nodes that the operator's settings name. They may have become members after a copy of this node's data was made.
+    package var peers: [MemberID] = []
+    /// Time after which a `LogReport` no longer counts as an answer. A wait is reported only after this time, too.
+    package var silenceTicks = 300
+    /// Maximum time for which a member waits for the first reports of the other voters, before it votes.
+    package var startupTicks = 0
+    /// Time for which an old copy waits for peers if it knows of no other node.
+    package var peerWaitTicks = 0
     /// Decides when followers learn of a commit if there is no append that can carry the commit index.
     package var commitUpdate: CommitUpdate
     /// Whether the invariants are checked after every input. Tests and the simulator do so; a real node saves the time.
     package var checksInvariants = true
+
+    /// Time for which an operator's decision to accept a loss stays valid without an election.
+    var decisionTicks: Int { 20 * silenceTicks }
 
     /// Maximum age of a member's last reply if it answers, and its maximum lag if it has caught up.
     package var recentTicks: Int { 2 * electionTicks }
@@ -55,19 +66,23 @@ package struct RestoredState: Hashable, Sendable {
     package var memberships: [MembershipEntry]
     /// Index of the last entry whose effects the restored state machine has. At most `lastIndex`.
     package var commit: LogIndex
-    /// True if the log may lack entries that this member had reported as written, such as after a crash of the machine.
-    package var isRejoining: Bool
+    package var trust: LogTrust
     /// Number of times that this member has lost entries that it had reported as written.
     package var lossCount: UInt64
-    /// See `Raft.lossTerm`.
-    package var lossTerm = Term.max
+    package var generation = Generation.first
+    /// See `Raft.laterMembers`.
+    package var laterMembers: [MemberID] = []
+    /// See `Raft.lacksState`.
+    package var lacksState = false
+    /// Last entry of the snapshot from which the state machine was loaded. It may follow `lastIndex`.
+    package var loadedState = Position.zero
     /// See `Raft.knownCommit`.
     package var knownCommit = Position.zero
 
     package init(
         term: Term, vote: MemberID?, snapshot: Position, runs: [TermRun], lastIndex: LogIndex,
         baseMembership: Membership, memberships: [MembershipEntry], commit: LogIndex = 0,
-        isRejoining: Bool = false, lossCount: UInt64 = 0
+        trust: LogTrust = .intact, lossCount: UInt64 = 0
     ) {
         self.term = term
         self.vote = vote
@@ -77,7 +92,7 @@ package struct RestoredState: Hashable, Sendable {
         self.baseMembership = baseMembership
         self.memberships = memberships
         self.commit = commit
-        self.isRejoining = isRejoining
+        self.trust = trust
         self.lossCount = lossCount
     }
 }

@@ -84,14 +84,18 @@ package enum DataDirectory {
         // A single node cannot wait for a copy, so it cuts a torn last entry even if that was committed. A larger loss
         // is for the operator to accept. A standalone node reports it like any other damage.
         let lostCount = opened.store.lostCommitCount
-        if isAlone(opened.recovered), lostCount == 1 { opened.store.acceptLossOfTail() }
+        if isAlone(opened.recovered), lostCount == 1 {
+            let next = Generation(
+                number: try Generation(of: opened.store).number + 1, term: opened.store.term,
+                base: opened.store.last.position, members: [identity.node.rawValue])
+            opened.store.acceptLossOfTail(generation: next.encoded)
+        }
         if isAlone(opened.recovered), lostCount > 1, environment.settings.isStandalone {
             throw .unreadableEntry(index: opened.store.lastIndex + 1, "\(lostCount) committed entries are gone")
         }
-        // A sole voter could lead without meeting the peers that would recognise it as an old copy.
         let newest = newestConfiguration(of: opened.recovered, identity)
         let isFirstStart = newest.records.isEmpty && opened.store.vote == nil
-        let mayHaveGrown = newest.membership.voters == [identity.node.rawValue] && !isAlone(opened.recovered)
+        let mayHaveGrown = newest.membership.mayHaveGrown(around: identity.node.rawValue, peers: peers)
         do {
             try opened.store.recordBootEpoch(assumesOldCopy: mayHaveGrown && !isFirstStart)
         } catch {
@@ -150,11 +154,14 @@ package enum DataDirectory {
             baseMembership: history.entry(at: base.index).configuration.membership,
             // Leave out the snapshot's configurations from after the log's end: their entries will arrive again.
             memberships: history.memberships(after: base.index, through: recovered.lastIndex),
-            commit: min(applied, recovered.lastIndex), isRejoining: log.isRejoining, lossCount: log.lossCount)
-        state.lossTerm = log.lossTerm
+            commit: min(applied, recovered.lastIndex),
+            trust: LogTrust(isOldCopy: log.isOldCopy, lossTerm: log.lossTerm), lossCount: log.lossCount)
+        state.generation = try Generation(of: log)
+        state.laterMembers = log.laterMembers
+        state.lacksState = recovered.missingState != nil
+        state.loadedState = recovered.snapshot?.point.position ?? .zero
         state.knownCommit = log.committed.position
         return RestoredReplica(
-            raft: state, log: log, configurations: history, snapshot: recovered.snapshot,
-            lacksState: recovered.missingState != nil)
+            raft: state, log: log, configurations: history, snapshot: recovered.snapshot)
     }
 }

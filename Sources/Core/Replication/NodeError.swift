@@ -12,8 +12,6 @@ package enum NodeError: Error, Sendable {
     case divergence(index: UInt64, chainBefore: UInt64, chainSent: UInt64)
     /// The log of `peer`, which the cluster follows, differs at `index` from an entry that is committed here.
     case committedConflict(index: UInt64, peer: NodeID)
-    /// The cluster has lost `LogStore.awaitedEntry`, so records that this node has deleted may be live again.
-    case deletionLost(index: UInt64)
     /// An entry whose checksums are right, but whose contents cannot be decoded.
     case undecodableEntry(index: UInt64, DecodeError)
     /// An entry cannot be applied, for this reason. `kind` names the kind of its command.
@@ -85,13 +83,6 @@ extension NodeError: CustomStringConvertible {
         case .divergence(let index, let before, let sent):
             "log diverged: the entry sent for index \(index) with chain checksum \(String(sent, radix: 16)) does not "
                 + "continue ours, \(String(before, radix: 16))"
-        case .deletionLost(let index):
-            """
-            this node deleted old records, relying on entry \(index), which the cluster has since lost. Keep this \
-            directory: it may have the only copy of newer records. To read them, run 'holdfast recover --salvage \
-            --give-up-damaged --data DIR --to NEW'. If no majority is left, run 'holdfast recover' on another node. \
-            Then replace this node with an empty one
-            """
         case .committedConflict(let index, let peer):
             """
             entry \(index) is committed here, but node \(peer) has another one. This directory may have the only copy \

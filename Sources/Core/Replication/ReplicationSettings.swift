@@ -72,4 +72,15 @@ package struct ReplicationSettings: Sendable {
 
     /// Number of whole ticks in `time`.
     package func ticks(in time: Duration) -> Int { Int(time.wholeMilliseconds) / tickMilliseconds }
+
+    /// `raft`, with the values that follow from the other settings.
+    var completeRaft: RaftSettings {
+        var complete = raft
+        complete.peers = peers
+        complete.silenceTicks = ticks(in: .seconds(3))
+        complete.startupTicks = ticks(in: startupWait)
+        // New members need up to five seconds to connect.
+        complete.peerWaitTicks = isStandalone ? 0 : ticks(in: .seconds(7))
+        return complete
+    }
 }

@@ -5,9 +5,6 @@ import HoldfastLogStore
 package protocol StateMachine: AnyObject {
     associatedtype State: ReplicatedState
 
-    /// Creates a machine that has applied no entry, and that nothing observes.
-    init()
-
     /// State after entry `appliedIndex`. The replica sets it when it loads or receives a snapshot.
     var state: State { get set }
     /// Index of the last applied entry, which the replica sets. After a snapshot was installed, it may exceed the log's
@@ -76,13 +73,4 @@ extension StateMachine {
     func decode(snapshot: ByteSlice) throws(DecodeError) -> any ReplicatedState { try State(snapshot: snapshot) }
 
     func load(snapshot: ByteSlice) throws(DecodeError) { state = try State(snapshot: snapshot) }
-
-    /// Returns a machine with the same state, on which entries can be tried without an effect on this one.
-    func makeCopy() -> any StateMachine {
-        let copy = Self()
-        copy.state = state
-        copy.appliedIndex = appliedIndex
-        copy.level = level
-        return copy
-    }
 }

@@ -76,9 +76,9 @@ package final class PeerDirectory {
     }
 
     private func updateLinks() {
-        let witnesses = replica.raft.isRejoining ? replica.raft.witnesses.map { NodeID($0) } : []
+        let awaited = replica.raft.isRejoining ? replica.raft.recoveryQuorum.map { NodeID($0) } : []
         links.setPeers(
-            Set(members + witnesses).sorted().compactMap { id in
+            Set(members + awaited).sorted().compactMap { id in
                 endpoint(of: id).map { PeerAddress(id: id, host: $0.host, port: $0.port) }
             })
     }

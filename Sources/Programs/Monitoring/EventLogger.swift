@@ -111,13 +111,15 @@ package struct EventLogger {
         case .diskLow, .diskHasCapacity, .writesBlocked, .writesUnblocked, .transferringForSpace,
             .transferringForSlowDisk, .resignedForStalledDisk, .filesRewritten, .filesMissing:
             logDiskEvent(event)
-        case .rejoined, .oldCopy, .awaitingWitnesses, .lossAccepted, .termLearned, .followerLostEntries:
+        case .rejoined, .oldCopy, .awaitingNodes, .generationEntered, .termLearned, .followerLostEntries:
             logRejoinEvent(event)
         case .unknownPeerRefused(let peer):
             let text = "peer is using a different data directory than before; its messages are ignored"
             logger.log(configuration.formatsItself ? .warning : .error, text, ["peer": peer])
         case .otherClusterRefused(let peer):
             logger.error("peer belongs to another cluster with this id, such as an earlier restore", ["peer": peer])
+        case .otherGenerationRefused(let peer):
+            logger.error("peer and this node were separated by an accepted loss; see 'holdfast status'", ["peer": peer])
         case .awaitingMembership where addsItself, .nodeIDInUse where addsItself:
             logger.info("not a member yet: this node is asking the leader to add it")
         case .awaitingMembership: logger.warning("not a member yet: add this node with 'holdfast cluster add'")
@@ -148,8 +150,11 @@ package struct EventLogger {
                     + "be lost", ["known-by": peer])
         case .oldCopy(let peer, _):
             logger.warning("the data directory is an older copy; \(Self.oldCopyAdvice)", ["known-by": peer])
-        case .awaitingWitnesses(let loss): logger.warning("this node is waiting: \(loss)", ["advice": loss.advice])
-        case .lossAccepted(let loss): logger.warning("an operator has accepted a possible loss: \(loss)")
+        case .awaitingNodes(let loss): logger.warning("this node is waiting: \(loss)", ["advice": loss.advice])
+        case .generationEntered(let generation):
+            logger.warning(
+                "an operator has accepted a possible loss; nodes that were missing then stay out",
+                ["generation": generation.number, "with": generation.members.nodeNames])
         case .termLearned(let term): logger.info("the other nodes have responded: rejoining", ["term": term])
         case .followerLostEntries(let peer, let acknowledged, let last):
             logger.warning(

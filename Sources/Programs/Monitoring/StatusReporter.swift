@@ -8,6 +8,7 @@ import HoldfastLogStore
 import HoldfastNode
 import HoldfastPorts
 import HoldfastQueues
+import HoldfastRaft
 import HoldfastReports
 import HoldfastSystemIO
 
@@ -57,7 +58,11 @@ package final class StatusReporter: AdminHandler {
     /// serves consumers, and must accept requests that free space.
     package var readiness: HTTPResponse {
         if let reason = context.credentials?.outage { return .text("not ready: \(reason)\n", status: 503) }
-        if let loss = replica.witnesses.possibleLoss { return .text("not ready; \(loss)\n", status: 503) }
+        if let loss = replica.raft.possibleLoss { return .text("not ready; \(loss)\n", status: 503) }
+        if replica.raft.isLeftOut { return .text("not ready; it was left out when a loss was accepted\n", status: 503) }
+        if replica.isOldCopy, let reason = replica.raft.campaignBlocker {
+            return .text("not ready; \(reason)\n", status: 503)
+        }
         if let reason = context.startup?.obstacle { return .text("not ready; \(reason)\n", status: 503) }
         if context.isLeaving { return .text("not ready; it is shutting down\n", status: 503) }
         let status = node.status
@@ -85,7 +90,7 @@ package final class StatusReporter: AdminHandler {
             \.maxLevel: node.settings.levels.upperBound.rawValue, \.oldCopy: replica.isOldCopy, \.disk: disk,
             \.intakeStopped: status.areWritesBlocked, \.first: status.firstIndex, \.last: status.lastIndex,
             \.flushed: status.flushedIndex, \.commit: status.commitIndex, \.applied: status.appliedIndex,
-            \.possibleLoss: replica.witnesses.possibleLoss.map { "\($0). \($0.advice)" },
+            \.possibleLoss: replica.raft.possibleLoss.map { "\($0). \($0.advice)" },
         ]
         let addresses = hub.gateways.map {
             (ByteString($0.descriptor.name), (context.listeners.address(of: $0)?.description).jsonValue)

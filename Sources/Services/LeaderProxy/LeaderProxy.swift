@@ -334,7 +334,7 @@ package final class LeaderProxy {
             return
         }
         if let lastAttempt, lastAttempt.term == term, clock.now - lastAttempt.time < Self.reconnectDelay { return }
-        if let lastAttempt, replica.witnesses.wasLossAccepted(since: lastAttempt.term) { queues.onEntriesLost() }
+        if let lastAttempt, replica.wasLossAccepted(since: lastAttempt.term) { queues.onEntriesLost() }
         lastAttempt = (term, clock.now)
         pipes = Pipes(
             calls: .open(.calls, to: leader, count: openedPipes, self),

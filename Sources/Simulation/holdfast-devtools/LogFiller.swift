@@ -92,7 +92,10 @@ final class LogFiller {
     }
 
     private func writeSnapshot() throws {
-        let job = log.snapshotWriteJob(index: last.index, membership: SnapshotCodec.encode(configurations.entries)) {
+        let job = log.snapshotWriteJob(
+            index: last.index, lowestLiveIndex: broker.lowestLiveIndex,
+            membership: SnapshotCodec.encode(configurations.entries)
+        ) {
             [broker] in broker.encodeSnapshot()
         }
         try job.work(disk)

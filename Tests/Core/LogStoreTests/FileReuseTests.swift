@@ -120,7 +120,7 @@ import Testing
         let store = try fixture.created()
         fixture.fill(store, sizes: Array(repeating: 100, count: 10))
         try fixture.snapshot(store, at: 4)
-        let late = store.snapshotWriteJob(index: 9, membership: .empty) { [ByteSlice([1])] }
+        let late = store.snapshotWriteJob(index: 9, lowestLiveIndex: nil, membership: .empty) { [ByteSlice([1])] }
         let snapshot = try #require(store.newestSnapshot)
         let base = LogPoint(index: 2, term: 1, chain: try #require(store.chain(at: 2)))
         fixture.complete(try #require(store.reset(to: snapshot, base: base)), of: store)

@@ -113,7 +113,9 @@ final class Fixture {
     }
 
     func snapshot(_ store: LogStore, at index: UInt64, state: [UInt8] = [1, 2, 3]) throws {
-        let job = store.snapshotWriteJob(index: index, membership: ByteSlice([9])) { [ByteSlice(state)] }
+        let job = store.snapshotWriteJob(index: index, lowestLiveIndex: nil, membership: ByteSlice([9])) {
+            [ByteSlice(state)]
+        }
         #expect(run(job.work) == nil)
         complete(store.onSnapshotWritten(try #require(job.result)), of: store)
     }

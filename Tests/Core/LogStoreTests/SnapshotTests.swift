@@ -55,7 +55,7 @@ import Testing
         let store = try filled(fixture)
         let names = { try fixture.disk.list(Fixture.directory).map(\.name).filter { $0.hasSuffix(".tmp") } }
         fixture.disk.faults = [SimulatedDisk.Fault(operation: "sync")]
-        let failing = store.snapshotWriteJob(index: 9, membership: .empty) { [ByteSlice([1])] }
+        let failing = store.snapshotWriteJob(index: 9, lowestLiveIndex: nil, membership: .empty) { [ByteSlice([1])] }
         #expect(fixture.run(failing.work) != nil)
         #expect(try names() == [])
         for index in [20, 30] as [UInt64] {

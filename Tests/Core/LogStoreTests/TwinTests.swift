@@ -150,7 +150,7 @@ private final class TwinRun {
         guard store.lastIndex > now.snapshot else { return }
         let index = now.snapshot + 1 + UInt64(random.below(Int(store.lastIndex - now.snapshot)))
         let bytes = [ByteSlice(payload(index: index, term: 0, size: random.below(300)))]
-        let job = store.snapshotWriteJob(index: index, membership: ByteSlice([1])) { bytes }
+        let job = store.snapshotWriteJob(index: index, lowestLiveIndex: nil, membership: ByteSlice([1])) { bytes }
         #expect(fixture.run(job.work) == nil)
         // The snapshot is durable from here on, even if the batches fail.
         states[0].snapshot = index
@@ -321,7 +321,9 @@ func snapshotBytes(_ point: LogPoint, state: [UInt8]) throws -> ByteSlice {
     let disk = SimulatedDisk(seed: 0)
     let file = try disk.open("snapshot", .createNew)
     let metadata = try SnapshotFile.write(
-        disk, file, group: 0, point: point, baseEpoch: 9, membership: ByteSlice([4, 2]), state: [ByteSlice(state)])
+        disk, file, group: 0, point: point, firstNeededIndex: point.index + 1, baseEpoch: 9,
+        membership: ByteSlice([4, 2]),
+        state: [ByteSlice(state)])
     return try disk.read(file, offset: 0, count: Int(metadata.fileSize))
 }
 

@@ -187,8 +187,8 @@ import Testing
         }
         #expect(decoded == report)
         var bytes = frame[0].array
-        // Three numbers follow the flag.
-        bytes[bytes.count - 25] = 2
+        // Two numbers follow the flag.
+        bytes[bytes.count - 17] = 2
         #expect(throws: (any Error).self) { try PeerFrame.decode(ByteSlice(bytes)) }
     }
 }

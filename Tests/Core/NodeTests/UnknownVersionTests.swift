@@ -72,7 +72,9 @@ import Testing
 
     @Test func aBrokerStateIsRefused() throws {
         let log = try LogStore.open(disk, directory: "group-0", settings: cluster.settings.log) { 1 }.store
-        let job = log.snapshotWriteJob(index: log.lastIndex, membership: .empty) { [ByteSlice([0, 99, 1])] }
+        let job = log.snapshotWriteJob(index: log.lastIndex, lowestLiveIndex: nil, membership: .empty) {
+            [ByteSlice([0, 99, 1])]
+        }
         try job.work(disk)
         expectRefusal(try #require(job.result).path, "broker state version")
     }

@@ -91,9 +91,11 @@ import Testing
 
     @Test func anAppendThatWaitsForTheLinkIsNotLost() {
         var raft = leader(probing: 10)
-        raft.backlogged = [2]
+        var conditions = NodeConditions()
+        conditions.backlogged = [2]
+        raft.observe(conditions)
         let waiting = appends(&raft, during: 20)
-        raft.backlogged = []
+        raft.observe(NodeConditions())
         let lost = appends(&raft, during: 1)
         #expect(waiting == 0 && lost == 1)
     }

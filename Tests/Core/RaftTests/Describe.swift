@@ -6,7 +6,7 @@ enum Describe {
 
     static func membership(_ membership: Membership) -> String {
         let learners = membership.learners.isEmpty ? "" : " learners \(list(membership.learners))"
-        return "voters \(list(membership.voters))\(learners)"
+        return "voters \(list(membership.voters))\(learners)\(membership.isShrinking ? " shrinking" : "")"
     }
 
     private static func list(_ members: [MemberID]) -> String {
@@ -42,6 +42,12 @@ enum Describe {
         case .readReady(let id, let index): "read \(id) ready at \(index)"
         case .readFailed(let id): "read \(id) failed"
         case .rejoined: "has again what it had"
+        case .oldCopy(let peer, let discovery): "learns from \(peer) that it is an old copy, \(discovery)"
+        case .termLearned(let term): "has learned term \(term)"
+        case .saveLaterMembers(let members): "saves the later members \(list(members))"
+        case .saveGeneration(let next):
+            "enters generation \(next.number) of \(list(next.members)), after term \(next.term)"
+        case .forked(let index, let peer): "stops: \(peer) has committed another entry \(index)"
         case .conflict(let index, let leader): "stops: \(leader) contradicts the committed entry \(index)"
         case .role(let change):
             "is \(change.role) in term \(change.term), leader \(change.leader.map(String.init) ?? "none")"
@@ -52,6 +58,7 @@ enum Describe {
         switch operation {
         case .save(let term, let vote): "saved term \(term) vote \(vote.map(String.init) ?? "none")"
         case .write(let first, let entries, _): "flushed \(first)...\(first + LogIndex(entries.count) - 1)"
+        case .endOldCopy: "saved the end of the old copy"
         case .truncate(let index): "truncated after \(index)"
         case .snapshot(let snapshot, _): "wrote snapshot \(position(snapshot.position))"
         case .install(let snapshot): "installed snapshot \(position(snapshot.position))"
@@ -102,6 +109,14 @@ enum Describe {
         let log = runs.isEmpty ? "empty" : "\(runs)...\(member.raft.lastPosition.index)"
         return "\(member.id) \(member.raft.role) term \(member.raft.term) vote \(vote) log \(log) flushed "
             + "\(member.raft.flushedIndex) commit \(member.raft.commitIndex) \(membership(member.raft.membership))"
+    }
+
+    static func trust(_ member: TestMember) -> String {
+        var parts = ["\(member.id) is \(member.raft.trust) in generation \(member.raft.generation.number)"]
+        if member.raft.isLeftOut { parts.append("left out") }
+        if let blocker = member.raft.campaignBlocker { parts.append("may not campaign: \(blocker)") }
+        if let loss = member.raft.possibleLoss { parts.append("waits: \(loss)") }
+        return parts.joined(separator: "; ")
     }
 
     static func progress(_ member: TestMember) -> [String] {

@@ -8,8 +8,8 @@ import Testing
     ) -> Raft {
         let restored = RestoredState(
             term: last > 0 ? 1 : 0, vote: nil, snapshot: .zero, runs: last > 0 ? [TermRun(term: 1, first: 1)] : [],
-            lastIndex: last, baseMembership: Membership(voters: voters), memberships: [], isRejoining: isRejoining,
-            lossCount: lossCount)
+            lastIndex: last, baseMembership: Membership(voters: voters), memberships: [],
+            trust: isRejoining ? .rolledBack : .intact, lossCount: lossCount)
         let settings = RaftSettings(electionTicks: 10, heartbeatTicks: 2, commitUpdate: .atOnce)
         return Raft(id: 1, settings: settings, restored: restored, seed: 1)
     }
@@ -39,7 +39,7 @@ import Testing
     }
 
     private func write(_ raft: inout Raft, through index: LogIndex) {
-        raft.onWritten(position(index), generation: raft.logGeneration)
+        raft.onWritten(position(index), epoch: raft.logEpoch)
     }
 
     @Test func entriesWrittenByAMajorityAreCommitted() {
@@ -128,7 +128,7 @@ import Testing
         for voter in votes.sure { tally.record(voter, isGranted: true) }
         for voter in votes.rejoining { tally.record(voter, isGranted: true, isRejoining: true) }
         for voter in votes.refused { tally.record(voter, isGranted: false, isRejoining: true) }
-        #expect(tally.outcome(voters: [1, 2, 3], witnesses: [1, 2, 3]) == votes.outcome)
+        #expect(tally.outcome(voters: [1, 2, 3], recoveryQuorum: [1, 2, 3]) == votes.outcome)
     }
 
     @Test func aRejoiningMemberMarksItsVote() {

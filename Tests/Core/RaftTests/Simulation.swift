@@ -8,6 +8,8 @@ final class Simulation {
         var learners = 0
         var steps = 1200
         var changesMembership = false
+        /// Whether members exchange reports, lose entries and are rolled back, and an operator accepts losses.
+        var losesEntries = false
     }
 
     let options: Options
@@ -25,6 +27,8 @@ final class Simulation {
     var payload: UInt64 = 0
     var nextRead: UInt64 = 0
     var checks = SimulationChecks()
+    /// Copies of the members' disks.
+    var copies: [TestDisk?] = []
     /// Number of times each event occurred. It shows whether a run has tested anything.
     var fired: [String: Int] = [:]
 
@@ -39,9 +43,11 @@ final class Simulation {
         let membership = Membership(
             voters: Array(ids.prefix(options.voters)), learners: Array(ids.dropFirst(options.voters)))
         let snapshot = Snapshot(position: .zero, membership: membership, state: [])
-        let settings = RaftSettings(
+        var settings = RaftSettings(
             electionTicks: 10, heartbeatTicks: 2, maximumAppendBytes: 300, maximumInflightBytes: 600,
             maximumInflightAppends: 4, commitUpdate: dice.happens(50) ? .atOnce : .atNextTick)
+        settings.silenceTicks = 15
+        copies = ids.map { _ in nil }
         for id in ids {
             let member = TestMember(id: id, settings: settings, disk: TestDisk(snapshot: snapshot), seed: dice.next())
             member.appliesAtOnce = dice.happens(50)
@@ -66,6 +72,7 @@ final class Simulation {
 
     private func act() {
         if leaders.count > 1, dice.happens(20) { read() }
+        if options.losesEntries { actOnLosses() }
         switch dice.below(100) {
         case 0..<34: deliver()
         case 34..<44: tick()
@@ -244,7 +251,7 @@ final class Simulation {
         count("crash")
     }
 
-    private func restart(_ member: TestMember) {
+    func restart(_ member: TestMember) {
         member.restart(seed: dice.next())
         checks.noteRestart(member)
         drain(member)
@@ -292,6 +299,10 @@ final class Simulation {
     }
 
     private func calmRound() {
+        if options.losesEntries {
+            exchangeReports()
+            acceptHarmlessLoss()
+        }
         for member in members {
             member.raft.tick()
             drain(member)
@@ -322,6 +333,8 @@ final class Simulation {
         case .readFailed: "read failed"
         case .role(let change): change.role == .leader ? "leader" : "role"
         case .commit: "commit"
+        case .termLearned: "term learned"
+        case .rejoined: "rejoined"
         default: "other"
         }
     }

@@ -5,7 +5,7 @@ import Testing
 /// contents of the members' disks.
 struct SimulationChecks {
     private(set) var failures: [String] = []
-    private var leaderOfTerm: [Term: MemberID] = [:]
+    private var leaderOfTerm: [[UInt64]: MemberID] = [:]
     /// All committed entries so far, from index 1.
     private(set) var committed: [Entry] = []
     private var checked: [MemberID: Int] = [:]
@@ -19,6 +19,14 @@ struct SimulationChecks {
     private var voteInTerm: [[UInt64]: MemberID] = [:]
 
     init() {}
+
+    mutating func noteLoss(of member: TestMember) {
+        guard member.disk.trust == .oldCopy else { return }
+        spokenTerm[member.id] = nil
+        voteInTerm = voteInTerm.filter { $0.key[1] != UInt64(member.id) }
+    }
+
+    func holdsAllCommits(_ disk: TestDisk) -> Bool { holds(disk, through: LogIndex(committed.count)) }
 
     mutating func fail(_ what: String) { if failures.count < 5 { failures.append(what) } }
 
@@ -63,8 +71,9 @@ struct SimulationChecks {
 
     /// Election safety (§5.2) and leader completeness (§5.4).
     private mutating func checkLeader(_ change: RoleChange, _ member: TestMember) {
-        if let other = leaderOfTerm[change.term], other != member.id { fail("two leaders in term \(change.term)") }
-        leaderOfTerm[change.term] = member.id
+        let key = [UInt64(member.raft.generation.number), change.term]
+        if let other = leaderOfTerm[key], other != member.id { fail("two leaders in term \(change.term)") }
+        leaderOfTerm[key] = member.id
         for (number, entry) in committed.enumerated() {
             let index = LogIndex(number + 1)
             guard index > member.log.start.index else { continue }
@@ -81,7 +90,10 @@ struct SimulationChecks {
         }
         guard leading.contains(member.id) else { return fail("follower \(member.id) commits \(index) first") }
         let voters = member.raft.membership.voters
-        let holders = members.filter { voters.contains($0.id) && holds($0.disk, through: index) }
+        // A leader may still count entries that a member has lost since.
+        let holders = members.filter {
+            voters.contains($0.id) && (holds($0.disk, through: index) || $0.disk.trust != .intact)
+        }
         if holders.count <= voters.count / 2 { fail("commit \(index) with \(holders.map(\.id)) of \(voters)") }
     }
 
@@ -145,7 +157,9 @@ struct SimulationChecks {
     /// Log matching (§5.3): if index and term are equal, all entries up to there are equal.
     mutating func checkLogs(of members: [TestMember]) {
         for (number, one) in members.enumerated() {
-            for other in members.dropFirst(number + 1) { compare(one, other) }
+            for other in members.dropFirst(number + 1) where other.disk.generation == one.disk.generation {
+                compare(one, other)
+            }
         }
     }
 
@@ -165,10 +179,10 @@ struct SimulationChecks {
             return false
         }
         let all = leader.raft.membership
-        let inGroup = members.filter { all.contains($0.id) }
+        let inGroup = members.filter { all.contains($0.id) && !leader.raft.excludedPeers.contains($0.id) }
         let ends = inGroup.allSatisfy {
             $0.raft.lastPosition == leader.raft.lastPosition && $0.raft.flushedIndex == leader.raft.lastPosition.index
-                && $0.state == leader.state
+                && $0.state == leader.state && !$0.raft.isRejoining
         }
         for member in members { checkApplied(member) }
         return ends

@@ -26,6 +26,13 @@ import Testing
         }
     }
 
+    @Test(arguments: [3, 5]) func lostEntriesAndAcceptedLossesStaySafeAndRecover(voters: Int) {
+        let fired = run(60, from: 3_000_000, Simulation.Options(voters: voters, learners: 1, losesEntries: true))
+        for event in ["lost tail", "rollback", "term learned", "rejoined"] + (voters == 3 ? ["accepted loss"] : []) {
+            #expect(fired[event, default: 0] > 3, "\(event): \(fired)")
+        }
+    }
+
     @Test func fiveMembersStaySafeAndRecover() {
         _ = run(120, from: 1_000_000, Simulation.Options(voters: 5))
     }

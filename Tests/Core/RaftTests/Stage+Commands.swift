@@ -11,7 +11,11 @@ extension Stage {
         case "deliver", "drop", "repeat", "reverse", "cut", "heal", "isolate", "disconnect", "connect", "inject":
             executeNetwork(words[0], rest)
         case "disk", "flush", "loads", "load": executeShell(words[0], rest)
-        case "lose", "roll-back", "store-commit", "peers", "accept-loss": executeLoss(words[0], rest)
+        case "lose", "roll-back", "store-commit", "peers", "accept-loss", "copy", "restore":
+            executeLoss(words[0], rest)
+        case "report": exchangeReports(rest.isEmpty ? members : rest.map(member))
+        case "wait": wait(rest.map(member))
+        case "trust": for member in rest.map(member) { say(Describe.trust(member)) }
         case "state": for member in rest.isEmpty ? members : rest.map(member) { say(Describe.state(member)) }
         case "progress": for line in Describe.progress(member(rest[0])) { say(line) }
         case "count": say("\(network.count) messages under way")
@@ -44,15 +48,46 @@ extension Stage {
         let numbers = words.dropFirst().compactMap { MemberID($0) }
         switch command {
         case "store-commit": member.disk.knownCommit = member.raft.knownCommit
-        case "peers": member.raft.possibleMembers = numbers
+        case "copy": copies[member.id] = member.disk
         case "accept-loss":
-            member.raft.waivedWitnesses = numbers
-            member.raft.acceptLossOfCommittedEntries()
+            member.raft.acceptLoss()
+            drain(member)
         default:
             member.crash()
-            member.disk.lose(after: LogIndex(numbers[0]), isRollback: command == "roll-back")
+            switch command {
+            case "peers": member.settings.peers = numbers
+            case "restore":
+                guard let copy = copies[member.id] else { preconditionFailure("no copy of \(member.id)") }
+                member.disk = words.last == "image" ? copy : copy.asOldCopy
+            default: member.disk.lose(after: LogIndex(numbers[0]), isRollback: command == "roll-back")
+            }
             executeSetup("restart", words)
         }
+    }
+
+    /// Sends a report over each working link between `group`.
+    private func exchangeReports(_ group: [TestMember]) {
+        for sender in group where sender.isUp {
+            for receiver in group where receiver.isUp && receiver !== sender {
+                guard !cut.contains([sender.id, receiver.id]) else { continue }
+                receiver.hear(sender)
+                drain(receiver)
+            }
+        }
+    }
+
+    /// Lets time pass until the nodes outside `group` count as absent. Only reports pass meanwhile.
+    private func wait(_ group: [TestMember]) {
+        for _ in 0..<2 * settings.silenceTicks {
+            exchangeReports(group)
+            for member in group {
+                member.raft.tick()
+                drain(member)
+            }
+        }
+        network = []
+        unanswered.formUnion(group.map(\.id))
+        trace = trace.filter { !$0.contains("pre-vote?") && !$0.contains("preCandidate") }
     }
 
     private func executeEvent(_ command: String, _ words: [String]) {
@@ -185,10 +220,13 @@ extension Stage {
 
     /// Ticks one member until it asks for votes.
     private func campaign(_ member: TestMember) {
-        for _ in 0..<40 where member.raft.role == .follower {
+        let before = trace.count
+        // A member that is a pre-candidate after `wait` asks again at its next timeout.
+        for _ in 0..<40 where member.raft.role == .follower || unanswered.contains(member.id) && trace.count == before {
             member.raft.tick()
             drain(member)
         }
+        unanswered.remove(member.id)
     }
 
     private func propose(_ member: TestMember, _ words: [String]) {
@@ -214,6 +252,7 @@ extension Stage {
         case "promote": change = .promote(other)
         case "remove": change = .remove(other)
         case "restate": change = .restate
+        case "prepare-shrink": change = .prepareShrink
         default: preconditionFailure("unknown change \(words)")
         }
         payload += 1

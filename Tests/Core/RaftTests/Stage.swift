@@ -10,7 +10,13 @@ final class Stage {
     var slowLoads: Set<MemberID> = []
     var cut: Set<[MemberID]> = []
     var payload: UInt64 = 0
+    /// Copies of the members' disks.
+    var copies: [MemberID: TestDisk] = [:]
+    /// Members whose vote requests `wait` has dropped.
+    var unanswered: Set<MemberID> = []
     var settings = RaftSettings(electionTicks: 10, heartbeatTicks: 2, commitUpdate: .atOnce)
+
+    init() { settings.silenceTicks = 50 }
 
     /// Runs one command and returns its trace.
     func run(_ words: [String]) -> [String] {

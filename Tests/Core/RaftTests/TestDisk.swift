@@ -72,10 +72,12 @@ struct EntryLog: Hashable {
 struct TestDisk {
     enum Operation: Hashable {
         case save(term: Term, vote: MemberID?)
-        case write(first: LogIndex, [Entry], generation: UInt64)
+        case write(first: LogIndex, [Entry], epoch: UInt64)
         case truncate(after: LogIndex)
         case snapshot(Snapshot, logStart: LogIndex)
         case install(Snapshot)
+        /// Ends `LogTrust.oldCopy`, after the term is saved.
+        case endOldCopy
     }
 
     private(set) var term: Term = 0
@@ -83,9 +85,10 @@ struct TestDisk {
     private(set) var snapshot: Snapshot
     private(set) var log: EntryLog
     private(set) var queue: [Operation] = []
-    private var lossCount: UInt64 = 0
-    /// Highest term of a lost entry; nil if the member does not rejoin.
-    var lossTerm: Term?
+    var lossCount: UInt64 = 0
+    var trust = LogTrust.intact
+    var generation = Generation.first
+    var laterMembers: [MemberID] = []
     var knownCommit = Position.zero
 
     init(snapshot: Snapshot) {
@@ -104,6 +107,7 @@ struct TestDisk {
             self.term = term
             self.vote = vote
         case .write(let first, let entries, _): log.write(first, entries)
+        case .endOldCopy: if trust == .oldCopy { trust = .rolledBack }
         case .truncate(let index): log.truncate(after: index)
         case .snapshot(let snapshot, let logStart):
             // An installed snapshot is newer, and the log starts after it.
@@ -116,6 +120,8 @@ struct TestDisk {
         }
         return operation
     }
+
+    mutating func discardEndOfOldCopy() { queue.removeAll { $0 == .endOldCopy } }
 
     mutating func crash() { queue.removeAll() }
 
@@ -130,17 +136,27 @@ struct TestDisk {
     mutating func lose(after index: LogIndex, isRollback: Bool) {
         log.truncate(after: index)
         lossCount += 1
-        lossTerm = isRollback ? .max : term
+        if trust != .oldCopy { trust = isRollback || trust == .rolledBack ? .rolledBack : .lostTail(upTo: term) }
         if isRollback { vote = nil }
+    }
+
+    /// These contents as a restored copy, which the member recognises by its files.
+    var asOldCopy: TestDisk {
+        var copy = self
+        copy.crash()
+        copy.trust = .oldCopy
+        copy.lossCount += 1
+        return copy
     }
 
     var restored: RestoredState {
         var state = RestoredState(
             term: term, vote: vote, snapshot: snapshot.position, runs: log.runs(after: snapshot.position.index),
             lastIndex: log.last, baseMembership: snapshot.membership,
-            memberships: log.memberships(after: snapshot.position.index), isRejoining: lossTerm != nil,
+            memberships: log.memberships(after: snapshot.position.index), trust: trust,
             lossCount: lossCount)
-        state.lossTerm = lossTerm ?? 0
+        state.generation = generation
+        state.laterMembers = laterMembers
         state.knownCommit = knownCommit
         return state
     }

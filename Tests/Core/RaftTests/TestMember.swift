@@ -21,7 +21,7 @@ final class TestMember {
     }
 
     let id: MemberID
-    let settings: RaftSettings
+    var settings: RaftSettings
     var raft: Raft
     var disk: TestDisk
     var log: EntryLog
@@ -66,6 +66,10 @@ final class TestMember {
         return raft.takeOutputs()
     }
 
+    func hear(_ sender: TestMember, _ evidence: ReportEvidence = ReportEvidence()) {
+        raft.onReport(sender.raft.report(to: id) { _ in nil }, evidence, from: sender.id)
+    }
+
     func propose(_ entries: [Entry]) -> ProposeResult {
         let result = raft.propose(count: entries.count)
         if case .accepted(let first, _) = result {
@@ -101,15 +105,27 @@ final class TestMember {
         case .receiveSnapshot(let offer, let sender): offers.append((offer, sender))
         case .commit(let index): if appliesAtOnce { apply(through: index) } else { unapplied = index }
         case .readReady, .readFailed, .role: break
-        case .rejoined: disk.lossTerm = nil
-        case .conflict: if disk.knownCommit == .zero { fatalError("\(output): \(raft.description)") }
+        case .rejoined:
+            disk.trust = raft.trust
+            disk.laterMembers = []
+        case .oldCopy:
+            disk.discardEndOfOldCopy()
+            disk.trust = .oldCopy
+            disk.lossCount = raft.lossCount
+            raft.observe(NodeConditions())
+        case .termLearned: disk.submit(.endOldCopy)
+        case .saveLaterMembers(let members): disk.laterMembers = members
+        case .saveGeneration(let generation):
+            disk.generation = generation
+            disk.knownCommit = min(disk.knownCommit, raft.knownCommit)
+        case .conflict, .forked: if disk.knownCommit == .zero { fatalError("\(output): \(raft.description)") }
         }
         return nil
     }
 
     private func append(_ first: LogIndex, _ entries: [Entry]) {
         log.write(first, entries)
-        disk.submit(.write(first: first, entries, generation: raft.logGeneration))
+        disk.submit(.write(first: first, entries, epoch: raft.logEpoch))
     }
 
     private func accept(_ first: LogIndex, _ last: LogIndex) {
@@ -148,11 +164,11 @@ final class TestMember {
         guard let operation = disk.perform() else { return nil }
         switch operation {
         case .save(let term, let vote): raft.onHardStateSaved(term: term, vote: vote)
-        case .write(let first, let entries, let generation):
+        case .write(let first, let entries, let epoch):
             guard let end = entries.last else { break }
             let position = Position(index: first + LogIndex(entries.count) - 1, term: end.term)
-            raft.onFlushed(position, generation: generation)
-        case .truncate: break
+            raft.onFlushed(position, epoch: epoch)
+        case .truncate, .endOldCopy: break
         case .snapshot(let snapshot, let logStart):
             log.forget(before: logStart)
             raft.onSnapshotTaken(snapshot.position, logStart: logStart)
@@ -212,5 +228,5 @@ final class TestMember {
 
 extension Raft {
     /// Reports a write that has begun after the last truncation.
-    mutating func onFlushed(_ position: Position) { onFlushed(position, generation: logGeneration) }
+    mutating func onFlushed(_ position: Position) { onFlushed(position, epoch: logEpoch) }
 }

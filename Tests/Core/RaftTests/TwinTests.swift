@@ -34,7 +34,7 @@ import Testing
             let open = voters.filter { answers[$0] == nil }.count
             let expected: VoteTally.Outcome =
                 yes * 2 > voters.count ? .won : (yes + open) * 2 > voters.count ? .pending : .lost
-            #expect(tally.outcome(voters: voters, witnesses: voters) == expected, "\(voters) \(answers)")
+            #expect(tally.outcome(voters: voters, recoveryQuorum: voters) == expected, "\(voters) \(answers)")
         }
     }
 

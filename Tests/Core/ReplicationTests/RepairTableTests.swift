@@ -55,25 +55,21 @@ import Testing
 
     @Test func theWholeLogIsGivenUpOnlyForALeaders() {
         var counts: [FetchedSnapshotDecision: Int] = [:]
-        for bits in 0..<16 {
+        for bits in 0..<4 {
             for history in FetchedSnapshotState.History.allCases {
                 let facts = FetchedSnapshotState(
-                    coversDamage: bits & 1 == 1, isFromLeader: bits & 2 == 2, isAllDeleted: bits & 4 == 4,
-                    hasWaited: bits & 8 == 8, history: history)
+                    coversDamage: bits & 1 == 1, isFromLeader: bits & 2 == 2, history: history)
                 let decision = RepairTable.decide(facts)
                 counts[decision, default: 0] += 1
                 switch decision {
                 case .adopt: #expect(facts.coversDamage && history == .same, "\(facts)")
                 case .requestProof: #expect(facts.coversDamage && history == .provable, "\(facts)")
-                case .awaitNext: #expect(!facts.coversDamage && facts.isAllDeleted && !facts.hasWaited, "\(facts)")
-                case .resetLog:
-                    #expect(!facts.coversDamage && facts.isFromLeader, "\(facts)")
-                    #expect(!facts.isAllDeleted || facts.hasWaited, "the leader's next snapshot will do: \(facts)")
+                case .resetLog: #expect(!facts.coversDamage && facts.isFromLeader, "\(facts)")
                 case .ignore: #expect(facts.coversDamage || !facts.isFromLeader, "\(facts)")
                 }
             }
         }
-        #expect(counts == [.adopt: 8, .requestProof: 8, .ignore: 32, .awaitNext: 4, .resetLog: 12])
+        #expect(counts == [.adopt: 2, .requestProof: 2, .ignore: 8, .resetLog: 4])
     }
 
     /// Entries 5 to 8 are damaged here. All answers of the others are tried, in clusters of one to five.

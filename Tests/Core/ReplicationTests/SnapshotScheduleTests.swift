@@ -11,7 +11,7 @@ import Testing
             applied += UInt64(entriesAtOnce)
             schedule.onApplied(payloadBytes: payloadBytes * entriesAtOnce)
             guard schedule.isDue(applied: applied, tick: 0) else { continue }
-            schedule.begin(at: applied)
+            schedule.begin(at: applied, tick: 0)
             schedule.end()
             schedule.newestBytes = size
             count += 1

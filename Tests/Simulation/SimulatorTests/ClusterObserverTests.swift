@@ -30,7 +30,7 @@ private struct SampleReplica: ObservedReplica {
     var view: ReplicaView {
         ReplicaView(
             term: term, isLeader: isLeader, firstIndex: firstIndex, lastIndex: lastIndex, writtenIndex: written,
-            flushedIndex: flushed, commitIndex: commit, logGeneration: 0)
+            flushedIndex: flushed, commitIndex: commit, logEpoch: 0)
     }
 
     func isReleased(_ index: UInt64) -> Bool { false }

@@ -26,7 +26,8 @@ def snapshots_with(node, text):
 def edited(snapshot, old, new):
     """A snapshot file with `new` in place of `old`, and with valid checksums. SnapshotFile.swift has the layout."""
     header = bytearray(snapshot[:HEADER_BYTES])
-    start = HEADER_BYTES + struct.unpack_from(">I", header, 52)[0]
+    # The first needed index and the membership follow the header.
+    start = HEADER_BYTES + 8 + struct.unpack_from(">I", header, 52)[0]
     position, state, chunks = start, b"", b""
     while position < len(snapshot):
         length = struct.unpack_from(">I", snapshot, position)[0]

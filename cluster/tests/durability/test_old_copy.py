@@ -58,7 +58,7 @@ def test_an_old_copy_waits_for_the_node_with_the_records(new_cluster, how):
 def test_a_node_with_a_damaged_tail_waits_until_the_loss_is_accepted(new_cluster, tmp_path):
     cluster = new_cluster(format_options=SMALL, serve_options=(*SMALL, "--max-request-bytes", str(4 << 20)))
     create_topic(kafka_ports(cluster), "t", 1)
-    with pytest.raises(ClusterError, match="is not waiting"):
+    with pytest.raises(ClusterError, match="no loss to accept"):
         cluster.change("accept-loss")
     keeper, hurt, behind = leader_and_followers(cluster)
     producer = Producer(
@@ -91,8 +91,10 @@ def test_a_node_with_a_damaged_tail_waits_until_the_loss_is_accepted(new_cluster
     with pytest.raises(KafkaException, match="FENCED|INVALID_PRODUCER_ID_MAPPING"):
         producer.commit_transaction(30)
     keeper.start()
-    wait_until(lambda: "is committed here" in keeper.log_tail(), 60, "the node with the record to stop")
-    keeper.wait_gone(60)
+    advice = f"Node {keeper.number} was left out"
+    for node in (keeper, behind):
+        wait_until(lambda node=node: advice in run("status", "--admin", node.admin)[1], 60, "the node to stay out")
+    keeper.stop()
     assert run("recover", "--salvage", "--data", keeper.data, "--to", tmp_path / "saved", *SMALL)[0] == 0
     assert any(b"paid" in file.read_bytes() for file in tmp_path.rglob("*.log"))
 

@@ -263,7 +263,7 @@ def post(node: Node, path, body, kind="application/json"):
 
 @pytest.mark.slow
 def test_changes_that_would_stop_the_cluster_are_refused(new_cluster):
-    """A leader without a majority steps down after an election timeout. The last removal must reach it before that."""
+    """A leader without a majority steps down after an election timeout. The requests must reach it before that."""
     cluster = new_cluster(serve_options=("--election-ms", "5000"))
     leader = cluster.leader()
     down, up = [node for node in cluster.nodes if node is not leader]
@@ -272,8 +272,12 @@ def test_changes_that_would_stop_the_cluster_are_refused(new_cluster):
         cluster.change("remove", "--node", up.number, "--timeout-ms", 1000)
     # The node that is down may be removed.
     cluster.change("remove", "--node", down.number)
-    # A cluster of two voters can lose one that is down, too. The last one has to stay.
+    # Of two voters, one can be removed only while it runs. The last one has to stay.
     up.kill()
+    with pytest.raises(ClusterError, match=f"node {up.number} is not responding"):
+        cluster.change("remove", "--node", up.number, "--timeout-ms", 1000, via=[leader])
+    up.start()
+    cluster.wait_ready(60, [leader, up])
     cluster.change("remove", "--node", up.number)
     with pytest.raises(ClusterError, match="only voter"):
         cluster.change("remove", "--node", leader.number)

@@ -14,8 +14,6 @@ from holdfast_cluster.planted.main import DEFECTS
 # which --all runs.
 FAST_SEEDS, SEEDS = 2, 20
 PLANS = REPOSITORY / "Tests/Simulation/SimulatorTests" / "Plans"
-# Stored plans that must provoke a rare event, each with the event's name.
-PROVOKED = {"repairs-that-await-a-deletion.plan": "repair-awaits-deletion"}
 # The simulator gets only the processor time that the other tests leave, so each test may wait for all of them.
 # The timeout is therefore the budget of cluster/test --all.
 pytestmark = pytest.mark.timeout(2 * 3600)
@@ -46,12 +44,10 @@ def test_no_seed_fails(seeds):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("plan", sorted({path.name for path in PLANS.glob("*.plan")} | set(PROVOKED)))
+@pytest.mark.parametrize("plan", sorted(path.name for path in PLANS.glob("*.plan")))
 def test_a_stored_plan_passes(plan):
     code, words = simulate("--plan", PLANS / plan)
     assert code == 0, words[-4000:]
-    if plan in PROVOKED:
-        assert re.search(rf"{PROVOKED[plan]} +[1-9]", words), words[-4000:]
 
 
 @pytest.mark.slow

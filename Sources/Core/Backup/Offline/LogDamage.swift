@@ -5,8 +5,8 @@ import HoldfastBytes
 package struct LogDamage {
     /// Log indexes of all damaged entries that were read.
     var entries = OffsetRanges()
-    /// Whether a follower has deleted records, and lacks the entries that have made them obsolete.
-    package internal(set) var hasDeletedRecords = false
+    /// Whether the log ends before the snapshot that a follower has got from its leader.
+    package internal(set) var isIncomplete = false
     /// Indexes of the damaged entries whose commands are lost, and which no snapshot covers.
     var unknown = OffsetRanges()
     /// One sentence for each range of lost records, and for each topic that has lost its name.
@@ -21,7 +21,7 @@ package struct LogDamage {
     /// One sentence for each committed transaction that may lack a part.
     private(set) var transactions: [String] = []
 
-    package var isEmpty: Bool { entries.isEmpty && !hasDeletedRecords }
+    package var isEmpty: Bool { entries.isEmpty }
     /// Whether nobody needs the damaged data any more.
     package var isHarmless: Bool { unknown.isEmpty && losses.isEmpty }
 
@@ -31,8 +31,8 @@ package struct LogDamage {
     private var entryLines: [String] {
         if isEmpty { return [] }
         let heading =
-            hasDeletedRecords
-            ? "incomplete: this node was catching up, and had deleted records that its leader had deleted or moved"
+            isIncomplete
+            ? "incomplete: this node was catching up, and lacks entries that its snapshot refers to"
             : "damaged: " + Self.words(Array(entries.ranges), singular: "entry", plural: "entries")
         if isHarmless { return [heading + "; nothing in it is needed any more"] }
         if unknown.isEmpty { return [heading] + losses }

@@ -76,14 +76,8 @@ struct RepairedLog {
         try repair(from: first)
     }
 
-    /// Gives up the records that an intact log has deleted although its state still has them. A follower that is behind
-    /// deletes what its leader has deleted, so it may lack the entries that have deleted or moved these records.
-    mutating func giveUpDeletedRecords(before first: UInt64, snapshot: Broker) throws {
-        guard damage.isEmpty, request.entries.isEmpty, try !deletedRecords(before: first).isEmpty else { return }
-        state = snapshot
-        damage.hasDeletedRecords = true
-        try repair(from: first)
-    }
+    /// Notes that the damaged entries at the end are those that a follower had not received yet.
+    mutating func markIncomplete() { damage.isIncomplete = true }
 
     /// Finds the records of `state` that are stored before entry `first`. The state knows only a range of entries for
     /// old records, so the log shows where the remaining ones begin.

@@ -40,23 +40,29 @@ package struct SurvivingNode {
         let restored = try DataDirectory.restore(
             log, recovered: recovered, disk: disk, settings: ReplicationSettings(), identity: identity, machine: machine
         )
-        guard log.lastIndex >= max(machine.appliedIndex, 1) else {
+        // A follower's snapshot may be ahead of its log. The entries between both count as lost.
+        let last = max(log.lastIndex, machine.appliedIndex)
+        let lastTerm = max(log.lastTerm, recovered.snapshot?.term ?? 0)
+        guard last > 0, last == log.lastIndex || log.lastIndex >= log.firstIndex else {
             throw BackupError("node \(identity.node) had not finished copying the log; use another node or a backup")
         }
         try onOpened(identity.node, Position(index: log.lastIndex, term: log.lastTerm))
         try request.requireEntries(in: log, after: machine.appliedIndex)
         let source: RepairedLog.Source = { first, body in
-            var replay = log.replay(from: first)
+            var replay = log.replay(from: min(first, log.lastIndex + 1))
             while let found = try replay.find(term: { log.term(at: $0) ?? log.lastTerm }) { try body(found) }
+            for index in stride(from: max(first, log.lastIndex + 1), through: last, by: 1) {
+                try body(SalvagedEntry(withoutHeaderAt: index, term: lastTerm))
+            }
         }
         let first = log.firstLiveIndex(of: machine.broker, through: machine.appliedIndex)
         var entries = try RepairedLog(
             source, from: first, snapshot: machine.broker, at: machine.appliedIndex, skipping: request,
             observer: observer, bucket: bucket)
-        try entries.giveUpDeletedRecords(before: first, snapshot: machine.broker)
+        if last > log.lastIndex { entries.markIncomplete() }
         image = ClusterImage(
             entries,
-            configuration: restored.configurations.newest, oldest: first, last: log.lastIndex, term: log.lastTerm)
+            configuration: restored.configurations.newest, oldest: first, last: last, term: lastTerm)
         lostCommitCount = log.lostCommitCount
         isDamaged = !image.damage.isEmpty || !recovered.damaged.isEmpty
     }

@@ -264,7 +264,8 @@ extension LogExamination {
                 if isAdopted { return choice.choosing(metadata) }
                 continue
             }
-            if metadata.index + 1 < state.logStart || metadata.index < state.begin.index { continue }
+            // An older snapshot may remain after a crash. Its state refers to entries that are deleted now.
+            if metadata.firstNeededIndex < max(state.logStart, state.begin.index + 1) { continue }
             let isOfThisLog = isAdopted || isOwn(candidate)
             let matches = metadata.index > last.index ? isAdopted : matchesLog(metadata) ?? isOfThisLog
             if matches { return choice.choosing(metadata) }

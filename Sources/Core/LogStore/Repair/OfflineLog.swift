@@ -55,7 +55,9 @@ package struct OfflineLog {
         try flush()
         try maintain()
         try store.execute(store.saveFlushedMark())
-        let job = store.snapshotWriteJob(index: last.index, membership: membership) { state }
+        let job = store.snapshotWriteJob(index: last.index, lowestLiveIndex: store.firstIndex, membership: membership) {
+            state
+        }
         try wrapDiskError { () throws(DiskError) in try job.work(store.disk) }
     }
 

@@ -7,16 +7,23 @@ import HoldfastPorts
 /// - Send: `snapshotReadJob` for each chunk.
 /// - Receive: `snapshotReceiveJob` for each chunk, `snapshotInstallJob`, then `reset(to:base:)`, `begin` or `adopt`.
 extension LogStore {
+    /// Oldest entry that the newest snapshot needs. The entries before it may be deleted.
+    package var firstNeededIndex: UInt64 { newestSnapshot?.firstNeededIndex ?? firstIndex }
+
     /// Creates a job that writes a snapshot of the state after entry `index`. That entry must be durable, because
     /// recovery takes the snapshot as proof of its durability. The job calls `state` on another thread.
+    /// `lowestLiveIndex` is the oldest entry that the state refers to; nil for none.
     package func snapshotWriteJob(
-        index: UInt64, membership: ByteSlice, state: @escaping @Sendable () -> [ByteSlice]
+        index: UInt64, lowestLiveIndex: UInt64?, membership: ByteSlice, state: @escaping @Sendable () -> [ByteSlice]
     ) -> SnapshotJob<SnapshotMetadata> {
         guard let term = term(at: index), let chain = chain(at: index), index <= flushedIndex else {
             fatalError("LogStore: snapshot at \(index), log \(firstIndex) ... \(flushedIndex) is durable")
         }
         let point = LogPoint(index: index, term: term, chain: chain)
-        return snapshots.writeJob(at: point, baseEpoch: self.state.baseEpoch, membership: membership, state: state)
+        // `lowestLiveIndex` may be only a lower bound, but an entry that was freed is never needed again.
+        let needed = min(max(lowestLiveIndex ?? .max, firstNeededIndex), index + 1)
+        return snapshots.writeJob(
+            at: point, firstNeededIndex: needed, baseEpoch: self.state.baseEpoch, membership: membership, state: state)
     }
 
     /// Makes a newly written snapshot the current one. If the log was reset or has received a newer snapshot meanwhile,
@@ -42,15 +49,20 @@ extension LogStore {
         snapshots.installJob(index: index, term: term)
     }
 
-    /// Makes a peer's snapshot the current one, after this node has lost its own snapshot. The caller has checked that
-    /// the snapshot matches the log.
+    /// Makes a peer's snapshot the current one, and keeps the log. The caller has checked that the snapshot matches the
+    /// log. It must need no deleted entry.
     package func adopt(_ snapshot: SnapshotMetadata) -> [DiskOperation] {
-        guard snapshots.current == nil && snapshot.index + 1 >= firstIndex else {
-            fatalError("LogStore: adopting \(snapshot.path), the log begins at \(firstIndex)")
+        guard snapshot.firstNeededIndex >= firstIndex else {
+            fatalError("LogStore: adopting \(snapshot), the log begins at \(firstIndex)")
         }
-        snapshots.current = snapshot
+        let older = exchange(&snapshots.current, with: snapshot)
         state.adoptedSnapshot = snapshot.index
-        return saveState()
+        return saveState() + snapshots.removeUnused([older?.path])
+    }
+
+    /// Removes the file of a received snapshot, unless it is the current one.
+    package func discard(_ snapshot: SnapshotMetadata) -> [DiskOperation] {
+        snapshot.path == newestSnapshot?.path ? [] : [.remove(snapshot.path)]
     }
 
     package func snapshotLoadJob(_ metadata: SnapshotMetadata) -> SnapshotJob<ByteSlice> {

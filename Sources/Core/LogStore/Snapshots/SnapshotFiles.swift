@@ -40,7 +40,8 @@ struct SnapshotFiles {
     }
 
     func writeJob(
-        at point: LogPoint, baseEpoch: UInt32, membership: ByteSlice, state: @escaping @Sendable () -> [ByteSlice]
+        at point: LogPoint, firstNeededIndex: UInt64, baseEpoch: UInt32, membership: ByteSlice,
+        state: @escaping @Sendable () -> [ByteSlice]
     ) -> SnapshotJob<SnapshotMetadata> {
         let group = group
         let directory = directory
@@ -51,8 +52,8 @@ struct SnapshotFiles {
                 let file = try disk.createOrReplace(temporary)
                 defer { disk.close(file) }
                 var metadata = try SnapshotFile.write(
-                    disk, file, group: group, point: point, baseEpoch: baseEpoch, membership: membership,
-                    state: state())
+                    disk, file, group: group, point: point, firstNeededIndex: firstNeededIndex, baseEpoch: baseEpoch,
+                    membership: membership, state: state())
                 try disk.commit(file, temporary, as: finalPath, in: directory)
                 metadata.path = finalPath
                 return metadata

@@ -5,6 +5,8 @@ package struct SnapshotMetadata: Equatable, Sendable {
     package var index: UInt64
     package var term: UInt64
     package var chain: UInt64
+    /// Oldest entry that the state refers to; `index + 1` if there is none. The log never starts after this entry.
+    package var firstNeededIndex: UInt64
     /// Value of `LogState.baseEpoch` when the snapshot was written. Each reset of the log raises that value, so it
     /// tells which log the snapshot belongs to.
     package var baseEpoch: UInt32

@@ -1,11 +1,10 @@
 import HoldfastPorts
 
 extension LogStore {
-    /// Deletes the segments that have only entries below `index`, except those with unfinished writes. The caller
-    /// ensures that a durable snapshot covers these entries, and that nobody needs their records. The new start of the
-    /// log is saved first, so that `open` can distinguish a deleted segment from a lost one. `awaited` becomes the
-    /// `awaitedEntry` if a segment is deleted.
-    package func deletePrefix(before index: UInt64, awaiting awaited: LogPoint? = nil) -> [DiskOperation] {
+    /// Deletes the segments that have only entries below `index`, except those with unfinished writes. The newest
+    /// snapshot must need none of them (`firstNeededIndex`). The new start of the log is saved first, so that `open`
+    /// can distinguish a deleted segment from a lost one.
+    package func deletePrefix(before index: UInt64) -> [DiskOperation] {
         if firstTruncatedIndex != nil { return [] }
         var count = 0
         while count < segments.count - 1, segments[count].last < index, segments[count].last <= flushedIndex {
@@ -13,32 +12,15 @@ extension LogStore {
         }
         if count == 0 { return [] }
         let start = segments[count].first
-        guard start <= (newestSnapshot?.index ?? 0) + 1 else {
-            fatalError("LogStore: deleting entries below \(start), snapshot is at \(newestSnapshot?.index ?? 0)")
+        guard start <= firstNeededIndex else {
+            fatalError("LogStore: deleting entries below \(start), the snapshot needs entry \(firstNeededIndex)")
         }
         let dropped = Array(segments[..<count])
         segments.removeSubrange(..<count)
         state.logStart = start
-        if let awaited { state.awaitedEntry = awaited }
         if !beginsInsideSegment { state.begin = .zero }
         trim(from: firstIndex)
         return saveState() + spares.recycleOrRemove(dropped, .shared)
-    }
-
-    /// A committed entry that a follower has yet to apply, and on which its deletion of segments relies; nil if there
-    /// is none. The records of those segments are obsolete only in a log that has this entry.
-    package var awaitedEntry: LogPoint? { state.awaitedEntry.index == 0 ? nil : state.awaitedEntry }
-
-    package func setAwaitedEntry(_ entry: LogPoint?) -> [DiskOperation] {
-        state.awaitedEntry = entry ?? .zero
-        return saveState()
-    }
-
-    /// An applied entry after which the deleted segments were obsolete. The newest snapshot may be older. Set it before
-    /// the start of the log moves, so that both are saved together.
-    package var appliedAtDeletion: LogPoint {
-        get { state.appliedAtDeletion }
-        set { state.appliedAtDeletion = newValue }
     }
 
     /// Whether `path` names a segment before the first one of the log.
@@ -56,7 +38,7 @@ extension LogStore {
     }
 
     /// Deletes all entries through `end`, the last one of a segment, and switches to a peer's snapshot. The snapshot
-    /// must be durable and cover `end`. Changes nothing, and returns no operations, while writes are unfinished.
+    /// must be durable and free `end`. Changes nothing, and returns no operations, while writes are unfinished.
     package func begin(after end: UInt64, with snapshot: SnapshotMetadata) -> [DiskOperation] {
         let older = snapshots.current
         let adopted = state.adoptedSnapshot
@@ -84,10 +66,10 @@ extension LogStore {
         return LogPoint(index: index, term: term, chain: chain)
     }
 
-    /// Makes the log begin after `point`, inside a segment. Switches to `snapshot`, which covers `point`.
+    /// Makes the log begin after `point`, inside a segment. Switches to `snapshot`, which frees `point`.
     package func begin(insideSegmentAfter point: LogPoint, with snapshot: SnapshotMetadata) -> [DiskOperation] {
-        guard point.index <= snapshot.index && point.index < last.index else {
-            fatalError("LogStore: to begin after \(point) of \(last) with a snapshot at \(snapshot.index)")
+        guard point.index < snapshot.firstNeededIndex && point.index < last.index else {
+            fatalError("LogStore: to begin after \(point) of \(last) with \(snapshot)")
         }
         let older = snapshots.current
         if older?.path != snapshot.path {
@@ -111,17 +93,15 @@ extension LogStore {
     }
 
     /// Replaces the whole log of a follower by an empty one that begins after `base`. The snapshot must be durable and
-    /// cover `base`. Even if the snapshot covers later entries, the leader still sends the entries after `base`:
-    /// consumers need their records. `awaited` becomes the `awaitedEntry`.
+    /// free `base`. Even if the snapshot covers later entries, the leader still sends the entries after `base`:
+    /// consumers need their records.
     ///
     /// All earlier operations must be finished. Changes nothing, and returns nil, if the new log cannot get a file:
     /// there is no spare file, and every segment is damaged or was partly sent to consumers. Try again after
     /// `onMaintenanceDone`.
-    package func reset(to snapshot: SnapshotMetadata, base: LogPoint, awaiting awaited: LogPoint? = nil)
-        -> [DiskOperation]?
-    {
-        guard base.index <= snapshot.index else {
-            fatalError("LogStore: log restarted after \(base), snapshot is at \(snapshot.index)")
+    package func reset(to snapshot: SnapshotMetadata, base: LogPoint) -> [DiskOperation]? {
+        guard base.index < snapshot.firstNeededIndex else {
+            fatalError("LogStore: log restarted after \(base) with \(snapshot)")
         }
         var operations: [DiskOperation] = []
         guard let file = takeFileForReset(&operations) else { return nil }
@@ -134,8 +114,6 @@ extension LogStore {
         state.adoptedSnapshot = snapshot.index
         state.logStart = base.index + 1
         state.begin = .zero
-        state.awaitedEntry = awaited ?? .zero
-        state.appliedAtDeletion = .zero
         // Damaged entries up to `base` are not lost: they are committed, and the snapshot covers them.
         if !damage.isEmpty, last.index > base.index { state.recordLoss() }
         damage = []

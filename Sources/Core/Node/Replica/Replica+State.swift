@@ -14,7 +14,7 @@ package struct ReplicaView: Equatable, Sendable {
     package let flushedIndex: UInt64
     package let commitIndex: UInt64
     /// Number that changes whenever the end of the log is truncated.
-    package let logGeneration: UInt64
+    package let logEpoch: UInt64
 }
 
 /// The replica as gateways, the server and the simulator see it.
@@ -27,7 +27,6 @@ extension Replica {
     package var metrics: ReplicaMetrics { context.replication.metrics }
     package var brokerMetrics: BrokerMetrics { context.metrics }
     package var comparison: StateComparison { replication.comparison }
-    package var witnesses: WitnessMonitor { replication.witnesses }
     /// Whether the process is about to end. See `Node.beginStop`.
     package var isStopping: Bool { replication.isStopping }
     package var leaderlessTime: Duration { replication.leaderlessTime }
@@ -62,7 +61,7 @@ extension Replica {
     package var lacksState: Bool { consensus.raft.lacksState }
     /// Whether this node runs from an older copy of its data. It may have forgotten terms and votes, so it ignores
     /// Raft's messages.
-    package var isOldCopy: Bool { storage.log.isOldCopy }
+    package var isOldCopy: Bool { consensus.raft.trust == .oldCopy }
     package var savedBootEpochs: BootEpochs { replication.savedBootEpochs }
     /// The newest cluster level in the log, committed or not.
     package var level: ClusterLevel { membership.level }
@@ -96,6 +95,12 @@ extension Replica {
     package func saveFlushedMark() { replication.saveFlushedMark() }
     package func rewriteMissingFiles() { replication.rewriteMissingFiles() }
     package func isForeign(_ peer: NodeID) -> Bool { consensus.isForeign(peer) }
+    /// See `Consensus.isExcluded`.
+    package func isExcluded(_ peer: NodeID) -> Bool { consensus.isExcluded(peer) }
+    /// Whether an operator has accepted a loss during or after `term`. See `Generation.began(after:)`.
+    package func wasLossAccepted(since term: UInt64) -> Bool { consensus.raft.generation.began(after: term) }
+    package func acceptLoss() { replication.acceptLoss() }
+    package func onEmptyPeer(_ peer: NodeID) { replication.onEmptyPeer(peer) }
 
     /// Like `Leader.readBarrier`. `respond` gets false at once if this node has no `leader`.
     package func readBarrier(_ respond: @escaping (Bool) -> Void) {
@@ -136,7 +141,7 @@ extension Replica {
         return ReplicaView(
             term: raft.term, isLeader: raft.role == .leader, firstIndex: log.firstIndex, lastIndex: cursors.accepted,
             writtenIndex: cursors.written, flushedIndex: cursors.flushed, commitIndex: cursors.committed,
-            logGeneration: raft.logGeneration)
+            logEpoch: raft.logEpoch)
     }
 
     /// Whether the entry at `index` may be committed before it is flushed; false if memory no longer holds it.

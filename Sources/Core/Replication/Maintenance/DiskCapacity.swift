@@ -8,10 +8,10 @@ package struct SpaceReport: Equatable, Sendable {
     package var bytesForBucket: UInt64 = 0
     /// Whether the free space is below the node's own watermark (`DiskSpaceMonitor.watermark`).
     package let isLow: Bool
-    /// First entry of the sender's log; 0 unless the sender is a ready leader.
+    /// First entry of the sender's log.
     var firstIndex: UInt64 = 0
-    /// A ready leader's last committed entry. Other nodes send their `LogStore.deletionCommit`.
-    var committed = Position.zero
+    /// Last entry that the sender's newest snapshot covers; 0 if it has none.
+    var snapshotIndex: UInt64 = 0
 
     /// Bytes that would be free without a bucket.
     fileprivate var freeWithoutBucket: UInt64 { space.free + min(bytesForBucket, .max - space.free) }
@@ -85,10 +85,10 @@ struct DiskCapacity {
 
     mutating func record(_ report: SpaceReport, of peer: NodeID) { others[peer] = report }
 
-    func reports(to peers: [NodeID], firstIndex: UInt64, committed: Position) -> [ReplicaAction] {
+    func reports(to peers: [NodeID], firstIndex: UInt64, snapshotIndex: UInt64) -> [ReplicaAction] {
         guard var report = own else { return [] }
         report.firstIndex = firstIndex
-        report.committed = committed
+        report.snapshotIndex = snapshotIndex
         return peers.map { .send(.space(report), to: $0) }
     }
 

@@ -106,13 +106,12 @@ package final class DiskSpaceMonitor {
 
     private var snapshotBytes: UInt64 { storage.log.newestSnapshot?.fileSize ?? 0 }
 
-    /// Whether the first segment can only be deleted after a snapshot, for which the disk may have no space.
+    /// Whether the disk may have no space for the snapshot that each deletion needs.
     var lacksSpaceForSnapshot: Bool {
-        guard let own = capacity.own, own.isLow, let end = storage.log.sealedEnd(of: storage.log.firstIndex) else {
+        guard let own = capacity.own, own.isLow, storage.log.sealedEnd(of: storage.log.firstIndex) != nil else {
             return false
         }
-        return end > storage.log.newestSnapshot?.index ?? 0
-            && own.space.free < snapshotBytes + context.settings.log.segmentBytes / 8
+        return own.space.free < snapshotBytes + context.settings.log.segmentBytes / 8
     }
 
     /// Size of the spare file; 0 if there is none, or if a snapshot may need its space.
@@ -145,7 +144,7 @@ package final class DiskSpaceMonitor {
     }
 
     /// Whether this follower's disk can take `entries`. While a majority can write without this node, it also leaves
-    /// space for a snapshot, which lets it delete the segments that the leader has deleted.
+    /// space for the leader's snapshot, which lets it delete the segments that the leader has deleted.
     func hasSpace(for entries: [LogEntry], after appender: LogAppender) -> Bool {
         guard let own = capacity.own else { return true }
         let unmeasured = unmeasuredBytes(after: appender)
@@ -163,17 +162,6 @@ package final class DiskSpaceMonitor {
     }
 
     func lastReport(of peer: NodeID) -> SpaceReport? { capacity.lastReport(of: peer) }
-
-    /// The leader's last report, if this node is a follower with a low disk that is behind; otherwise nil. Such a node
-    /// may have no space for the entries that would free its old segments, so it deletes what the leader has deleted.
-    var reportForEarlyDeletion: SpaceReport? {
-        guard isLow(context.node), let report = consensus.leaderID.flatMap(capacity.lastReport),
-            report.committed.term == consensus.raft.term, report.committed.index > storage.log.lastIndex
-        else { return nil }
-        // After an accepted loss, the new leader's log may lack the entry on which an earlier deletion relies.
-        if let awaited = storage.log.awaitedEntry, awaited.term < storage.log.resumeTerm { return nil }
-        return report
-    }
 
     /// Reads the free space when that is due, and after each quarter of a segment. Otherwise a burst could use the
     /// whole reserve between two readings.
@@ -211,12 +199,8 @@ package final class DiskSpaceMonitor {
     package private(set) var logBytes: UInt64 = 0
 
     func report(to peers: [NodeID]) {
-        // A new leader may have to offer a snapshot before it can commit anything.
-        let (firstIndex, committed) =
-            consensus.raft.isReady
-            ? (storage.log.firstIndex, Position(index: consensus.raft.commitIndex, term: consensus.raft.term))
-            : (0, storage.log.deletionCommit)
-        consensus.perform(capacity.reports(to: peers, firstIndex: firstIndex, committed: committed))
+        let snapshotIndex = storage.log.newestSnapshot?.index ?? 0
+        consensus.perform(capacity.reports(to: peers, firstIndex: storage.log.firstIndex, snapshotIndex: snapshotIndex))
     }
 
     func onReport(_ report: SpaceReport, from peer: NodeID) {

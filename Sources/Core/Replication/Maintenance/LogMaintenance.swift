@@ -71,7 +71,7 @@ final class LogMaintenance {
     func tick(round: Int, mayReleasePositions: Bool) {
         if round != lastRound || context.isDue(every: context.settings.rewriteCheckInterval) {
             lastRound = round
-            snapshots.deleteFirstSegment()
+            snapshots.reclaimSegments()
         }
         if context.isDue(every: Self.retryInterval), !isDeleting { retryDeletions() }
         if let interval = context.settings.periodicSnapshotInterval, context.isDue(every: interval),

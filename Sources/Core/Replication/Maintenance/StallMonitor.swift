@@ -35,16 +35,13 @@ final class StallMonitor {
     /// Time for which writes have waited while no entry was applied. A failover does not reset it.
     var commitWait: Duration { context.time(ofTicks: context.ticks - progress.tick) }
 
-    /// Whether this node's disk hangs, and another voter could lead in its place.
-    var mustNotCampaign: Bool { storage.isStalled && !otherVoters.isEmpty }
-
     private var otherVoters: [MemberID] { consensus.raft.membership.voters.filter { $0 != context.node.rawValue } }
 
     func tick(leader: RaftLeader?, isCongested: Bool, applied: UInt64) {
         let isWaiting = applied < storage.log.lastIndex || consensus.isLeader && (leader == nil || isCongested)
         if !isWaiting || applied != progress.index { progress = (applied, context.ticks) }
         if context.ticks >= backoff.end { backoff.doublings = 0 }
-        guard consensus.isLeader, mustNotCampaign, consensus.raft.transferTarget == nil,
+        guard consensus.isLeader, storage.isStalled, !otherVoters.isEmpty, consensus.raft.transferTarget == nil,
             storage.stalledTicks > context.settings.raft.maximumLagTicks << backoff.doublings
         else {
             probe = nil

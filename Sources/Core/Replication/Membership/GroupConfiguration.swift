@@ -49,7 +49,7 @@ package struct GroupConfiguration: Hashable, Sendable {
         switch change {
         case .addLearner(let member) where !isReplacement: standbys.filter { $0 != member } + [member]
         case .remove(let member) where !isReplacement, .promote(let member): standbys.filter { $0 != member }
-        case .addLearner, .remove, .restate: standbys
+        case .addLearner, .remove, .restate, .prepareShrink: standbys
         }
     }
 

@@ -1,14 +1,14 @@
 import HoldfastBytes
 import HoldfastRaft
 
-/// Byte layout: voter count u16, voters u32 each, learner count u16, learners u32 each.
+/// Byte layout: voter count u16, voters u32 each, learner count u16, learners u32 each, `isShrinking` u8.
 extension Membership {
     init(reading reader: inout ByteReader) throws(DecodeError) {
         let voters = try Self.members(&reader)
-        self.init(voters: voters, learners: try Self.members(&reader))
+        self.init(voters: voters, learners: try Self.members(&reader), isShrinking: try reader.flag())
     }
 
-    private static func members(_ reader: inout ByteReader) throws(DecodeError) -> [MemberID] {
+    static func members(_ reader: inout ByteReader) throws(DecodeError) -> [MemberID] {
         let count = Int(try reader.uint16())
         try reader.requireElements(count, minimumSize: 4)
         var members: [MemberID] = []
@@ -16,10 +16,14 @@ extension Membership {
         return members
     }
 
+    static func encode(_ members: [MemberID], into writer: inout ByteWriter) {
+        writer.uint16(UInt16(members.count))
+        for member in members { writer.uint32(member) }
+    }
+
     func encode(into writer: inout ByteWriter) {
-        for list in [voters, learners] {
-            writer.uint16(UInt16(list.count))
-            for member in list { writer.uint32(member) }
-        }
+        Self.encode(voters, into: &writer)
+        Self.encode(learners, into: &writer)
+        writer.uint8(isShrinking ? 1 : 0)
     }
 }

@@ -112,7 +112,9 @@ package final class MembershipManager {
             change: change, probe: consensus.raft.lastPosition.index + 1, deadline: context.clock.now + limit,
             propose: propose,
             respond: respond)
-        leader.appendNoop()
+        guard members.needsShrinkEntry(before: change) else { return leader.appendNoop() }
+        _ = self.propose(.prepareShrink, records: configuration.records, by: leader)
+        consensus.drain()
     }
 
     /// Whether a change of the voters waits for its probe.
@@ -123,6 +125,8 @@ package final class MembershipManager {
     func endTurn(_ leader: RaftLeader) {
         guard let waiting = probed else { return }
         let isLate = context.clock.now > waiting.deadline
+        // The probe for the removal of one of two voters is a configuration, which must be committed first.
+        if !isLate, consensus.raft.refusal(of: waiting.change) == .pending(index: waiting.probe) { return }
         if let refusal = consensus.raft.refusal(of: waiting.change) ?? (isLate ? .notReady : nil) {
             probed = nil
             return waiting.respond(.refused(refusal))

@@ -41,8 +41,7 @@ extension PeerFrame {
                 ProtocolID(rawValue: try reader.uint8()), id: try reader.uint64(),
                 request: try reader.bytes(reader.remaining))
         case .hello: .hello(try Hello(reading: &reader))
-        case .bootEpochs: .bootEpochs(try BootEpochReport(reading: &reader))
-        case .lossAccepted: .lossAccepted(try PossibleLoss(reading: &reader))
+        case .report: .report(try PeerReport(reading: &reader))
         case .voters: .voters(try VoterStatus(reading: &reader))
         case .level: .level(ClusterLevel(rawValue: try reader.uint16()))
         case .relay:
@@ -58,12 +57,7 @@ extension PeerFrame {
                 total: try reader.uint64(), bytes: try reader.bytes(reader.remaining))
         case .repairRead: .repairRead(first: try reader.uint64(), last: try reader.uint64())
         case .repairEntries: .repairReply(first: try reader.uint64(), .entries(try entries(&reader)))
-        case .repairAbsent:
-            .repairReply(
-                first: try reader.uint64(),
-                .absent(
-                    base: LogPoint(index: try reader.uint64(), term: try reader.uint64(), chain: try reader.uint64()),
-                    committed: try position(&reader), isMissing: try reader.flag()))
+        case .repairAbsent: .repairReply(first: try reader.uint64(), .absent(base: try reader.logPoint()))
         case .repairDamaged:
             .repairReply(
                 first: try reader.uint64(), .damaged(first: try reader.uint64(), last: try reader.uint64()))
@@ -76,7 +70,7 @@ extension PeerFrame {
                 SpaceReport(
                     space: DiskSpace(free: try reader.uint64(), total: try reader.uint64()),
                     bytesForBucket: try reader.uint64(), isLow: try reader.flag(), firstIndex: try reader.uint64(),
-                    committed: try position(&reader)))
+                    snapshotIndex: try reader.uint64()))
         }
     }
 

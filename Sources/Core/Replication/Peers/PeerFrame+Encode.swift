@@ -24,8 +24,7 @@ extension PeerFrame {
             writer.bytes.uint64(id)
             writer.payload(reply)
         case .hello(let hello): hello.encode(into: &writer.bytes)
-        case .bootEpochs(let report): report.encode(into: &writer)
-        case .lossAccepted(let loss): loss.encode(into: &writer.bytes)
+        case .report(let report): report.encode(into: &writer)
         case .voters(let status): status.encode(into: &writer.bytes)
         case .level(let level): writer.bytes.uint16(level.rawValue)
         case .relay(let position, let message):
@@ -62,7 +61,7 @@ extension PeerFrame {
             writer.bytes.uint64(report.bytesForBucket)
             writer.bytes.uint8(report.isLow ? 1 : 0)
             writer.bytes.uint64(report.firstIndex)
-            writer.position(report.committed)
+            writer.bytes.uint64(report.snapshotIndex)
         }
         return writer.finish()
     }
@@ -78,8 +77,7 @@ extension PeerFrame {
         case .forward: .forward
         case .forwardReply: .forwardReply
         case .hello: .hello
-        case .bootEpochs: .bootEpochs
-        case .lossAccepted: .lossAccepted
+        case .report: .report
         case .level: .level
         case .relay: .relay
         case .notMember: .notMember
@@ -159,12 +157,7 @@ extension PeerFrame {
 
     private static func encode(_ reply: RepairReply, _ writer: inout FrameWriter) {
         switch reply {
-        case .absent(let base, let committed, let isMissing):
-            writer.bytes.uint64(base.index)
-            writer.bytes.uint64(base.term)
-            writer.bytes.uint64(base.chain)
-            writer.position(committed)
-            writer.bytes.uint8(isMissing ? 1 : 0)
+        case .absent(let base): writer.bytes.logPoint(base)
         case .damaged(let first, let last):
             writer.bytes.uint64(first)
             writer.bytes.uint64(last)

@@ -40,9 +40,7 @@ enum PeerFrame {
     case notMember(configuration: UInt64)
     /// The configuration at this log index records another data directory for the receiver's id.
     case incarnationMismatch(configuration: UInt64)
-    case bootEpochs(BootEpochReport)
-    /// An operator has accepted this loss at the sender.
-    case lossAccepted(PossibleLoss)
+    case report(PeerReport)
     /// The cluster's level, for a receiver that does not support it.
     case level(ClusterLevel)
     /// Message of the relay, which carries the streams of a node's proxy to the leader.
@@ -54,15 +52,15 @@ enum PeerFrame {
         case .raft(let message, _): message.term
         case .snapshotOffer(let offer, _): offer.term
         case .snapshotPart(let term, _, _, _, _): term
-        case .bootEpochs(let report): report.term
+        case .report(let report): max(report.log.term, report.log.generation.term)
         default: 0
         }
     }
 
-    /// Whether the frame could do harm if its sender runs from an old copy.
-    var reliesOnSendersLog: Bool {
+    /// Whether the frame passes between nodes of different generations.
+    var crossesGenerations: Bool {
         switch self {
-        case .raft, .snapshotOffer, .notMember, .incarnationMismatch: true
+        case .hello, .report: true
         default: false
         }
     }
@@ -87,7 +85,7 @@ enum PeerFrameKind: UInt8 {
     case forward = 32
     case forwardReply, snapshotRead, snapshotPart
     case hello = 37
-    case notMember, incarnationMismatch, bootEpochs, level, relay, lossAccepted
+    case notMember, incarnationMismatch, report, level, relay
     case repairRead = 48
     case repairEntries, repairAbsent, repairDamaged, chain, clock, space, voters, stateSamples
     case clockRequest = 60

@@ -6,7 +6,8 @@ import HoldfastRaft
 package final class PeerRouter {
     /// Called with true when a peer has connected, and with false when its process is known to have exited.
     package var onLiveness: (NodeID, _ isRunning: Bool) -> Void = { _, _ in }
-    package private(set) var connectedPeers: Set<NodeID> = []
+    /// Peers with a link, except those of another cluster.
+    private var linkedPeers: Set<NodeID> = []
     var forwards: PendingForwards
     private var forwardHandlers: [ProtocolID: ForwardHandler] = [:]
     package weak var relay: (any RelayReceiver)?
@@ -25,6 +26,12 @@ package final class PeerRouter {
         transport.deliver = { [unowned self] in onTransport($0) }
     }
 
+    /// Peers with which this node can exchange requests.
+    package var connectedPeers: Set<NodeID> {
+        replica.consensus.raft.excludedPeers.isEmpty
+            ? linkedPeers : linkedPeers.subtracting(replica.consensus.raft.excludedPeers.map { NodeID($0) })
+    }
+
     /// Fails the forwarded requests whose deadline has passed.
     package func tick() { for respond in forwards.takeExpired(now: replica.context.clock.now) { respond(nil) } }
 
@@ -34,19 +41,19 @@ package final class PeerRouter {
     private func onTransport(_ event: TransportEvent) {
         switch event {
         case .connected(let peer):
-            connectedPeers.insert(peer)
+            linkedPeers.insert(peer)
             onLiveness(peer, true)
             onPeerEvent?(.connected(peer))
             replica.onConnected(peer)
         case .disconnected(let peer):
-            connectedPeers.remove(peer)
+            linkedPeers.remove(peer)
             peersWithRefusedTerm.remove(peer)
             onPeerEvent?(.disconnected(peer))
             for respond in forwards.takeAll(of: peer) { respond(nil) }
             relay?.onDisconnected(peer)
             replica.onDisconnected(peer)
         case .stopped(let peer):
-            replica.witnesses.onProbed(peer)
+            replica.consensus.raft.onProbed(peer.rawValue)
             onLiveness(peer, false)
         case .contact(let peer, let lane):
             if !replica.consensus.isForeign(peer) { replica.onContact(with: peer, in: lane) }
@@ -54,7 +61,7 @@ package final class PeerRouter {
             if replica.consensus.isForeign(peer) { return }
             onFrame(bytes, from: peer)
             if !replica.consensus.members.otherClusterPeers.isEmpty {
-                connectedPeers.subtract(replica.consensus.members.otherClusterPeers)
+                linkedPeers.subtract(replica.consensus.members.otherClusterPeers)
             }
         }
     }
@@ -68,6 +75,7 @@ package final class PeerRouter {
             onPeerEvent?(.rejectedFrame(peer, error))
             return
         }
+        if replica.consensus.isExcluded(peer), !decoded.frame.crossesGenerations { return }
         let term = decoded.frame.term
         guard !RaftMessage.isTooFar(term, aheadOf: replica.consensus.raft.term) else {
             rejectedFrames += 1

@@ -21,29 +21,26 @@ final class LogRepair {
     private let storage: Storage
     private let consensus: Consensus
     private let locator: EntryLocator
-    private let snapshots: Snapshotter
-    private let witnesses: WitnessMonitor
     let recovery: StateRecovery
 
     init(
         context: ReplicaContext, storage: Storage, consensus: Consensus, locator: EntryLocator,
-        snapshots: Snapshotter, recovery: StateRecovery, witnesses: WitnessMonitor
+        recovery: StateRecovery
     ) {
         self.context = context
         self.storage = storage
         self.consensus = consensus
         self.locator = locator
-        self.snapshots = snapshots
         self.recovery = recovery
-        self.witnesses = witnesses
     }
 
     var isRechecking: Bool { pendingRechecks > 0 }
 
     /// Called with a peer's snapshot that `recovery` has asked for.
     func onSnapshotFetched(_ fetched: FetchedSnapshot) {
-        guard witnesses.checkProtectedEntry(against: fetched.peer) else { return }
-        recovery.onFetched(fetched, mayReplaceLog: !repair.isWriting && witnesses.hasComparedLog(with: fetched.peer))
+        let isConsistent = consensus.raft.compareLog(with: fetched.peer.rawValue)
+        consensus.drain()
+        if context.fault == nil { recovery.onFetched(fetched, mayReplaceLog: isConsistent && !repair.isWriting) }
     }
 
     /// Continues a replacement of the log that waits for pending writes. Called after each write to the disk.
@@ -140,12 +137,13 @@ final class LogRepair {
     }
 
     /// Cuts damaged entries that keep the cluster without a leader: this node can neither campaign nor vote for a
-    /// shorter log. A witness must have all that is known to be committed. Intact entries after the damaged `range` are
-    /// cut only if no witness can repair it, and none of them is known to be committed.
+    /// shorter log. Another node must have all that is known to be committed. Intact entries after the damaged `range`
+    /// are cut only if the recovery quorum cannot repair it, and none of them is known to be committed.
     private func cutUnrepairableTail(from range: DamagedRange) -> Bool {
-        let asked = consensus.otherMembers.filter { consensus.raft.witnesses.contains($0.rawValue) }
+        let asked = consensus.otherMembers.filter { consensus.raft.recoveryQuorum.contains($0.rawValue) }
         let isLost = asked.allSatisfy { repair.reply(of: $0)?.neverSupplies(range.first) == true }
-        guard let cut = isLost && mayCut(range) ? range : damagedTail, storage.isIdle, witnesses.isNothingAtRisk else {
+        guard let cut = isLost && mayCut(range) ? range : damagedTail, storage.isIdle, consensus.raft.isNothingAtRisk
+        else {
             return false
         }
         // The snapshot may cover the first damaged entries.
@@ -170,7 +168,7 @@ final class LogRepair {
     /// known, because their list was in a damaged snapshot, the node waits instead.
     private func checkLoss(of range: DamagedRange) {
         // An old copy may not know all members. The loss of a tail is for the operator to accept.
-        if storage.log.isOldCopy || !storage.log.laterMembers.isEmpty || damagedTail != nil { return }
+        if consensus.raft.trust == .oldCopy || !consensus.raft.laterMembers.isEmpty || damagedTail != nil { return }
         guard consensus.raft.membership.voters.contains(context.node.rawValue) else { return }
         let replies = consensus.otherMembers.map { repair.reply(of: $0) }
         let status = RepairTable.evaluate(
@@ -185,7 +183,6 @@ final class LogRepair {
         // Entries that are not flushed here yet cannot be sent, but are not absent either. The peer will ask again.
         if first <= last, last > storage.log.flushedIndex, last <= storage.log.lastIndex { return }
         guard first <= last, first >= storage.log.firstIndex, last <= storage.log.lastIndex else {
-            if last < storage.log.firstIndex { snapshots.renewForDamagedPeer() }
             return consensus.send(.repairReply(first: first, absentReply), to: peer)
         }
         if let range = storage.log.damagedRanges.first(where: { $0.first <= last && first <= $0.last }) {
@@ -195,12 +192,7 @@ final class LogRepair {
         readCopies(of: first...last, [], byteCount: 0, for: peer)
     }
 
-    var absentReply: PeerFrame.RepairReply {
-        // A snapshot of a later term does not replace a missing deletion: the cluster may have lost that.
-        let missing = snapshots.missingDeletion
-        return .absent(
-            base: storage.log.sharedBase, committed: missing ?? storage.log.deletionCommit, isMissing: missing != nil)
-    }
+    private var absentReply: PeerFrame.RepairReply { .absent(base: storage.log.sharedBase) }
 
     /// Reads the `wanted` entries segment by segment, and sends them to `peer`. `copies` are the entries read so far.
     /// If the reply reaches its size limit, the peer requests the remaining entries again.
@@ -241,8 +233,7 @@ final class LogRepair {
         if recovery.isProof(reply, first: first, from: peer) { return }
         guard let request = repair.request(from: first) else { return }
         switch reply {
-        case .absent(let base, let committed, let isMissing):
-            recovery.onAbsent(at: peer, committed: committed, isMissing: isMissing)
+        case .absent(let base):
             repair.record(.absent(base: base), of: peer)
             onDamageChanged()
         case .damaged(let first, let last): repair.record(.damaged(first: first, last: last), of: peer)

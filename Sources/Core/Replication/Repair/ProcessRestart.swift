@@ -5,7 +5,7 @@ import HoldfastLogStore
 enum ProcessRestart {
     case notNeeded
     /// The whole log will be replaced as soon as no write is in progress. Until then, Raft gets no messages.
-    case waiting(base: LogPoint, snapshot: SnapshotMetadata, awaited: LogPoint?)
+    case waiting(base: LogPoint, snapshot: SnapshotMetadata)
     /// The new log or state is being written. The process exits when it is durable; until then, no entries are applied.
     case writing(replacesLog: Bool)
 

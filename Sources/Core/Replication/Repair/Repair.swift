@@ -161,9 +161,8 @@ struct Repair {
 extension PeerFrame {
     enum RepairReply {
         case entries([LogEntry])
-        /// See `Repair.Reply.absent`. `committed` is the sender's `LogStore.deletionCommit`. With `isMissing`, it is
-        /// the awaited entry: the sender has deleted its segments before it has received that.
-        case absent(base: LogPoint, committed: Position, isMissing: Bool)
+        /// See `Repair.Reply.absent`.
+        case absent(base: LogPoint)
         /// Some wanted entries are damaged on the replying member, too: its damaged range is `first ... last`.
         case damaged(first: UInt64, last: UInt64)
     }

@@ -17,7 +17,7 @@ struct DamageState {
     /// Last entry of the damaged segment; nil unless the segment is completely applied and no partition needs it.
     var obsoleteSegmentEnd: UInt64?
     /// Entry after which a peer's log begins, if this log can begin there, too, and so drop the damage. Nil if this
-    /// node has not applied that entry, or if the damage extends beyond that entry.
+    /// node's state does not free that entry yet, or if the damage extends beyond that entry.
     var sharedBase: LogPoint?
     /// The entry after which this log could begin, to leave out the damage. Nil unless this node has applied that
     /// entry, and no partition needs records from it or from earlier entries.
@@ -56,10 +56,6 @@ struct FetchedSnapshotState {
     /// partition needs records from these entries any more.
     var coversDamage: Bool
     var isFromLeader: Bool
-    /// True if the sender's log begins after `DamageState.end`: it has deleted all damaged entries.
-    var isAllDeleted: Bool
-    /// Whether this node has already waited for a newer snapshot of the leader.
-    var hasWaited: Bool
     var history: History
 }
 
@@ -70,8 +66,6 @@ enum FetchedSnapshotDecision: Equatable {
     case requestProof
     /// Do not use the snapshot. Another one is fetched later.
     case ignore
-    /// Wait for the leader's next snapshot. It will cover the damage and show that no partition needs these entries.
-    case awaitNext
     /// Delete this log, and begin a new one where the leader's log begins. This node then lacks entries that it has
     /// acknowledged. Until the leader has sent them again, this node's vote is marked.
     case resetLog
@@ -107,12 +101,11 @@ enum RepairTable {
     }
 
     static func decide(_ facts: FetchedSnapshotState) -> FetchedSnapshotDecision {
-        switch (facts.coversDamage, facts.history, facts.isFromLeader, facts.isAllDeleted, facts.hasWaited) {
-        case (true, .same, _, _, _): .adopt
-        case (true, .provable, _, _, _): .requestProof
-        case (true, .other, _, _, _), (true, .unprovable, _, _, _), (false, _, false, _, _): .ignore
-        case (false, _, true, true, false): .awaitNext
-        case (false, _, true, true, true), (false, _, true, false, _): .resetLog
+        switch (facts.coversDamage, facts.history, facts.isFromLeader) {
+        case (true, .same, _): .adopt
+        case (true, .provable, _): .requestProof
+        case (true, .other, _), (true, .unprovable, _), (false, _, false): .ignore
+        case (false, _, true): .resetLog
         }
     }
 

@@ -27,10 +27,6 @@ final class StateRecovery {
     private var candidate: Candidate?
     /// Earliest tick at which another snapshot may be fetched.
     private var nextFetch = 0
-    /// The damaged entries that the leader's next snapshot should cover; nil if this node does not wait for one.
-    private(set) var uncoveredDamage: DamagedRange?
-    /// For each peer, the committed entry on which the start of its log relies. Without one, that start is not adopted.
-    private var commits: [NodeID: Position] = [:]
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -53,29 +49,22 @@ final class StateRecovery {
         self.transfers = transfers
     }
 
-    /// Called when `peer` replies that it lacks the damaged entries. If neither node has the entry `committed`, the
-    /// cluster may have lost it, and this log may have the last copy of the records that the peer has deleted.
-    func onAbsent(at peer: NodeID, committed: Position, isMissing: Bool) {
-        commits[peer] = isMissing && storage.log.lacks(committed) ? nil : committed
-    }
-
     /// Tries to leave out the damaged `range`. Called when the members were asked for copies, and too few have come.
     func skipDeletedDamage(_ range: DamagedRange, _ repair: Repair) {
         let segmentEnd = storage.log.sealedEnd(of: range.first)
         let point = storage.log.pointAfter(range)
-        let shared = consensus.isLeader ? nil : sharedBase(after: range, repair)
         let facts = DamageState(
             isLeader: consensus.isLeader,
             copies: consensus.isLeader ? copiesForLeader(repair) : copiesForFollower(repair),
             obsoleteSegmentEnd: segmentEnd.flatMap { isAppliedAndObsolete(through: $0) ? $0 : nil },
-            sharedBase: shared?.base,
+            sharedBase: consensus.isLeader ? nil : sharedBase(after: range, repair),
             obsoletePoint: point.flatMap { isAppliedAndObsolete(through: $0.index) ? $0 : nil },
             end: [point?.index, segmentEnd].compactMap { $0 }.min())
         switch RepairTable.decide(facts) {
         case .retry: break
         case .resignLeadership: resignLeadership(because: range)
         case .deleteSegment(let end): deleteApplied(through: end)
-        case .beginLog(let point): beginApplied(after: point, awaiting: shared?.awaited)
+        case .beginLog(let point): beginApplied(after: point)
         case .fetchState(let end, let peer, let base):
             guard context.ticks >= nextFetch, !transfers.isReplacingLog, !transfers.isActive else { return }
             transfers.fetch(.skipDamage(through: end, base: base), from: peer)
@@ -104,22 +93,16 @@ final class StateRecovery {
     }
 
     private func isAppliedAndObsolete(through index: UInt64) -> Bool {
-        machine.appliedIndex >= index && isObsolete(through: index, in: machine.state)
+        machine.appliedIndex >= index && machine.state.lowestLiveIndex ?? .max > index
     }
 
-    private func isObsolete(through index: UInt64, in state: any ReplicatedState) -> Bool {
-        state.lowestLiveIndex.map { $0 > index } ?? true
-    }
-
-    /// Finds `DamageState.sharedBase`. If a peer has deleted the damaged entries, no partition needs them, even if this
-    /// node's own state does not show that yet. `awaited` is the entry that will show it.
-    private func sharedBase(after range: DamagedRange, _ repair: Repair) -> (base: LogPoint, awaited: LogPoint?)? {
+    /// Finds `DamageState.sharedBase`.
+    private func sharedBase(after range: DamagedRange, _ repair: Repair) -> LogPoint? {
         for member in consensus.otherMembers {
             guard case .absent(let base) = repair.reply(of: member), base.index >= range.last,
-                base.index <= machine.appliedIndex, base.index < storage.log.lastIndex, isInLocalLog(base),
-                let committed = commits[member]
+                isAppliedAndObsolete(through: base.index), base.index < storage.log.lastIndex, isInLocalLog(base)
             else { continue }
-            return (base, machine.state.awaitedEntry(committed, after: base.index))
+            return base
         }
         return nil
     }
@@ -134,21 +117,16 @@ final class StateRecovery {
 
     // MARK: With this node's own state
 
-    /// Deletes the log through `end`, the last entry of the damaged segment. A snapshot must cover that entry first.
+    /// Deletes the log through `end`, the last entry of the damaged segment. A snapshot must free that entry first.
     private func deleteApplied(through end: UInt64) {
-        if let snapshot = storage.log.newestSnapshot, snapshot.index >= end {
-            return snapshots.deleteObsoleteSegments(damaged: end)
-        }
+        if end < storage.log.firstNeededIndex { return snapshots.deleteObsoleteSegments(damaged: end) }
         if snapshots.canTake { snapshots.take() }
     }
 
-    private func beginApplied(after point: LogPoint, awaiting entry: LogPoint?) {
+    private func beginApplied(after point: LogPoint) {
         if transfers.isReplacingLog { return }
-        if let snapshot = storage.log.newestSnapshot, snapshot.index >= point.index {
-            snapshots.recordAppliedEntry()
-            // `entry` frees all records up to `point`, so an earlier awaited entry is not needed, even if it is lost.
-            var operations = entry.map { storage.log.setAwaitedEntry($0) } ?? []
-            operations += storage.log.begin(insideSegmentAfter: point, with: snapshot)
+        if let snapshot = storage.log.newestSnapshot, point.index < snapshot.firstNeededIndex {
+            let operations = storage.log.begin(insideSegmentAfter: point, with: snapshot)
             storage.restartProcess(.damageSkipped(through: point.index), after: operations)
         } else if snapshots.canTake {
             snapshots.take()
@@ -180,35 +158,25 @@ final class StateRecovery {
     /// peer's log begins after `base`.
     private func use(_ fetched: FetchedSnapshot, through end: UInt64, base: LogPoint, mayReplaceLog: Bool) {
         let snapshot = fetched.metadata
-        let state = fetched.state
         let peer = fetched.peer
-        let range = storage.log.damagedRanges.first
-        let coversDamage = range != nil && snapshot.index >= end && isObsolete(through: end, in: state)
+        guard let range = storage.log.damagedRanges.first else { return }
+        let coversDamage = end < snapshot.firstNeededIndex
         if !coversDamage { nextFetch = context.tick(in: Self.fetchBackoff) }
-        guard let range else {
-            uncoveredDamage = nil
-            return
-        }
         let facts = FetchedSnapshotState(
-            coversDamage: coversDamage, isFromLeader: peer == consensus.leaderID, isAllDeleted: base.index >= end,
-            hasWaited: uncoveredDamage == range,
+            coversDamage: coversDamage, isFromLeader: peer == consensus.leaderID,
             history: history(before: snapshot) ?? (range.last < storage.log.lastIndex ? .provable : .unprovable))
         switch RepairTable.decide(facts) {
         case .ignore: break
-        case .adopt: beginLog(makeCandidate(snapshot, state, from: peer, after: range))
-        case .requestProof: requestProof(of: makeCandidate(snapshot, state, from: peer, after: range))
-        case .awaitNext: uncoveredDamage = range
+        case .adopt: beginLog(makeCandidate(snapshot, from: peer, after: range))
+        case .requestProof: requestProof(of: makeCandidate(snapshot, from: peer, after: range))
         case .resetLog: if mayReplaceLog { replaceLog(after: base, with: fetched) }
         }
     }
 
-    private func makeCandidate(
-        _ snapshot: SnapshotMetadata, _ state: any ReplicatedState, from peer: NodeID, after range: DamagedRange
-    ) -> Candidate {
-        let end = storage.log.sealedEnd(of: range.first)
-        let isSegmentObsolete = end.map { snapshot.index >= $0 && isObsolete(through: $0, in: state) } ?? false
-        return Candidate(
-            range: range, segmentEnd: isSegmentObsolete ? end : nil, snapshot: snapshot, peer: peer)
+    private func makeCandidate(_ snapshot: SnapshotMetadata, from peer: NodeID, after range: DamagedRange) -> Candidate
+    {
+        let end = storage.log.sealedEnd(of: range.first).flatMap { $0 < snapshot.firstNeededIndex ? $0 : nil }
+        return Candidate(range: range, segmentEnd: end, snapshot: snapshot, peer: peer)
     }
 
     /// Compares the last entry of `snapshot` with this log. Nil if that entry is damaged or missing here.
@@ -247,7 +215,7 @@ final class StateRecovery {
             guard storage.log.sealedEnd(of: range.first) == end else { return }
             let operations = storage.log.begin(after: end, with: snapshot)
             if !operations.isEmpty { storage.restartProcess(.damageSkipped(through: end), after: operations) }
-        } else if let point = storage.log.pointAfter(range), point.index <= snapshot.index {
+        } else if let point = storage.log.pointAfter(range), point.index < snapshot.firstNeededIndex {
             storage.restartProcess(
                 .damageSkipped(through: point.index),
                 after: storage.log.begin(insideSegmentAfter: point, with: snapshot))
@@ -260,11 +228,10 @@ final class StateRecovery {
     /// acknowledged. Until the leader has sent them again, this node's vote is marked
     /// (`Raft+Rejoin.swift`).
     private func replaceLog(after base: LogPoint, with fetched: FetchedSnapshot) {
-        guard !transfers.isReplacingLog, case .notNeeded = storage.restart, base.index <= fetched.metadata.index,
-            isNeeded(base), let committed = commits[fetched.peer]
+        guard !transfers.isReplacingLog, case .notNeeded = storage.restart,
+            base.index < fetched.metadata.firstNeededIndex, isNeeded(base)
         else { return }
-        let entry = fetched.state.awaitedEntry(committed, after: base.index)
-        storage.restart = .waiting(base: base, snapshot: fetched.metadata, awaited: entry)
+        storage.restart = .waiting(base: base, snapshot: fetched.metadata)
         replaceLogIfPossible()
     }
 
@@ -274,11 +241,9 @@ final class StateRecovery {
 
     /// Replaces the log, unless a write is in progress. If there is no free file for a new log, the old one stays.
     func replaceLogIfPossible() {
-        guard case .waiting(let base, let snapshot, let entry) = storage.restart, storage.isIdle else { return }
+        guard case .waiting(let base, let snapshot) = storage.restart, storage.isIdle else { return }
         storage.restart = .notNeeded
-        guard isNeeded(base), let operations = storage.log.reset(to: snapshot, base: base, awaiting: entry) else {
-            return
-        }
+        guard isNeeded(base), let operations = storage.log.reset(to: snapshot, base: base) else { return }
         storage.restartProcess(.damageSkipped(through: base.index), after: operations, replacesLog: true)
     }
 
@@ -301,7 +266,7 @@ final class StateRecovery {
     /// Adopts a peer's snapshot in place of the lost state, if the snapshot matches this log. If that cannot be checked
     /// locally, requests a proof from the peer first.
     private func replaceState(with snapshot: SnapshotMetadata, from peer: NodeID) {
-        guard consensus.raft.lacksState else { return }
+        guard consensus.raft.lacksState, snapshot.firstNeededIndex >= storage.log.firstIndex else { return }
         switch history(before: snapshot) {
         case .same: adoptState(snapshot)
         case nil where storage.log.lastIndex >= storage.log.firstIndex:
@@ -312,7 +277,9 @@ final class StateRecovery {
     }
 
     private func adoptState(_ snapshot: SnapshotMetadata) {
-        guard consensus.raft.lacksState, storage.log.newestSnapshot == nil else { return }
+        guard consensus.raft.lacksState, storage.log.newestSnapshot == nil,
+            snapshot.firstNeededIndex >= storage.log.firstIndex
+        else { return }
         storage.restartProcess(.stateFetched(index: snapshot.index), after: storage.log.adopt(snapshot))
     }
 }

@@ -51,18 +51,21 @@ package final class Consensus {
         !members.otherClusterPeers.isEmpty && members.otherClusterPeers.contains(peer)
     }
 
+    /// Whether the peer belongs to another generation. Only hellos and reports are exchanged with such a peer.
+    package func isExcluded(_ peer: NodeID) -> Bool { raft.excludedPeers.contains(peer.rawValue) }
+
     /// Sends a frame, or drops it if the link is down. Raft retries lost messages itself.
     func send(_ frame: PeerFrame, to peer: NodeID) {
-        if isForeign(peer) { return }
+        if isForeign(peer) || isExcluded(peer) && !frame.crossesGenerations { return }
         transport.send(frame.encode(group: context.group), to: peer, in: frame.lane)
     }
 
     /// Whether frames of a lane wait for the link to `peer`.
     func isBacklogged(_ lane: PeerLane, to peer: NodeID) -> Bool { transport.queuedBytes(to: peer, in: lane) > 0 }
 
-    /// Tells Raft which followers' appends wait for their links.
-    func updateBacklogs() {
-        if isLeader { raft.backlogged = otherMembers.filter { isBacklogged(.entries, to: $0) }.map(\.rawValue) }
+    /// Followers whose appends wait for their links.
+    var backloggedFollowers: [MemberID] {
+        isLeader ? otherMembers.filter { isBacklogged(.entries, to: $0) }.map(\.rawValue) : []
     }
 
     func perform(_ actions: [ReplicaAction]) {

@@ -132,22 +132,22 @@ package final class LogAppender {
         let (operations, isSynced) = storage.log.write(entries)
         needsSync = !isSynced
         if isSynced { return submitFlush(operations, through: position, bytes: bytes) }
-        let generation = consensus.raft.logGeneration
+        let epoch = consensus.raft.logEpoch
         storage.submit(operations) { [unowned self] in
             // Count the bytes as flushed already. The backlog is still bounded, because later writes queue after the
             // next tick's sync.
             unflushedBytes -= bytes
-            consensus.raft.onWritten(position, generation: generation)
+            consensus.raft.onWritten(position, epoch: epoch)
         }
     }
 
-    /// Submits operations that make everything through `position` durable. `generation` changes when the log is
+    /// Submits operations that make everything through `position` durable. `epoch` changes when the log is
     /// truncated, so that Raft ignores completions for entries that were replaced meanwhile.
     private func submitFlush(_ operations: [DiskOperation], through position: Position, bytes: Int = 0) {
-        let generation = consensus.raft.logGeneration
+        let epoch = consensus.raft.logEpoch
         storage.submit(operations) { [unowned self] in
             unflushedBytes -= bytes
-            consensus.raft.onFlushed(position, generation: generation)
+            consensus.raft.onFlushed(position, epoch: epoch)
             storage.log.onFlushed(through: consensus.raft.flushedIndex)
         }
     }

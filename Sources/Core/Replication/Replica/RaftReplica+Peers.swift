@@ -8,20 +8,13 @@ extension RaftReplica {
     /// Handles a decoded frame of this group. The transport has identified `peer`.
     func onFrame(_ frame: PeerFrame, from peer: NodeID) {
         guard context.fault == nil, !storage.restart.ignoresMessages else { return }
-        if frame.reliesOnSendersLog, rollback.isOldCopy(peer) { return }
         switch frame {
-        case .raft where isOldCopy, .snapshotOffer where isOldCopy: return
-        case .raft(.preVoteRequest, _) where witnesses.awaitsFirstReports,
-            .raft(.voteRequest, _) where witnesses.awaitsFirstReports:
-            return
         // More entries would make a huge segment, which this node frees much later than the leader frees its own. The
         // leader sends them again after a heartbeat.
         case .raft(.append, let entries) where !entries.isEmpty && storage.log.awaitsSpareFile: return
         case .raft(.append, let entries) where !diskSpace.hasSpace(for: entries, after: appender): return
         case .raft(let message, let entries): step(message, entries, from: peer)
-        case .snapshotOffer(let offer, let chain):
-            guard witnesses.checkProtectedEntry(against: peer), witnesses.hasComparedLog(with: peer) else { return }
-            snapshotTransfers.onOffer(offer, chain: chain, from: peer)
+        case .snapshotOffer(let offer, let chain): snapshotTransfers.onOffer(offer, chain: chain, from: peer)
         case .snapshotRead(let snapshot, let offset, let length):
             snapshotTransfers.serve(snapshot, offset: offset, length: length, to: peer)
         case .snapshotPart(let term, let source, let offset, let total, let bytes):
@@ -39,9 +32,12 @@ extension RaftReplica {
         case .space(let report): diskSpace.onReport(report, from: peer)
         case .voters(let status): membership.onVoterReport(status, from: peer)
         case .hello(let hello): membership.onHello(hello, from: peer)
-        case .bootEpochs(let report): rollback.onReport(report, from: peer)
-        case .lossAccepted(let loss): witnesses.onAccepted(loss)
+        case .report(let report): reports.onReport(report, from: peer)
         case .level(let level): consensus.requireSupport(of: level)
+        // An old copy may not know the members.
+        case .notMember where !consensus.raft.trusts(peer.rawValue),
+            .incarnationMismatch where !consensus.raft.trusts(peer.rawValue):
+            return
         case .notMember(let index): consensus.perform(consensus.members.onNotMember(by: peer, configuration: index))
         case .incarnationMismatch(let index):
             consensus.perform(consensus.members.onIncarnationMismatch(configuration: index))
@@ -57,51 +53,31 @@ extension RaftReplica {
             snapshotTransfers.onContact(with: peer)
             repair.onContact()
         }
-        // A leader counts no reply of an unknown peer, and so no contact either.
-        if isOldCopy || consensus.isLeader && consensus.members.isUnknownPeer(peer) { return }
-        consensus.raft.onContact(with: peer.rawValue)
+        consensus.raft.onContact(with: peer.rawValue, isRecognized: !consensus.members.isUnknownPeer(peer))
         consensus.drain()
     }
 
     private func step(_ message: RaftMessage, _ entries: [LogEntry], from peer: NodeID) {
-        if consensus.members.isUnknownPeer(peer), !isAccepted(message, fromUnknown: peer) { return }
-        if case .preVoteRequest = message {
+        switch message {
+        case .preVoteRequest:
             consensus.perform(consensus.members.notifications(to: [peer.rawValue], applied: machine.appliedIndex))
+        case .timeoutNow: reportConditions()
+        default: break
         }
-        if case .append(let request) = message { witnesses.beforeAppend(of: request.term) }
         incoming = entries
-        consensus.raft.step(message, from: peer.rawValue)
+        consensus.raft.step(message, from: peer.rawValue, isRecognized: !consensus.members.isUnknownPeer(peer))
         consensus.drain()
         incoming = []
     }
 
-    /// Whether `message` is accepted from a peer whose data directory differs from the one in the log. Requests are
-    /// accepted: the peer may have been replaced while this node was down, and may be the only possible leader. Replies
-    /// are not accepted, because they could count as votes or acknowledgements. A learner only votes as a witness.
-    private func isAccepted(_ message: RaftMessage, fromUnknown peer: NodeID) -> Bool {
-        switch message {
-        case .append, .heartbeat, .timeoutNow, .preVoteRequest, .voteRequest: true
-        case .preVoteReply, .voteReply: !consensus.raft.membership.voters.contains(peer.rawValue)
-        default: false
-        }
-    }
-
     func send(_ message: RaftMessage, to peer: MemberID) {
         switch message {
-        case .preVoteRequest where consensus.members.hasIncarnationMismatch,
-            .voteRequest where consensus.members.hasIncarnationMismatch:
-            return
         case .append(let request):
             guard let entries = followers.entries(for: request, to: peer) else { return }
             consensus.send(.raft(message, entries: entries), to: NodeID(peer))
         case .snapshot(let offer):
-            // The peer may have the only copy of the records that this node has deleted.
-            if let entry = snapshots.missingDeletion, !deletionCheck.hasDeletion(before: entry) { return }
             // The snapshot erases the peer's log, so the peer first learns whether that has other committed entries.
-            guard witnesses.hasReport(of: NodeID(peer)) else { return }
-            rollback.report(to: NodeID(peer))
-            // The report names the entry on which the offered start of the log relies.
-            diskSpace.report(to: [NodeID(peer)])
+            reports.report(to: NodeID(peer))
             consensus.send(.snapshotOffer(offer, chain: storage.log.base.chain), to: NodeID(peer))
         default: consensus.send(.raft(message, entries: []), to: NodeID(peer))
         }
@@ -109,7 +85,7 @@ extension RaftReplica {
 
     func onConnected(_ peer: NodeID) {
         consensus.perform([consensus.members.hello(to: peer)])
-        rollback.report(to: peer)
+        reports.report(to: peer)
         clusterClock.ask(peer)
         diskSpace.report(to: [peer])
         comparison.report(to: peer)
@@ -120,7 +96,7 @@ extension RaftReplica {
     func onDisconnected(_ peer: NodeID) {
         followers.onDisconnected(peer.rawValue)
         consensus.members.remove(peer)
-        rollback.onDisconnected(peer)
+        reports.onDisconnected(peer)
         comparison.onDisconnected(peer)
         snapshotTransfers.onDisconnected(peer)
         consensus.raft.onPeerDisconnected(peer.rawValue)

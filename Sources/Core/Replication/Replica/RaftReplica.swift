@@ -16,7 +16,6 @@ package final class RaftReplica {
     package let diskSpace: DiskSpaceMonitor
     package let clusterClock: ClusterClock
     package let comparison: StateComparison
-    package let witnesses: WitnessMonitor
 
     package let context: ReplicaContext
     package let storage: Storage
@@ -29,10 +28,9 @@ package final class RaftReplica {
     let followers: FollowerEntryLoader
     package let snapshots: Snapshotter
     let snapshotTransfers: SnapshotTransfers
-    let deletionCheck: DeletionCheck
     let repair: LogRepair
     let scrubber: Scrubber
-    let rollback: RollbackDetector
+    let reports: ReportExchange
     let stalls: StallMonitor
     let liveFiles: LiveFileMonitor
     private let maintenance: LogMaintenance
@@ -51,10 +49,9 @@ package final class RaftReplica {
         restored: RestoredReplica
     ) {
         let settings = environment.settings
-        var raft = Raft(
-            id: identity.node.rawValue, settings: settings.raft, restored: restored.raft,
+        let raft = Raft(
+            id: identity.node.rawValue, settings: settings.completeRaft, restored: restored.raft,
             seed: environment.entropy.next())
-        raft.lacksState = restored.lacksState
         context = ReplicaContext(group: group, node: identity.node, environment: environment)
         let cache = EntryCache(isShortLived: environment.isShortLived)
         storage = Storage(log: restored.log, cache: cache, disk: environment.queue, context: context)
@@ -74,8 +71,7 @@ package final class RaftReplica {
         followers = FollowerEntryLoader(context: context, storage: storage, consensus: consensus, locator: locator)
         transfer = LeadershipTransfer(context, consensus)
         membership = MembershipManager(context: context, consensus: consensus, machine: machine)
-        witnesses = WitnessMonitor(context, storage, consensus, appender, machine)
-        rollback = RollbackDetector(context, storage, consensus, appender, witnesses)
+        reports = ReportExchange(context, storage, consensus, appender, machine)
         diskSpace = DiskSpaceMonitor(context: context, storage: storage, consensus: consensus, transfer: transfer)
         snapshots = Snapshotter(
             context: context, storage: storage, consensus: consensus, machine: machine, diskSpace: diskSpace,
@@ -87,14 +83,11 @@ package final class RaftReplica {
         snapshotTransfers = SnapshotTransfers(
             context: context, storage: storage, consensus: consensus, machine: machine, appender: appender,
             snapshots: snapshots, scrubber: scrubber)
-        deletionCheck = DeletionCheck(
-            context: context, storage: storage, consensus: consensus, machine: machine, locator: locator)
         let recovery = StateRecovery(
             context: context, storage: storage, consensus: consensus, machine: machine, transfer: transfer,
             snapshots: snapshots, transfers: snapshotTransfers)
         repair = LogRepair(
-            context: context, storage: storage, consensus: consensus, locator: locator, snapshots: snapshots,
-            recovery: recovery, witnesses: witnesses)
+            context: context, storage: storage, consensus: consensus, locator: locator, recovery: recovery)
         maintenance = LogMaintenance(
             context: context, storage: storage, consensus: consensus, machine: machine, locator: locator,
             snapshots: snapshots)
@@ -118,10 +111,7 @@ package final class RaftReplica {
         applier.onProgress = { [unowned self] in onApplyProgress() }
         transfer.flush = { [unowned self] all in if all { owner?.flushAll() } else { owner?.flushOpenEntry() } }
         locator.onSuspect = { [unowned self] in repair.suspect($0) }
-        diskSpace.onLow = { [unowned self] in
-            let mayMove = owner?.reclaimableBytes ?? 0 >= context.settings.log.segmentBytes || diskSpace.wantedRoom > 0
-            snapshots.freeSpace(beforeMove: mayMove && diskSpace.lacksSpaceForSnapshot)
-        }
+        diskSpace.onLow = { [unowned self] in freeSpace() }
         maintenance.onJobEnded = { [unowned self] in snapshotTransfers.restartLogIfPossible() }
         snapshotTransfers.onStateReplaced = { [unowned self] in owner?.onStateReplaced() }
         snapshotTransfers.onFetched = { [unowned self] in repair.onSnapshotFetched($0) }
@@ -146,8 +136,7 @@ package final class RaftReplica {
         return context.clock.now - lastLedAt + .milliseconds(timeout)
     }
 
-    var isOldCopy: Bool { storage.log.isOldCopy }
-    package var savedBootEpochs: BootEpochs { rollback.savedBootEpochs }
+    package var savedBootEpochs: BootEpochs { reports.savedBootEpochs }
     package var diskProblems: [DiskProblem] { liveFiles.problems + storage.problems }
     /// Time for which writes have waited while no entry was committed and applied.
     package var commitWait: Duration { stalls.commitWait }
@@ -173,10 +162,7 @@ package final class RaftReplica {
         context.countTick()
         if leader != nil || !consensus.isLeader && consensus.leaderID != nil { lastLedAt = context.clock.inputTime }
         owner?.onTick(.beforeRaft)
-        consensus.raft.mustNotCampaign =
-            mustNotCampaign || isStopping || stalls.mustNotCampaign || witnesses.awaitsFirstReports
-        consensus.raft.isDiskStalled = storage.isStalled
-        consensus.updateBacklogs()
+        reportConditions()
         consensus.raft.tick()
         snapshotTransfers.tick()
         consensus.drain()
@@ -184,8 +170,7 @@ package final class RaftReplica {
         appender.saveCommit()
         transfer.tick()
         if let leader { membership.recordPeerIdentities(leader) }
-        witnesses.tick()
-        rollback.tick()
+        reports.tick()
         snapshotTransfers.restartLogIfPossible()
         tickMaintenance()
         repair.tick()
@@ -214,12 +199,33 @@ package final class RaftReplica {
         maintenance.tick(round: diskSpace.round, mayReleasePositions: !repair.isRechecking)
     }
 
-    /// Whether this node must not campaign: its id belongs to another data directory, it is an old copy, or its log
-    /// lacks committed entries. The node may then have an outdated list of voters, and win without a true majority.
-    private var mustNotCampaign: Bool {
-        consensus.members.hasIncarnationMismatch || isOldCopy || machine.appliedIndex > storage.log.lastIndex
-            || rollback.lacksCommittedEntries
+    private func freeSpace() {
+        snapshots.freeSpace()
+        // A move is useful only if a snapshot fits after it. Without a move, the spare file stays as a reserve.
+        let mayMove = owner?.reclaimableBytes ?? 0 >= context.settings.log.segmentBytes || diskSpace.wantedRoom > 0
+        if mayMove, diskSpace.lacksSpaceForSnapshot { snapshots.removeSpareFile() }
+        guard let leader = consensus.leaderID, let report = diskSpace.lastReport(of: leader) else { return }
+        snapshotTransfers.fetchToFreeSpace(from: leader, report)
     }
+
+    func reportConditions() {
+        var conditions = NodeConditions()
+        conditions.isStopping = isStopping
+        conditions.isDiskStalled = storage.isStalled
+        conditions.isReplaced = consensus.members.hasIncarnationMismatch
+        conditions.hasUnsavedRollback = consensus.raft.trust == .oldCopy && !reports.areBootEpochsSaved
+        conditions.backlogged = consensus.backloggedFollowers
+        consensus.raft.observe(conditions)
+    }
+
+    /// Goes on with the nodes that answer, despite `Raft.possibleLoss`.
+    package func acceptLoss() {
+        consensus.raft.acceptLoss()
+        consensus.drain()
+    }
+
+    /// Notes that `peer` runs with an empty data directory.
+    package func onEmptyPeer(_ peer: NodeID) { consensus.raft.onEmptyPeer(peer.rawValue) }
 
     /// Call this after each burst of events.
     package func endTurn() {
@@ -285,6 +291,12 @@ package final class RaftReplica {
             context.report(.rejoined)
             storage.submit(storage.log.endRejoining())
             context.callbacks.onConfiguration?()
+        case .oldCopy(let peer, let discovery): reports.saveOldCopy(knownBy: NodeID(peer), discovery)
+        case .termLearned(let term): reports.saveLearnedTerm(term)
+        case .saveLaterMembers(let members): storage.submit(storage.log.remember(laterMembers: members))
+        case .saveGeneration(let generation): reports.save(generation)
+        case .forked(let index, let peer):
+            storage.restartProcess(.committedConflict(index: index, peer: NodeID(peer)), after: [])
         case .conflict(let index, let leader): context.stop(.committedConflict(index: index, peer: NodeID(leader)))
         case .role(let change): onRoleChange(change)
         }
@@ -292,7 +304,7 @@ package final class RaftReplica {
 
     /// Begins this leader's term. No client is served before the entry is applied.
     private func appendFirstEntry(at position: Position) {
-        let command = witnesses.wasLossAccepted(since: storage.log.last.term) ? owner?.commandAfterLoss : nil
+        let command = consensus.raft.generation.began(after: storage.log.last.term) ? owner?.commandAfterLoss : nil
         let payload = command.map { [$0] } ?? []
         diskSpace.onAppended(bytes: appender.append(payload.isEmpty ? .noop : .command, payload: payload, at: position))
     }
@@ -326,7 +338,6 @@ package final class RaftReplica {
     private func onApplyProgress() {
         owner?.onApplyProgress()
         snapshots.takeIfDue()
-        snapshots.checkAwaitedEntry()
     }
 
     // MARK: Leadership
@@ -340,7 +351,7 @@ package final class RaftReplica {
     /// Prepares this node for its end. It no longer campaigns. If it leads, it tries one successor after another.
     package func beginStop() {
         isStopping = true
-        consensus.raft.mustNotCampaign = true
+        reportConditions()
         beginLeadershipTransfer()
     }
 
@@ -389,5 +400,4 @@ package struct RestoredReplica {
     let log: LogStore
     package let configurations: ConfigurationLog
     let snapshot: SnapshotMetadata?
-    let lacksState: Bool
 }

@@ -1,4 +1,5 @@
 import HoldfastPorts
+import HoldfastRaft
 
 /// Events of a replica that the server logs for the operator.
 package enum ReplicaEvent {
@@ -56,10 +57,12 @@ package enum ReplicaEvent {
     case oldCopy(knownBy: NodeID, isLate: Bool)
     /// This node, which runs from an old copy of its data, has learned the current term and rejoins the cluster.
     case termLearned(UInt64)
-    /// No leader can be elected, or this old copy cannot rejoin, without the risk of this loss.
-    case awaitingWitnesses(PossibleLoss)
-    /// An operator has accepted this loss.
-    case lossAccepted(PossibleLoss)
+    /// No leader can be elected without the risk of this loss.
+    case awaitingNodes(PossibleLoss)
+    /// This node has entered a generation, because an operator has accepted a loss, now or before the node joined.
+    case generationEntered(Generation)
+    /// The peer belongs to another generation. All its messages are ignored.
+    case otherGenerationRefused(NodeID)
     /// A follower's log ends before the last entry that it has acknowledged.
     case followerLostEntries(NodeID, acknowledged: UInt64, last: UInt64)
     /// The other nodes do not know this node as a member yet.

@@ -20,6 +20,8 @@ struct SnapshotTransfer {
         case skipDamage(through: UInt64, base: LogPoint)
         /// The state before the log's first entry is lost. A snapshot that covers entry `asOf` will replace it.
         case replaceState(asOf: UInt64)
+        /// The disk is too full for the entries that free the segments up to `through`. The snapshot frees them, too.
+        case freeSpace(through: UInt64)
     }
 
     let number: UInt64
@@ -41,7 +43,7 @@ struct SnapshotTransfer {
     var minimumIndex: UInt64 {
         switch purpose {
         case .restart(let offer, _): offer.position.index
-        case .skipDamage(let index, _), .replaceState(let index): index
+        case .skipDamage(let index, _), .replaceState(let index), .freeSpace(let index): index
         }
     }
 }

@@ -15,6 +15,8 @@ struct SnapshotSchedule {
     private static let sizeFactor = 8
     /// Size in bytes up to which a snapshot is exempt from `sizeFactor`, and so does not delay the next snapshot.
     private static let smallBytes: UInt64 = 1 << 20
+    /// Average rate at which snapshots are written only to free segments, in bytes per millisecond.
+    private static let demandRate: UInt64 = 1 << 10
     /// Space that an entry takes in the log besides its payload, in bytes.
     private static let entryBytes = 96
 
@@ -35,8 +37,10 @@ struct SnapshotSchedule {
     private var begun: (index: UInt64, peers: Set<NodeID>, isChecked: Bool) = (0, [], false)
     /// Tick until which the newest snapshot is kept for a peer that fetches it.
     private var servedUntil = 0
-    /// Earliest tick at which the leader may take another snapshot for a peer with damage (see `renewForDamagedPeer`).
-    var nextRenewal = 0
+    /// Tick at which this process began its last snapshot; nil before the first.
+    private var lastTick: Int?
+    /// Whether the next snapshot is due however little the log has grown, because it frees segments.
+    var isDemanded = false
 
     init(_ settings: ReplicationSettings, newest: SnapshotMetadata?) {
         intervalBytes = settings.snapshotIntervalBytes
@@ -52,7 +56,13 @@ struct SnapshotSchedule {
     /// that snapshot.
     mutating func expedite() { bytesSince = max(bytesSince, intervalBytes) }
 
+    /// Whether the last snapshot is long enough ago for its size: a second for each megabyte.
+    func isAffordable(at tick: Int) -> Bool {
+        lastTick.map { UInt64((tick - $0) * tickMilliseconds) >= newestBytes / Self.demandRate } ?? true
+    }
+
     func isDue(applied: UInt64, tick: Int) -> Bool {
+        if isDemanded { return !isServing(applied: applied, tick: tick) }
         guard bytesSince >= intervalBytes || applied - lastIndex >= intervalEntries else { return false }
         return hasGrown(times: 1, applied: applied) && !isServing(applied: applied, tick: tick)
     }
@@ -64,8 +74,9 @@ struct SnapshotSchedule {
         return bytesSince + Int(applied - lastIndex) * Self.entryBytes >= Int(newestBytes) * Self.sizeFactor * times
     }
 
-    mutating func begin(at index: UInt64) {
+    mutating func begin(at index: UInt64, tick: Int) {
         isWriting = true
+        lastTick = tick
         ahead = nil
         restart(at: index)
     }
@@ -76,6 +87,7 @@ struct SnapshotSchedule {
     mutating func restart(at index: UInt64) {
         lastIndex = index
         bytesSince = 0
+        isDemanded = false
     }
 
     // MARK: Serving peers

@@ -8,13 +8,11 @@ struct LogRestart {
     let offer: SnapshotOffer
     let base: LogPoint
     let snapshot: SnapshotMetadata
-    let awaited: LogPoint?
 }
 
 /// A peer's snapshot that was fetched for `StateRecovery`.
 struct FetchedSnapshot {
     let metadata: SnapshotMetadata
-    let state: any ReplicatedState
     let peer: NodeID
     let purpose: SnapshotTransfer.Purpose
 }
@@ -22,7 +20,7 @@ struct FetchedSnapshot {
 /// Sending and receiving snapshots (Raft paper, §7). The log is the only place where records are stored. So a follower
 /// needs the replicated state and also the log entries with records that are still kept.
 /// 1. The leader offers the position before its first log entry.
-/// 2. The follower fetches the leader's newest state snapshot. It covers that position, and usually later entries, too.
+/// 2. The follower fetches the leader's newest state snapshot. It frees that position, and may cover later entries.
 /// 3. The follower deletes its log, and begins a new one after the offered position.
 /// 4. The leader sends all entries after that position. The follower applies only those that the snapshot lacks.
 ///
@@ -41,6 +39,8 @@ final class SnapshotTransfers {
     private var readers: [NodeID] = []
     /// Earliest tick at which an offer is accepted, after a snapshot did not fit on the disk.
     private var nextOfferTick = 0
+    /// Earliest tick at which `fetchToFreeSpace` may fetch another snapshot.
+    private var nextLowSpaceTick = 0
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -73,12 +73,12 @@ final class SnapshotTransfers {
 
     // MARK: Sending
 
-    /// Sends a chunk of the newest snapshot. For the first chunk, the snapshot must cover entry `wanted`; otherwise
-    /// this node takes a new snapshot. For later chunks, the snapshot must end exactly at `wanted`, so that all chunks
-    /// come from one file.
+    /// Sends a chunk of the newest snapshot. For the first chunk, the snapshot must cover entry `wanted`, and free it
+    /// if the state does; otherwise this node takes a new snapshot. For later chunks, the snapshot must end exactly at
+    /// `wanted`, so that all chunks come from one file.
     func serve(_ wanted: UInt64, offset: UInt64, length: UInt32, to peer: NodeID) {
         guard let newest = storage.log.newestSnapshot, offset <= newest.fileSize,
-            offset == 0 ? newest.index >= wanted : newest.index == wanted
+            offset == 0 ? newest.index >= wanted && !snapshots.wouldFree(wanted) : newest.index == wanted
         else {
             if offset == 0, machine.appliedIndex >= wanted, snapshots.canTake { snapshots.take() }
             return sendNoSnapshot(to: peer)
@@ -117,17 +117,31 @@ final class SnapshotTransfers {
         consensus.drain()
     }
 
-    /// Starts to install the offered snapshot. Fetches it, unless this node's own snapshot covers the offered entry.
+    /// Starts to install the offered snapshot. Fetches it, unless this node's own snapshot frees the offered entry.
     /// Called when Raft has accepted the offer.
     func receive(_ offer: SnapshotOffer, from leader: NodeID) {
         guard storage.pendingRestart == nil else {
             fatalError("offered \(offer.position) while the log is being begun anew")
         }
         let chain = download.offeredChainChecksum
-        if let own = storage.log.newestSnapshot, own.index >= offer.position.index, own.index <= machine.appliedIndex {
-            return restartLog(after: offer, chain: chain, with: own, from: leader)
+        if let own = storage.log.newestSnapshot, own.firstNeededIndex > offer.position.index,
+            own.index <= machine.appliedIndex
+        {
+            return restartLog(after: offer, chain: chain, with: own)
         }
         fetch(.restart(offer, chain: chain), from: leader)
+    }
+
+    /// Fetches the leader's snapshot if only that can free the first segment of this follower, whose disk is low. A
+    /// follower that is behind may have no space for the entries that would free the segment.
+    func fetchToFreeSpace(from leader: NodeID, _ report: SpaceReport) {
+        guard let end = storage.log.sealedEnd(of: storage.log.firstIndex), end < report.firstIndex,
+            end >= machine.state.lowestLiveIndex ?? .max, report.firstIndex <= storage.log.lastIndex + 1,
+            report.snapshotIndex > max(storage.log.lastIndex, machine.appliedIndex),
+            context.ticks >= nextLowSpaceTick, !isActive, !isReplacingLog
+        else { return }
+        nextLowSpaceTick = context.tick(in: .seconds(1))
+        fetch(.freeSpace(through: end), from: leader)
     }
 
     func fetch(_ purpose: SnapshotTransfer.Purpose, from peer: NodeID) { perform(download.begin(purpose, from: peer)) }
@@ -153,7 +167,10 @@ final class SnapshotTransfers {
             consensus.raft.onCommitted(inTerm: part.term)
             let job = storage.log.snapshotReceiveJob(index: part.source.index, offset: part.offset, bytes: part.bytes)
             storage.run(job, as: .snapshotTransfer) { [unowned self] result in
-                if result.failure?.isOutOfSpace == true { nextOfferTick = context.tick(in: .seconds(1)) }
+                if result.failure?.isOutOfSpace == true {
+                    nextOfferTick = context.tick(in: .seconds(1))
+                    snapshots.removeSpareFile()
+                }
                 perform(download.onStored(result.value, transfer: transfer))
             }
         case .install(let transfer, let source): install(transfer, source)
@@ -167,9 +184,12 @@ final class SnapshotTransfers {
     private func install(_ transfer: SnapshotTransfer, _ source: Position) {
         let job = storage.log.snapshotInstallJob(index: source.index, term: source.term)
         storage.run(job, as: .snapshotTransfer) { [unowned self] result in
-            if let metadata = result.value { return snapshotInstalled(metadata, transfer) }
-            guard case .restart = transfer.purpose else { return }
-            consensus.raft.onSnapshotFailed(from: transfer.peer.rawValue)
+            if case .restart(let offer, _) = transfer.purpose,
+                result.value?.firstNeededIndex ?? 0 <= offer.position.index
+            {
+                return consensus.raft.onSnapshotFailed(from: transfer.peer.rawValue)
+            }
+            if let metadata = result.value { snapshotInstalled(metadata, transfer) }
         }
     }
 
@@ -177,7 +197,7 @@ final class SnapshotTransfers {
         if case .restart(let offer, let chain) = transfer.purpose, metadata.index <= machine.appliedIndex,
             !consensus.raft.lacksState
         {
-            return restartLog(after: offer, chain: chain, with: metadata, from: transfer.peer)
+            return restartLog(after: offer, chain: chain, with: metadata)
         }
         storage.run(storage.log.snapshotLoadJob(metadata), as: .snapshotTransfer) { [unowned self] result in
             switch result {
@@ -192,17 +212,32 @@ final class SnapshotTransfers {
             let known = try SnapshotCodec.decodeConfigurations(metadata.membership)
             switch transfer.purpose {
             case .skipDamage, .replaceState:
-                let received = try machine.decode(snapshot: state)
-                onFetched(
-                    FetchedSnapshot(
-                        metadata: metadata, state: received, peer: transfer.peer, purpose: transfer.purpose))
+                // A state that cannot be decoded must not replace this node's snapshot.
+                _ = try machine.decode(snapshot: state)
+                onFetched(FetchedSnapshot(metadata: metadata, peer: transfer.peer, purpose: transfer.purpose))
+            case .freeSpace: try adopt(state, known, of: metadata, from: transfer.peer)
             case .restart(let offer, let chain):
                 try take(state, known, of: metadata)
-                restartLog(after: offer, chain: chain, with: metadata, from: transfer.peer)
+                restartLog(after: offer, chain: chain, with: metadata)
             }
         } catch {
             context.stop(.badSnapshot("\(metadata.path): \(error)"))
         }
+    }
+
+    /// Replaces the state and the snapshot, but keeps the log, so that this node loses no acknowledged entry.
+    private func adopt(
+        _ state: ByteSlice, _ known: ConfigurationLog, of metadata: SnapshotMetadata, from leader: NodeID
+    ) throws(DecodeError) {
+        guard !isReplacingLog, case .notNeeded = storage.restart else { return }
+        guard consensus.raft.isLogPrefix(of: leader.rawValue),
+            metadata.index > max(storage.log.lastIndex, machine.appliedIndex),
+            metadata.firstNeededIndex >= storage.log.firstIndex
+        else { return storage.submit(storage.log.discard(metadata)) }
+        try take(state, known, of: metadata)
+        snapshots.onReceived(metadata)
+        storage.submit(storage.log.adopt(metadata))
+        snapshots.deleteObsoleteSegments()
     }
 
     private func take(_ state: ByteSlice, _ known: ConfigurationLog, of metadata: SnapshotMetadata) throws(DecodeError)
@@ -210,7 +245,7 @@ final class SnapshotTransfers {
         let before = machine.appliedIndex
         try machine.load(snapshot: state)
         machine.appliedIndex = metadata.index
-        consensus.raft.lacksState = false
+        consensus.raft.onStateLoaded(at: metadata.point.position)
         onStateReplaced()
         appender.raiseTimestamp(to: machine.clock)
         consensus.perform(consensus.members.replace(known, applied: metadata.index, before: before))
@@ -218,13 +253,10 @@ final class SnapshotTransfers {
         context.report(.snapshotReceived(index: metadata.index, bytes: metadata.fileSize))
     }
 
-    private func restartLog(
-        after offer: SnapshotOffer, chain: UInt64, with snapshot: SnapshotMetadata, from peer: NodeID
-    ) {
+    private func restartLog(after offer: SnapshotOffer, chain: UInt64, with snapshot: SnapshotMetadata) {
         let base = LogPoint(index: offer.position.index, term: offer.position.term, chain: chain)
         snapshots.onReceived(snapshot)
-        let awaited = snapshots.awaitedEntry(after: base.index, of: peer)
-        storage.pendingRestart = LogRestart(offer: offer, base: base, snapshot: snapshot, awaited: awaited)
+        storage.pendingRestart = LogRestart(offer: offer, base: base, snapshot: snapshot)
         restartLogIfPossible()
     }
 
@@ -232,7 +264,7 @@ final class SnapshotTransfers {
     /// must be finished first: it may have the same file name as the old snapshot, which is deleted now.
     func restartLogIfPossible() {
         guard let restart = storage.pendingRestart, storage.isIdle, !snapshots.isWriting,
-            let operations = storage.log.reset(to: restart.snapshot, base: restart.base, awaiting: restart.awaited)
+            let operations = storage.log.reset(to: restart.snapshot, base: restart.base)
         else { return }
         storage.pendingRestart = nil
         appender.reportLoss()

@@ -3,17 +3,17 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 
-/// Takes snapshots, and deletes the segments that a snapshot has made obsolete.
+/// Takes snapshots, and deletes the segments that a durable snapshot has freed. The applied state is not enough: the
+/// cluster may lose the entries that have freed a segment, and its records would then be live again.
 package final class Snapshotter {
-    private static let renewalInterval = Duration.minutes(1)
-    private static let lowSpaceInterval = Duration.seconds(5)
+    private static let lowSpaceBackoff = Duration.seconds(5)
 
     var schedule: SnapshotSchedule
     package let holds: LogHolds
-    /// Earliest tick at which `freeSpace` may take another snapshot.
+    /// Earliest tick at which `freeSpace` takes another snapshot after a failure, or while a peer fetches the last one.
     private var nextLowSpaceTick = 0
-    /// Whether the last snapshot has failed because the disk is full.
-    private var isOutOfSpace = false
+    /// Error of the last snapshot; nil if that was written.
+    private var lastFailure: DiskError?
 
     private let context: ReplicaContext
     private let storage: Storage
@@ -72,17 +72,15 @@ package final class Snapshotter {
 
     /// Encodes and writes a snapshot in the background. `state` is copy-on-write, so nothing is copied here.
     private func write(_ state: any ReplicatedState, asOf index: UInt64) {
-        schedule.begin(at: index)
+        schedule.begin(at: index, tick: context.ticks)
         let known = consensus.members.configurations.entries(from: storage.log.base.index, through: index)
-        let job = storage.log.snapshotWriteJob(index: index, membership: SnapshotCodec.encode(known)) {
-            state.encodeSnapshot()
-        }
+        let job = storage.log.snapshotWriteJob(
+            index: index, lowestLiveIndex: state.lowestLiveIndex, membership: SnapshotCodec.encode(known)
+        ) { state.encodeSnapshot() }
         storage.run(job, as: .snapshot) { [unowned self] result in
             schedule.end()
-            let wasOutOfSpace = isOutOfSpace
-            isOutOfSpace = result.failure?.isOutOfSpace == true
-            if isOutOfSpace, storage.log.hasSpareFile { nextLowSpaceTick = 0 }
-            if wasOutOfSpace, result.failure == nil { storage.log.retryMaintenance() }
+            if lastFailure?.isOutOfSpace == true, result.failure == nil { storage.log.retryMaintenance() }
+            lastFailure = result.failure
             if let metadata = result.value { onWritten(metadata) }
         }
     }
@@ -96,17 +94,6 @@ package final class Snapshotter {
         guard storage.log.newestSnapshot == metadata else { return }
         context.report(.snapshotWritten(index: metadata.index, bytes: metadata.fileSize))
         deleteObsoleteSegments()
-    }
-
-    /// Takes a new snapshot for a peer with damaged entries that this node has deleted. The snapshot proves to the peer
-    /// that no partition needs those entries. Waits while another peer is fetching the current snapshot.
-    func renewForDamagedPeer() {
-        guard consensus.leaderID == nil || consensus.isLeader && context.ticks >= schedule.nextRenewal, canTake,
-            !schedule.isServing(applied: machine.appliedIndex, tick: context.ticks),
-            storage.log.newestSnapshot?.index ?? 0 < machine.appliedIndex
-        else { return }
-        if consensus.isLeader { schedule.nextRenewal = context.tick(in: Self.renewalInterval) }
-        take()
     }
 
     /// Replaces the newest snapshot, whose file is damaged. Does not wait for peers that are fetching it: they must
@@ -140,96 +127,62 @@ package final class Snapshotter {
 
     // MARK: Deleting segments
 
-    /// First entry whose records may still be needed.
-    private var firstLiveIndex: UInt64 {
-        max(machine.state.lowestLiveIndex ?? .max, diskSpace.reportForEarlyDeletion?.firstIndex ?? 0)
+    /// Whether the applied state frees entry `index`, while the newest snapshot still needs it.
+    func wouldFree(_ index: UInt64) -> Bool {
+        index >= storage.log.firstNeededIndex && index <= machine.appliedIndex
+            && index < machine.state.lowestLiveIndex ?? .max
     }
 
-    /// Whether the state refers to records before the start of the log.
-    private var lacksLiveEntries: Bool { machine.state.lowestLiveIndex ?? .max < storage.log.firstIndex }
-
-    /// Value of `LogStore.awaitedEntry` for a log that begins after `base`, as that of `peer` does. The peer's snapshot
-    /// may be older than the entries that freed its segments.
-    func awaitedEntry(after base: UInt64, of peer: NodeID) -> LogPoint? {
-        diskSpace.lastReport(of: peer).flatMap { machine.state.awaitedEntry($0.committed, after: base) }
+    /// Size of the sealed segments that a new snapshot would free, in bytes.
+    private var freeableBytes: UInt64 {
+        let end = min(machine.appliedIndex, (machine.state.lowestLiveIndex ?? .max) - 1)
+        let needed = storage.log.firstNeededIndex
+        return storage.log.sealedSegments(through: end).reduce(0) { $0 + ($1.last >= needed ? $1.bytes : 0) }
     }
 
-    /// Raises `LogStore.appliedAtDeletion`. Called before the log relies on the applied state for its start.
-    func recordAppliedEntry() {
-        let index = machine.appliedIndex
-        guard index > storage.log.appliedAtDeletion.index, let term = term(ofApplied: index) else { return }
-        storage.log.appliedAtDeletion = LogPoint(index: index, term: term, chain: 0)
-    }
-
-    private func term(ofApplied index: UInt64) -> UInt64? {
-        storage.log.knownTerm(at: index) ?? machine.term(at: index)
-    }
-
-    /// Compares the applied entries with `LogStore.awaitedEntry`. If the cluster has lost that entry and the deletion
-    /// before it, this node lacks live records, and stops before it could serve as a leader or make a backup.
-    func checkAwaitedEntry() {
-        guard let awaited = storage.log.awaitedEntry, !consensus.raft.isReceivingSnapshot else { return }
-        let index = min(machine.appliedIndex, awaited.index)
-        let term = term(ofApplied: index) ?? awaited.term
-        if index < awaited.index, term <= awaited.term { return }
-        if term != awaited.term, lacksLiveEntries { return context.stop(.deletionLost(index: awaited.index)) }
-        recordAppliedEntry()
-        storage.submit(storage.log.setAwaitedEntry(nil))
-    }
-
-    /// `LogStore.awaitedEntry` if this log lacks both that entry and live records; otherwise nil. A leader has all
-    /// committed entries (Raft paper, §5.4.1), so there this shows that the cluster has lost the entry.
-    var missingDeletion: Position? {
-        storage.log.awaitedEntry.flatMap { storage.log.lacks($0.position) && lacksLiveEntries ? $0.position : nil }
-    }
-
-    /// Deletes the oldest segments because the disk is low. If the newest snapshot does not cover the first segment
-    /// yet, takes a new snapshot: while records are refused, there are too few new entries for a regular snapshot.
-    /// With `beforeMove`, the snapshot is taken although the segment still has live records.
-    package func freeSpace(beforeMove: Bool = false) {
-        guard let end = storage.log.sealedEnd(of: storage.log.firstIndex) else { return }
+    /// Deletes old segments because space is short, and takes the snapshot that frees more of them at once.
+    package func freeSpace() {
+        guard storage.log.sealedEnd(of: storage.log.firstIndex) != nil else { return }
         deleteObsoleteSegments()
-        guard context.ticks >= nextLowSpaceTick, canTake, end == storage.log.sealedEnd(of: storage.log.firstIndex),
-            end > storage.log.newestSnapshot?.index ?? 0, end <= machine.appliedIndex,
-            beforeMove || end < firstLiveIndex
-        else { return }
-        nextLowSpaceTick = context.tick(in: Self.lowSpaceInterval)
-        guard isOutOfSpace, let spare = storage.log.releaseSpareFile() else { return take() }
-        // The removal is a job, so that it ends just before the snapshot's job begins.
+        // A peer that fetches the newest snapshot must begin again with the next one, so it gets some time.
+        let mustPause = lastFailure != nil || schedule.isServing(applied: machine.appliedIndex, tick: context.ticks)
+        let needsSpareFile = lastFailure?.isOutOfSpace == true && storage.log.hasSpareFile
+        guard !mustPause || needsSpareFile || context.ticks >= nextLowSpaceTick, canTake, freeableBytes > 0 else {
+            return
+        }
+        nextLowSpaceTick = context.tick(in: Self.lowSpaceBackoff)
+        guard needsSpareFile else { return take() }
+        removeSpareFile { [unowned self] in if canTake { take() } }
+    }
+
+    /// Makes room for a snapshot on a full disk. A job that `completed` starts runs just after the removal.
+    func removeSpareFile(then completed: @escaping () -> Void = {}) {
+        guard let spare = storage.log.releaseSpareFile() else { return }
         storage.submit([.close(spare.file)]) { [unowned self] in
             let removal = { @Sendable [path = spare.path] (disk: any Disk) throws(DiskError) in
                 try disk.removeIfPresent(path)
             }
             storage.run(removal, as: .deletion) { _ in }
-            if canTake { take() }
+            completed()
         }
     }
 
-    /// Deletes the first segment if no partition needs records from it. A snapshot must cover it first. If none does,
-    /// one is taken now: on an idle node, the next regular one would never become due.
-    func deleteFirstSegment() {
-        let obsolete = storage.log.sealedSegments(through: min(machine.appliedIndex, firstLiveIndex - 1))
-        guard let end = obsolete.last?.last else { return holds.onHeld([]) }
-        // A follower whose hold ends continues from a snapshot. An old one would still have the deleted records.
-        if holds.ranges(in: obsolete, withUnreachable: false).contains(where: { $0.upperBound <= end }), canTake,
-            storage.log.newestSnapshot?.index ?? 0 < machine.appliedIndex,
-            !schedule.isServing(applied: machine.appliedIndex, tick: context.ticks)
-        {
-            return take()
-        }
-        let first = storage.log.firstIndex
+    /// Deletes old segments, and takes a snapshot if that frees more of them. On an idle node, the next regular one
+    /// would never become due.
+    func reclaimSegments() {
         deleteObsoleteSegments()
-        // The snapshot covers all obsolete segments, because only covered ones count for the limit of a hold.
-        if storage.log.firstIndex == first, storage.log.newestSnapshot?.index ?? 0 < end { requestSnapshot() }
+        guard !schedule.isWriting, case let bytes = freeableBytes, bytes > 0,
+            schedule.isAffordable(at: context.ticks) || bytes >= diskSpace.headroom / 8
+        else { return }
+        schedule.isDemanded = true
+        takeIfDue()
     }
 
-    /// Deletes the oldest segments if the newest snapshot covers them, no partition needs records from them, and nobody
-    /// holds them (`LogHolds`).
+    /// Deletes the oldest segments if the newest snapshot frees them, and nobody holds them (`LogHolds`).
     /// - A follower that lacks entries up to `damaged` cannot get them from this node. It gets a snapshot instead.
-    /// - After the log was replaced, Raft's `appliedIndex` may be behind the replicated state. Entries after it stay.
+    /// - A leader's snapshot may be ahead of Raft's `appliedIndex`. Entries after that index stay.
     func deleteObsoleteSegments(damaged: UInt64 = 0) {
-        guard let snapshot = storage.log.newestSnapshot else { return }
-        let needed = min(firstLiveIndex, min(snapshot.index, consensus.raft.appliedIndex) + 1)
+        let needed = min(storage.log.firstNeededIndex, consensus.raft.appliedIndex + 1)
         let obsolete = storage.log.sealedSegments(through: needed - 1)
         var keep = needed
         for hold in holds.ranges(in: obsolete, withUnreachable: true, damaged: damaged)
@@ -237,14 +190,9 @@ package final class Snapshotter {
             keep = min(keep, hold.lowerBound)
         }
         holds.onHeld(obsolete.filter { $0.last >= keep })
-        let report = diskSpace.reportForEarlyDeletion
-        let awaited = report.flatMap { machine.state.awaitedEntry($0.committed, after: max(keep, 1) - 1) }
         let first = storage.log.firstIndex
-        if !obsolete.isEmpty { recordAppliedEntry() }
-        let operations = storage.log.deletePrefix(before: keep, awaiting: awaited)
+        let operations = storage.log.deletePrefix(before: keep)
         guard !operations.isEmpty else { return }
-        // A peer with damage in the deleted entries needs a newer snapshot, so the next one may be taken at once.
-        schedule.nextRenewal = 0
         let base = storage.log.base
         // If the base entry was damaged, Raft may have guessed its term wrongly. The process must then restart.
         guard consensus.raft.term(at: base.index) == base.term else {
@@ -253,13 +201,5 @@ package final class Snapshotter {
         storage.submit(operations)
         consensus.raft.onSnapshotTaken(Position(index: base.index, term: base.term))
         context.report(.prefixDeleted(from: first, before: storage.log.firstIndex))
-    }
-}
-
-extension ReplicatedState {
-    /// The entry to await (`LogStore.awaitedEntry`) if the log drops all entries up to `base`: the peer's entry
-    /// `committed`, which makes their records obsolete. Returns nil if this state has no live record in them.
-    func awaitedEntry(_ committed: Position, after base: UInt64) -> LogPoint? {
-        lowestLiveIndex ?? .max <= base ? LogPoint(index: committed.index, term: committed.term, chain: 0) : nil
     }
 }

@@ -35,19 +35,20 @@ package final class ClusterResource: AdminHandler {
     package func acceptLoss(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let isDryRun = try parameters.flag("dryRun")
         try parameters.finish()
-        guard let loss = replica.witnesses.possibleLoss else {
-            throw AdminError(
-                409, "not-waiting", "node \(localID) is not waiting for lost entries; see 'holdfast status'")
-        }
-        guard replica.witnesses.hasMajority else {
-            let message = "node \(localID) cannot reach a majority. Start more nodes, or see 'holdfast help recover'"
-            throw AdminError(409, "no-majority", message)
+        guard let loss = replica.raft.possibleLoss else {
+            let reason =
+                replica.leaderID != nil || replica.raft.isLedElsewhere
+                ? "the cluster has a leader, so there is no loss to accept"
+                : "node \(localID) is not waiting for lost entries, or cannot reach a majority"
+            throw AdminError(409, "not-waiting", "\(reason); see 'holdfast status'")
         }
         if loss.needsRecovery {
             throw AdminError(409, "needs-recovery", "this would delete intact entries, too. \(loss.advice)")
         }
-        if !isDryRun { replica.witnesses.acceptLoss() }
-        respond(([\.loss: "\(loss)", \.absent: loss.absent] as Report<ChangeFields>).response)
+        if !isDryRun { replica.acceptLoss() }
+        let cost = loss.leftOut.isEmpty ? "" : "; \(loss.leftOut.nodeNames) will be left out, and must be replaced"
+        respond(
+            ([\.loss: "\(loss)" + cost, \.absent: loss.absent.map { NodeID($0) }] as Report<ChangeFields>).response)
     }
 
     /// Whether `member` has one of these addresses.

@@ -111,7 +111,7 @@ extension Command {
         warnAboutRemoteSegments(of: survivor.image.state)
         if !arguments.has("salvage") { try compareBackup(with: survivor, arguments) }
         let advice =
-            survivor.image.damage.hasDeletedRecords
+            survivor.image.damage.isIncomplete
             ? "Another node or a backup may have these records"
             : "If another node is left, run both: they will repair each other"
         try NewDirectory.check(survivor.image.damage, arguments, advice: advice)

@@ -108,8 +108,10 @@ extension Command {
             lists them. Start those nodes if you can, because that loses nothing.
 
             This command lets a majority continue without them, and without committed entries of which no node has an
-            intact copy. Pass the admin address of a node that is waiting. If a missing node later returns with
-            committed entries that the cluster does not have, it exits and preserves them.
+            intact copy. Pass the admin address of a node that is waiting. Every node that is missing stays out,
+            and must be replaced. Its log is not changed, so 'holdfast recover --salvage' can still read it.
+
+            If the command was interrupted and the nodes are still waiting, run it again.
             """,
         examples: ["holdfast cluster accept-loss --admin node1:8081 --key-file /var/lib/holdfast/cluster.key"]
     ) { arguments throws(CommandError) in

@@ -45,17 +45,31 @@ extension AdminHandler {
     }
 
     var readinessAlarms: [Alarm] {
-        if let loss = replica.witnesses.possibleLoss {
+        if replica.raft.isLeftOut { return [.leftOut(localID)] }
+        if let loss = replica.raft.possibleLoss {
             let text = "Node \(localID) is waiting: \(loss)."
             return [Alarm(code: .possibleLoss, node: localID, text: text, advice: loss.advice)]
         }
-        if node.status.isRejoining || replica.isOldCopy {
-            let text = "Node \(localID) may have lost entries and is fetching them again."
+        let blocker = replica.raft.campaignBlocker
+        if case .oldCopy(let awaited)? = blocker, !awaited.isEmpty {
+            let removal = " If one is lost for good, remove it with 'holdfast cluster remove'."
+            return [
+                Alarm(
+                    code: .rejoining, node: localID,
+                    text: "Node \(localID) cannot rejoin yet: \(CampaignBlocker.oldCopy(awaiting: awaited)).",
+                    advice: "Start the missing nodes, or check the network."
+                        + (replica.raft.isLedElsewhere ? removal : ""))
+            ]
+        }
+        // Only a node without a leader has a reason to campaign.
+        let candidacy = blocker.flatMap { replica.leaderID == nil ? " It cannot become leader: \($0)." : nil } ?? ""
+        if node.status.isRejoining {
+            let text = "Node \(localID) may have lost entries and is fetching them again." + candidacy
             let advice = "Keep all other nodes running until it has caught up."
             return [Alarm(code: .rejoining, node: localID, text: text, advice: advice)]
         }
         guard context.alarms.isUnreadyForLong else { return [] }
-        let text = "Node \(localID) is not ready: \(context.startup?.obstacle ?? "it has not caught up")."
+        let text = "Node \(localID) is not ready: \(context.startup?.obstacle ?? "it has not caught up")." + candidacy
         let advice = "Do not stop any other node. If 'holdfast status' shows no progress, read the node's log."
         return [Alarm(code: .notReady, node: localID, text: text, advice: advice)]
     }
@@ -159,12 +173,25 @@ extension PossibleLoss {
             needsRecovery
             ? "stop all nodes, and run 'holdfast recover --give-up-damaged' on the one with the longest log."
             : "run 'holdfast cluster accept-loss'."
-        let condition = "Start the missing nodes with their data. Only if that is gone for good, "
-        return (absent.isEmpty ? "To continue without the lost records, " : condition) + remedy
+        if absent.isEmpty { return "To continue without the lost records, " + remedy }
+        if absent == excluded {
+            return "That cannot be undone, but 'holdfast recover --salvage' reads their logs. To continue, " + remedy
+        }
+        let outsiders = absent.filter { !leftOut.contains($0) }
+        let removal = outsiders.isEmpty ? "" : "If you have removed \(outsiders.nodeNames), correct the setting peers. "
+        return removal + "Start the missing nodes with their data. Only if that is gone for good, " + remedy
     }
 }
 
 extension Alarm {
+    /// Alarm about a node that was missing when an operator accepted a loss.
+    static func leftOut(_ node: NodeID) -> Alarm {
+        Alarm(
+            code: .leftOut, node: node, text: "Node \(node) was left out when a possible loss was accepted.",
+            advice: "Its log is unchanged, and may have the lost records: 'holdfast recover --salvage' copies them. "
+                + NodeError.replacementAdvice(for: node))
+    }
+
     package static func diskLow(on node: NodeID, free: Int, minimum: Int) -> Alarm {
         Alarm(
             code: .diskLow, node: node, text: "Node \(node) is low on disk space.",

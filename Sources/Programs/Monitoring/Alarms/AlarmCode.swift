@@ -10,6 +10,7 @@ package enum AlarmCode: String, CaseIterable {
     case notReady = "not-ready"
     case rejoining
     case possibleLoss = "possible-loss"
+    case leftOut = "left-out"
     case duplicateNode = "duplicate-node"
     case behind
     case tooFewCopies = "too-few-copies"

@@ -120,7 +120,7 @@ package final class AlarmWatch: AdminHandler {
     private func checkContacts() {
         let missesNode =
             context.peers.contacts.contains { !$0.isReachable }
-            || nodes.contains { replica.isForeign($0) || isEmpty($0) }
+            || nodes.contains { replica.isForeign($0) || replica.isExcluded($0) || isEmpty($0) }
         guard missesNode || replica.leaderID == nil else {
             contactAlarms = []
             return

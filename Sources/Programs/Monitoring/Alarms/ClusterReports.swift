@@ -13,6 +13,8 @@ package struct ClusterReports {
         package let isConnected: Bool
         /// Whether the node at this member's address belongs to another cluster with the same id.
         var isForeign = false
+        /// Whether an accepted loss has separated this member from the collector.
+        var isExcluded = false
         /// Whether the node is running without its data. It then either waits to join, or has a new directory.
         package var isEmpty = false
         /// The node's report for the overview; nil if it does not respond.
@@ -44,6 +46,8 @@ package struct ClusterReports {
         let missing = members.filter { member in
             // A cut explains why a node does not answer.
             let isCutOff = broken.contains { $0.isCut && [$0.sender, $0.receiver].contains(Int64(member.id.rawValue)) }
+            // Without a leader, the collector may be the node that was left out. Its own alarm then says so.
+            if member.isExcluded { return leader != nil }
             return member.isEmpty || (member.isReachable ? member.isForeign : !isCutOff)
         }
         return (leader == nil ? [noLeader] : [])
@@ -85,6 +89,7 @@ package struct ClusterReports {
 
     private func alarm(about member: Member) -> Alarm {
         let id = member.id
+        if member.isExcluded { return .leftOut(id) }
         if member.isForeign {
             return Alarm(
                 code: .otherCluster, node: id, text: "Node \(id) has the data of another cluster with the same id.",
@@ -127,7 +132,7 @@ extension AdminHandler {
                 let isEmpty = emptyNodes.contains(Int64(id.rawValue)) && report?.status.ready != true
                 return ClusterReports.Member(
                     id: id, isConnected: node.connectedPeers.contains(id), isForeign: replica.isForeign(id),
-                    isEmpty: isEmpty, report: report)
+                    isExcluded: replica.isExcluded(id), isEmpty: isEmpty, report: report)
             }
             let claimant = members.filter { $0.report?.source.fromLeader == true }
                 .max { $0.report?.source.term ?? 0 < $1.report?.source.term ?? 0 }

@@ -9,6 +9,7 @@ import HoldfastListeners
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPorts
+import HoldfastRaft
 import HoldfastSystemIO
 
 /// Takes a running node to the point where it is ready: it is a voter, and knows the current users and their
@@ -37,7 +38,7 @@ package final class Startup {
         joining.onChange = { [logger = context.logger] in
             logger.audit("changed the membership for a node with auto-format", ["change": "\($0)"])
         }
-        joining.lossAdvice = { [unowned node] in node.replica.witnesses.possibleLoss?.advice }
+        joining.lossAdvice = { [unowned node] in node.replica.raft.possibleLoss?.advice }
         context.peers.links.onInquiry = joining.onInquiry
         hub.users.areStale = configuration.access.checksClients
         configuration.access.logPolicy(to: context.logger)

@@ -117,15 +117,28 @@ final class ClusterOperator {
     func abandonLostNodes() {
         let remaining = simulation.machines.filter { !isGone($0) }
         for machine in remaining {
-            guard let node = machine.node, let loss = node.replica.witnesses.possibleLoss, loss.entries == nil,
+            removeLostVoter(awaitedBy: machine)
+            guard let node = machine.node, let loss = node.replica.raft.possibleLoss, loss.entries == nil,
                 remaining.allSatisfy({ $0 === machine || node.connectedPeers.contains($0.id) }),
-                !remaining.contains(where: { loss.absent.contains($0.id) })
+                !remaining.contains(where: {
+                    loss.leftOut.contains($0.id.rawValue) || loss.absent.contains($0.id.rawValue)
+                })
             else { continue }
             lossAcceptedAt = simulation.now
-            node.replica.witnesses.acceptLoss()
+            node.replica.acceptLoss()
             simulation.finishTurn(machine)
         }
         simulation.after(1_000_000) { [unowned self] in abandonLostNodes() }
+    }
+
+    /// Follows the advice for an old copy that waits beside a leader, for a voter that cannot start any more.
+    private func removeLostVoter(awaitedBy machine: Machine) {
+        guard isIdle, let replica = machine.node?.replica, replica.raft.isLedElsewhere,
+            case .oldCopy(let awaited)? = replica.raft.campaignBlocker,
+            let lost = simulation.machines.first(where: { $0.health.isKeptDown && awaited.contains($0.id.rawValue) }),
+            membership.voters.contains(lost.id.rawValue)
+        else { return }
+        begin(.memberRemoved, lost, [.remove])
     }
 
     private func isGone(_ machine: Machine) -> Bool {
@@ -285,7 +298,7 @@ final class ClusterOperator {
         case .addLearner(let member): Membership(voters: voters, learners: learners + [member])
         case .promote(let member): Membership(voters: voters + [member], learners: learners.filter { $0 != member })
         case .remove(let member): Membership(voters: voters.filter { $0 != member }, learners: learners)
-        case .restate: membership
+        case .restate, .prepareShrink: membership
         }
     }
 
@@ -299,7 +312,7 @@ final class ClusterOperator {
         case .promote:
             simulation.coverage[known.contains(target.number) ? .memberReturned : .memberAdded] += 1
             known.append(target.number)
-        case .addLearner, .restate: break
+        case .addLearner, .restate, .prepareShrink: break
         }
         finishStep()
     }

@@ -109,10 +109,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case forgetfulMinority = "forgetful-minority"
     case committedUnflushed = "committed-unflushed"
     case rejoined
-    // A follower with a low disk has deleted segments before it got the entries that made them obsolete.
+    // A follower with a low disk has used the leader's snapshot to delete segments.
     case deletedEarly = "deleted-early"
-    // A repair has dropped a prefix of the log, and the node still awaits the entry that made the prefix obsolete.
-    case repairAwaitsDeletion = "repair-awaits-deletion"
     // With `holdfast.acks.leader=allow`: a record is acknowledged by the leader alone, and such a record is lost.
     case acknowledgedByLeader = "acknowledged-by-leader"
     case leaderAckLost = "leader-ack-lost"
@@ -265,6 +263,6 @@ package struct Coverage: Equatable, Sendable {
         for position in counts.indices { counts[position] += other.counts[position] }
     }
 
-    /// Faults that never took effect, in declaration order. `repairAwaitsDeletion` is rare, so it has a stored plan.
-    package var missing: [FaultClass] { FaultClass.allCases.filter { self[$0] == 0 && $0 != .repairAwaitsDeletion } }
+    /// Faults that never took effect, in declaration order.
+    package var missing: [FaultClass] { FaultClass.allCases.filter { self[$0] == 0 } }
 }

@@ -328,7 +328,7 @@ extension Nemesis {
             crashesInRecovery.append(machine.number)
             return stop([machine], random.pick([.killed, .power]), in: simulation)
         }
-        let generation = machine.node?.replica.view.logGeneration
+        let epoch = machine.node?.replica.view.logEpoch
         var term = machine.node?.replica.view.term
         // The power fails during one of the first three disk calls that match `fault`.
         var skip = random.below(3)
@@ -336,7 +336,7 @@ extension Nemesis {
             guard let view = machine.node?.replica.view else { return false }
             let isNewTerm = view.term != term && path.hasSuffix("term-and-vote")
             if isNewTerm { term = view.term }
-            let hasTruncated = view.logGeneration != generation
+            let hasTruncated = view.logEpoch != epoch
             let isDue =
                 switch fault {
                 case .crashInElection: isNewTerm

@@ -28,11 +28,7 @@ package final class LostEntriesRun {
         do {
             let nodes = try BareCluster(seed: seed, initialVoters: min(UInt32(seed % 4) + 1, 3), trace: trace)
             defer { nodes.stopAll() }
-            do {
-                try LostEntriesRun(nodes, isOperatorHasty: seed % 5 < 2).run()
-            } catch NodeError.committedConflict where nodes.isLossAccepted {
-                // A node has kept the entries that the operator has given up.
-            }
+            try LostEntriesRun(nodes, isOperatorHasty: seed % 5 < 2).run()
             return nil
         } catch {
             return "\(error)"
@@ -189,13 +185,14 @@ package final class LostEntriesRun {
     /// Accepts the loss that a node reports, if the entries are gone. A hasty operator counts only the nodes that
     /// answer.
     private func acceptLoss() {
-        let waiting = nodes.machines.filter { !$0.isPaused }.compactMap { $0.node?.replica.witnesses }
-        guard let monitor = waiting.first(where: { $0.possibleLoss != nil && $0.hasMajority }),
-            let loss = monitor.possibleLoss, !loss.needsRecovery, isOperatorHasty || loss.absent.isEmpty,
-            !nodes.machines.contains(where: { hasAllCommits($0) && !loss.absent.contains($0.id) })
+        let running = nodes.machines.filter { !$0.isPaused }.compactMap { $0.node?.replica }
+        guard let replica = running.first(where: { $0.raft.possibleLoss != nil }), let loss = replica.raft.possibleLoss,
+            !loss.needsRecovery, isOperatorHasty || loss.absent.isEmpty,
+            !nodes.machines.contains(where: { hasAllCommits($0) && !loss.absent.contains($0.id.rawValue) })
         else { return }
         nodes.isLossAccepted = true
-        monitor.acceptLoss()
+        nodes.log(nodes.cluster.member(replica.node.rawValue), "accepts a loss", "\(loss)")
+        replica.acceptLoss()
     }
 
     // MARK: Availability
@@ -227,17 +224,19 @@ package final class LostEntriesRun {
         try perform(.start)
         let isWell = try nodes.run {
             acceptLoss()
-            // A removed node that takes the members for another cluster is no witness, and `peers` still names it.
+            // A removed node that takes the members for another cluster does not answer, and `peers` still names it.
             for machine in nodes.machines where !nodes.committedMembers.contains(machine.id.rawValue) {
-                if nodes.replicas.contains(where: { $0.isForeign(machine.id) }) { try nodes.replaceDisk(of: machine) }
+                if nodes.replicas.contains(where: { $0.isForeign(machine.id) || $0.isExcluded(machine.id) }) {
+                    try nodes.replaceDisk(of: machine)
+                }
             }
             guard let leader = nodes.cluster.leader?.node?.replica else { return false }
             return nodes.replicas.allSatisfy {
-                !leader.raft.membership.contains($0.node.rawValue)
+                !leader.raft.membership.contains($0.node.rawValue) || leader.isExcluded($0.node)
                     || !$0.isRejoining && min($0.raft.commitIndex, $0.raft.intactIndex) == leader.lastIndex
             }
         }
-        let needsRecovery = nodes.replicas.contains { $0.witnesses.possibleLoss?.needsRecovery == true }
+        let needsRecovery = nodes.replicas.contains { $0.raft.possibleLoss?.needsRecovery == true }
         guard isWell || isOperatorHasty && nodes.isLossAccepted || needsRecovery && victims.count > 1 else {
             throw ViolationError("I17: all nodes are back, but the cluster does not recover")
         }

@@ -290,9 +290,10 @@ package final class Simulation {
         node.replica.callbacks.onEvent = { [unowned self, unowned machine] event in
             switch event {
             case .writesBlocked: self.coverage[.lowSpace] += 1
-            case .otherClusterRefused(let peer): machine.foreignPeers.insert(peer)
+            case .otherClusterRefused(let peer), .otherGenerationRefused(let peer): machine.foreignPeers.insert(peer)
             case .prefixDeleted where machine.node?.replica.diskSpace.lastReading?.isLow == true:
-                if machine.node?.replica.log.awaitedEntry != nil { self.coverage[.deletedEarly] += 1 }
+                guard let replica = machine.node?.replica, replica.appliedIndex > replica.lastIndex else { break }
+                self.coverage[.deletedEarly] += 1
             case .rejoined: self.coverage[.rejoined] += 1
             case .snapshotReceived(let index, _): self.observer.received(snapshot: index, machine)
             case .statesDiffer(let found, let index):
@@ -339,9 +340,6 @@ package final class Simulation {
 
     private func processExited(_ machine: Machine, _ fault: NodeError) {
         logEvent("node \(machine.id)", "stopped", "\(fault)")
-        if case .damageSkipped = fault, machine.node?.replica.log.awaitedEntry != nil {
-            coverage[.repairAwaitsDeletion] += 1
-        }
         crash(machine, .killed)
         if machine.data == .falseInitialVoter, case .wrongDataDirectory = fault {
             return refused(machine, .lostDiskAsInitialVoter)

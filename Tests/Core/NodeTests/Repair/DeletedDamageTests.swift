@@ -181,7 +181,6 @@ import Testing
         cluster.run(milliseconds: 200)
         try scene.produce(3)
         cluster.run(milliseconds: 1_500)
-        leader.snapshots.schedule.nextRenewal = .max
         let snapshot = try #require(leader.log.newestSnapshot).index
         try #require(leader.log.firstIndex > 12 && snapshot < leader.log.lastIndex)
         try crash(member, losingHeadersOf: [12, snapshot], scene)
@@ -191,24 +190,20 @@ import Testing
         #expect(member.node?.replica.log.newestSnapshot?.index == snapshot)
     }
 
-    /// Simulator seed 1018998: in the leader's snapshot the damaged entry is live, but it was deleted since. The
-    /// follower keeps its log until the next snapshot.
-    @Test(arguments: [false, true]) func aSnapshotFromBeforeTheDeletionIsNotEnough(_ isNextLate: Bool) throws {
+    /// Simulator seed 1018998: in the leader's snapshot the damaged entry is live, but it was deleted since. The leader
+    /// keeps the entry until its next snapshot, which the follower then adopts.
+    @Test func aSnapshotFromBeforeTheDeletionIsNotEnough() throws {
         var scene = try begin(seed: 90, isStateOld: true)
         let cluster = scene.cluster
         let leader = try #require(cluster.leader?.node?.replica)
         let member = try #require(firstFollower(cluster))
-        let snapshot = try #require(leader.log.newestSnapshot).index
-        leader.snapshots.schedule.nextRenewal = .max
-        for other in others(than: member, cluster) { other.node?.replica.snapshots.deleteObsoleteSegments() }
+        leader.snapshots.deleteObsoleteSegments()
+        #expect(leader.log.firstIndex == 1)
+        for other in others(than: member, cluster) { other.node?.replica.snapshots.reclaimSegments() }
+        cluster.settle()
         try #require(leader.log.firstIndex > 12 && member.node?.replica.log.firstIndex == 1)
-        if isNextLate { leader.snapshots.schedule.nextRenewal = leader.context.tick(in: .seconds(2)) }
         try damage(member, 12)
         try cluster.restart(member)
-        if isNextLate {
-            #expect(cluster.run(until: { member.node?.replica.replication.repair.recovery.uncoveredDamage != nil }))
-            #expect(leader.log.newestSnapshot?.index == snapshot)
-        }
         #expect(try completeRepair(member, scene) == 1)
         #expect(member.node?.replica.log.lossCount == 0)
         try scene.produce(3)
@@ -216,28 +211,11 @@ import Testing
         #expect(try scene.writer.readAll(at: member, cluster) == scene.kept)
     }
 
-    /// No newer snapshot comes, so the follower adopts a state that refers to entries before its new log.
-    @Test func aReplacedLogAwaitsTheDeletionAfterItsSnapshot() throws {
-        let scene = try begin(seed: 90, isStateOld: true)
-        let cluster = scene.cluster
-        let leader = try #require(cluster.leader?.node?.replica)
-        let member = try #require(firstFollower(cluster))
-        for other in others(than: member, cluster) { other.node?.replica.snapshots.deleteObsoleteSegments() }
-        leader.snapshots.schedule.nextRenewal = .max
-        try damage(member, 12)
-        try cluster.restart(member)
-        let log = try #require(member.node?.replica.log)
-        try #require(cluster.run(until: { member.fault != nil }))
-        #expect(log.lossCount == 1 && log.awaitedEntry?.index ?? 0 > log.newestSnapshot?.index ?? .max)
-        #expect(try completeRepair(member, scene) == 1)
-        #expect(member.node?.replica.log.awaitedEntry == nil)
-    }
-
     /// Simulator seed 3025914.
     ///
     /// 1. Node A leads; B and C follow. C is cut off, and misses what A and B acknowledge next.
     /// 2. A dies for good. B has damage, and cannot lead. C lacks acknowledged entries, and cannot be elected.
-    /// 3. B takes the state of C, which follows too. If C has only an old snapshot, it takes a new one.
+    /// 3. B takes the state of C, which follows too.
     @Test(arguments: [false, true]) func theStateOfAFollowerWillDoWhileNobodyLeads(isStateOld: Bool) throws {
         var scene = try begin(seed: 90, isStateOld: isStateOld)
         let cluster = scene.cluster
@@ -249,7 +227,8 @@ import Testing
             try scene.produce(1)
             cluster.run(milliseconds: 200)
         }
-        other.node?.replica.snapshots.deleteObsoleteSegments()
+        other.node?.replica.snapshots.reclaimSegments()
+        cluster.settle()
         try #require((other.node?.replica.log.firstIndex ?? 0) > 12 && member.node?.replica.log.firstIndex == 1)
         for peer in [leader, member] { cluster.network.setLink(other.id, peer.id, up: false) }
         try scene.produce(3)

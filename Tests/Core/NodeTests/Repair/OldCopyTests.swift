@@ -4,11 +4,11 @@ import HoldfastLogStore
 import HoldfastPorts
 import HoldfastRaft
 import HoldfastSimulatedIO
-import HoldfastSimulator
 import Testing
 
 @testable import HoldfastNode
 @testable import HoldfastReplication
+@testable import HoldfastSimulator
 
 /// Nodes that are restored from an older copy of their data.
 @Suite struct OldCopyTests {
@@ -143,9 +143,9 @@ import Testing
         try single.restart(single.member(1))
         _ = try single.addMachine()
         #expect(!single.run(until: { single.leader != nil }, limit: 8_000))
-        let witnesses = try #require(single.member(1).node?.replica.witnesses)
-        #expect(witnesses.possibleLoss?.absent == [NodeID(3)])
-        witnesses.onEmptyPeer(NodeID(3))
+        let replica = try #require(single.member(1).node?.replica)
+        #expect(replica.raft.possibleLoss?.absent == [3])
+        replica.onEmptyPeer(NodeID(3))
         #expect(single.run(until: { single.leader != nil }, limit: 2_000))
     }
 
@@ -203,9 +203,9 @@ import Testing
         for member in [leader, restored] { cluster.crash(member, losesPower: false) }
         restored.disk.flip(path, byte: Int(place.payloadOffset), mask: 1)
         for member in [restored, third] { try cluster.start(member) }
-        let witnesses = try #require(third.node?.replica.witnesses)
-        #expect(cluster.run(until: { witnesses.possibleLoss?.needsRecovery == true }))
-        witnesses.acceptLoss()
+        let replica = try #require(third.node?.replica)
+        #expect(cluster.run(until: { replica.raft.possibleLoss?.needsRecovery == true }))
+        replica.acceptLoss()
         cluster.run(milliseconds: 2_000)
         try cluster.start(leader)
         try expectEverywhere(["a", "b"])
@@ -221,27 +221,93 @@ import Testing
         cluster.run(milliseconds: 20)
         cluster.crash(leader, losesPower: false)
         try restore(restored, copy, asImage: false)
-        try cluster.start(third)
-        let witnesses = try #require(third.node?.replica.witnesses)
-        #expect(cluster.run(until: { witnesses.possibleLoss?.absent == [leader.id] }))
-        witnesses.acceptLoss()
+        try cluster.acceptLoss(at: third, starting: [third])
         #expect(cluster.run(until: { cluster.leader != nil }))
         if isLate { try deleteLog(of: cluster, at: try #require(cluster.leader), through: 100) }
         if hasRepairableDamage { leader.disk.flip(path, byte: Int(common.payloadOffset), mask: 1) }
         try cluster.start(leader)
-        let last = leader.node?.replica.log.last
-        if hasRepairableDamage, let replica = leader.node?.replica {
-            // The first append arrives after the report of the decision, but before the repair.
-            while replica.log.resumeTerm == 0, cluster.step() {}
-            try #require(replica.log.resumeTerm > 0 && !replica.log.damagedRanges.isEmpty)
-            replica.witnesses.beforeAppend(of: replica.log.resumeTerm)
-        }
-        #expect(cluster.run(until: { leader.fault != nil }) && leader.node?.replica.log.last == last)
-        cluster.crash(leader, losesPower: false)
-        #expect(cluster.run(until: { cluster.leader != nil && restored.node?.status.isRejoining == false }))
+        try expectLeftOut(leader, of: cluster)
+        #expect(cluster.leader != nil && restored.node?.status.isRejoining == false)
+        if !hasRepairableDamage { #expect(leader.node?.replica.log.committed == leader.node?.replica.log.last) }
     }
 
-    enum ReturnTime: CaseIterable { case atOnce, afterDeletion, withoutLeader, beforeElection, afterHang }
+    /// Checks that a node which has just started stays out, and keeps running with its log, term and known commit.
+    private func expectLeftOut(_ member: Machine, of cluster: SimulatedCluster) throws {
+        let replica = try #require(member.node?.replica)
+        let (first, last, term, commit) = (
+            replica.log.firstIndex, replica.log.last, replica.term, replica.log.committed
+        )
+        #expect(cluster.run(until: { replica.raft.isLeftOut }))
+        cluster.run(milliseconds: 12_000)
+        #expect(replica.log.firstIndex == first && replica.log.last == last && replica.log.committed == commit)
+        #expect(member.fault == nil && replica.term == term && replica.raft.possibleLoss == nil)
+    }
+
+    /// The node keeps its connections while it hangs, and then reads all that the others have sent meanwhile.
+    @Test func aNodeThatHungDuringTheDecisionStaysOut() throws {
+        let copy = restored.disk.duplicate(seed: 1)
+        cluster.crash(third, losesPower: false)
+        try writer.produce(["a", "b"])
+        cluster.run(milliseconds: 20)
+        leader.pause(until: .max)
+        try restore(restored, copy, asImage: false)
+        try cluster.acceptLoss(at: third, starting: [third])
+        try #require(cluster.run(until: { third.node?.status.isReady == true }))
+        _ = leader.resume()
+        try expectLeftOut(leader, of: cluster)
+    }
+
+    /// The decision reaches one disk, or none, before both nodes lose their power.
+    @Test(arguments: 0..<8) func anInterruptedDecisionCanBeRepeated(steps: Int) throws {
+        try writer.produce(["a"])
+        cluster.crash(leader, losesPower: false)
+        try restore(restored, restored.disk.duplicate(seed: 1), asImage: false)
+        try cluster.acceptLoss(at: third, starting: [])
+        for _ in 0..<steps * steps { _ = cluster.step() }
+        for member in [restored, third] { try cluster.restart(member) }
+        if !cluster.run(until: { cluster.leader != nil }, limit: 2_000) {
+            try cluster.acceptLoss(at: restored, starting: [])
+        }
+        try #require(cluster.run(until: { restored.node?.status.isReady == true }))
+        #expect(try writer.readAll(at: restored, cluster) == ["a"])
+    }
+
+    @Test func aNodeThatWasLeftOutCanBeReplaced() throws {
+        try writer.produce(["a"])
+        cluster.crash(leader, losesPower: false)
+        try restore(restored, restored.disk.duplicate(seed: 1), asImage: false)
+        try cluster.acceptLoss(at: third, starting: [])
+        try #require(cluster.run(until: { restored.node?.status.isReady == true }))
+        try cluster.replaceDisk(of: leader, initialVoters: Membership(voters: []))
+        try cluster.start(leader)
+        let id = leader.id.rawValue
+        for change in [MembershipChange.remove(id), .addLearner(id), .promote(id)] {
+            cluster.run(milliseconds: 1_000)
+            cluster.leader?.node?.replica.change(change) { _ in }
+        }
+        try expectEverywhere(["a"])
+        #expect(leader.node?.status.voters.count == 3)
+    }
+
+    @Test func threeVotersDoNotWaitForAStandby() throws {
+        let standby = try cluster.addMachine()
+        leader.node?.replica.change(.addLearner(standby.id.rawValue)) { _ in }
+        try #require(cluster.run(until: { standby.node?.status.isReady == true }))
+        cluster.crash(standby, losesPower: false)
+        try restore(restored, restored.disk.duplicate(seed: 1), asImage: false)
+        #expect(cluster.run(until: { restored.node?.status.isRejoining == false }))
+    }
+
+    @Test func twoVotersDoNotWaitForARemovedNode() throws {
+        cluster.settings.peers = [1, 2, 3]
+        cluster.crash(third, losesPower: false)
+        leader.node?.replica.change(.remove(third.id.rawValue)) { _ in }
+        cluster.run(milliseconds: 500)
+        for member in [leader, restored] { try restore(member, member.disk.duplicate(seed: 1), asImage: false) }
+        #expect(cluster.run(until: { restored.node?.status.isReady == true }))
+    }
+
+    enum ReturnTime: CaseIterable { case atOnce, afterDeletion, withoutLeader, beforeElection }
 
     /// No peer can repair the first of the lost entries. The intact ones after it are the last copy.
     @Test(arguments: ReturnTime.allCases, [false, true])
@@ -265,24 +331,16 @@ import Testing
         }
         leader.disk.flip(path, byte: Int(isHeaderDamaged ? place.headerOffset + 12 : place.payloadOffset), mask: 1)
         try cluster.start(leader)
-        let log = try #require(leader.node?.replica.log)
-        let last = log.last
-        if time == .afterHang {
-            // A node that hung with its connections open reads the decision when it resumes.
-            let loss = PossibleLoss(absent: [leader.id], entries: last.index - 2...last.index)
-            leader.node?.replica.witnesses.onAccepted(loss)
-        }
-        #expect(cluster.run(until: { leader.fault != nil }) && log.last == last)
-        #expect(leader.fault?.description.contains("is committed here") == true)
+        try expectLeftOut(leader, of: cluster)
         guard time == .beforeElection else { return }
-        // The two old copies needed that node's vote, and go on without it.
-        cluster.crash(leader, losesPower: false)
+        // Both other nodes are old copies now, so they wait for all voters. The one that was left out cannot answer.
+        try cluster.acceptLoss(at: third, starting: [])
         try #require(cluster.run(until: { [restored, third].allSatisfy { $0.node?.status.isRejoining == false } }))
         #expect(try writer.readAll(at: third, cluster) == ["d", "e", "f", "g"])
     }
 
-    /// The first leader's last entries were never committed. It leads again after an accepted loss, and sends them to
-    /// a node that has lost committed entries of a later term. That node must not take them for the lost ones.
+    /// The first leader's last entries were never committed. It leads again after an accepted loss. A node that has
+    /// lost committed entries of a later term must not take them for the lost ones.
     @Test func entriesThatReplaceLostOnesDoNotCountAsCommitted() throws {
         var settings = cluster.settings
         (settings.raft.maximumAppendBytes, settings.raft.maximumInflightAppends) = (1 << 10, 1)
@@ -311,14 +369,10 @@ import Testing
         try five.step(until: { first.node?.replica.consensus.isLeader == true })
         for member in restored { five.crash(member, losesPower: false) }
         try five.start(hurt)
-        try five.step(until: { hurt.node?.replica.log.flushedIndex ?? 0 > common })
-        five.crash(first, losesPower: false)
-
-        try five.restart(hurt)
-        try five.acceptLoss(at: keeper, starting: [keeper] + restored)
-        #expect(five.run(until: { hurt.node?.status.isRejoining != true }))
-        try #require(hurt.fault == nil)
-        #expect(try writer.readAll(at: hurt, five) == ["a", "b", "c", "d"])
+        try expectLeftOut(hurt, of: five)
+        #expect(hurt.node?.replica.log.flushedIndex == common)
+        try five.start(keeper)
+        try expectLeftOut(keeper, of: five)
     }
 
     /// Rolls `restored` back to before two records that `third` lacks, too. Only the leader could recognise the image.
@@ -369,8 +423,8 @@ import Testing
         try single.start(machine)
         single.run(milliseconds: 4_000)
         #expect((single.leader != nil) == (lost == 1))
-        machine.node?.replica.witnesses.acceptLoss()
-        #expect(single.run(until: { single.leader != nil }) && machine.node?.replica.log.resumeTerm != 0)
+        machine.node?.replica.acceptLoss()
+        #expect(single.run(until: { single.leader != nil }) && machine.node?.replica.raft.generation.number == 1)
     }
 
     @Test func anAcceptedLossFencesProducersOnce() throws {
@@ -379,8 +433,8 @@ import Testing
         try writer.propose(begin)
         cluster.crash(leader, losesPower: false)
         try restore(restored, restored.disk.duplicate(seed: 1), asImage: false)
-        #expect(cluster.run(until: { third.node?.replica.witnesses.possibleLoss != nil }) && epoch() != .max)
-        third.node?.replica.witnesses.acceptLoss()
+        #expect(cluster.run(until: { third.node?.replica.raft.possibleLoss != nil }) && epoch() != .max)
+        third.node?.replica.acceptLoss()
         #expect(cluster.run(until: { epoch() == .max && restored.node?.status.isRejoining == false }))
         try writer.propose(begin)
         for member in [restored, third] { try cluster.restart(member) }

@@ -317,7 +317,7 @@ import Testing
         try converge(cluster, writer, "two segments")
     }
 
-    /// The entry may be the awaited one, so a guessed term must not prove that the cluster has lost it.
+    /// A guessed term must not prove that this node lacks a committed entry, and so is an old copy.
     @Test func anEntryWithAGuessedTermIsNotMissing() throws {
         let (cluster, _) = try begin(seed: 88)
         let member = cluster.members[2]
@@ -327,11 +327,10 @@ import Testing
         try removeSegmentIndexes(member)
         for (path, location) in places.dropLast() { damage(.header, path, location, member) }
         try cluster.start(member)
-        let log = try #require(member.node?.replica.log)
-        let term = try #require(log.knownTerm(at: 10))
-        #expect(log.knownTerm(at: 11) == nil && !log.lacks(Position(index: 11, term: term + 1)))
+        let replica = try #require(member.node?.replica)
+        let term = try #require(replica.log.term(at: 10))
         // The header of entry 13 identifies entry 12.
-        #expect(log.knownTerm(at: 12) == term && log.lacks(Position(index: 12, term: term + 1)))
+        #expect([11, 12].map { replica.raft.lacks(Position(index: $0, term: term + 1)) } == [false, true])
     }
 
     /// The job that makes an index of a segment finds the damage, before the background check does.

@@ -217,10 +217,24 @@ import Testing
         #expect(image?.state.partition(key)?.endOffset == 40)
     }
 
+    /// Deletes the segments that only the applied state has freed. A node never does that, so this forges the snapshot.
+    private func deleteSegmentsEarly() throws {
+        let (disk, old) = (cluster.member(1).disk, try #require(replica.log.newestSnapshot))
+        let load = replica.log.snapshotLoadJob(old)
+        try load.work(disk)
+        let state = try #require(load.result)
+        let write = replica.log.snapshotWriteJob(
+            index: old.index, lowestLiveIndex: replica.broker.lowestLiveIndex, membership: old.membership
+        ) { [state] }
+        try write.work(disk)
+        replica.storage.submit(replica.log.onSnapshotWritten(try #require(write.result)))
+        replica.snapshots.deleteObsoleteSegments()
+    }
+
     /// The node has deleted the files of the records. Without the lost entry, the partition would still have them.
     @Test func recordsWhoseDeletionIsLostStayDeletedIfTheirFilesAreGone() throws {
         let deletion = propose(.records(.delete(key, before: 20)))
-        replica.snapshots.deleteObsoleteSegments()
+        try deleteSegmentsEarly()
         try writer.produce(["new"])
         try #require(replica.log.firstIndex > indexes[0])
         let (path, location) = try cluster.member(1).place(of: deletion)
@@ -242,7 +256,7 @@ import Testing
         _ = propose(.records(.addRemoteSegment(key, segment, generation: 0)))
         try #require(replica.broker.remoteUsage.remoteSegments == 1)
         let deletion = propose(.records(.delete(key, before: 20)))
-        replica.snapshots.deleteObsoleteSegments()
+        try deleteSegmentsEarly()
         try writer.produce(["new"])
         try #require(replica.log.firstIndex > indexes[1])
         let (path, location) = try cluster.member(1).place(of: deletion)
@@ -272,7 +286,7 @@ import Testing
             bucket.write(id.name, .joined(built.pieces))
             entries.append(propose(.records(.addRemoteSegment(key, built.segment, generation: 0))))
         }
-        replica.snapshots.deleteObsoleteSegments()
+        try deleteSegmentsEarly()
         try writer.produce(["new"])
         try #require(replica.broker.remoteUsage.remoteSegments == 3 && replica.log.firstIndex > indexes[10])
         return entries

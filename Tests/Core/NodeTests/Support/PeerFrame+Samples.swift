@@ -8,6 +8,20 @@ import HoldfastRaft
 @testable import HoldfastReplication
 
 extension PeerFrame {
+    private static func sampleReport(_ members: Membership, _ position: Position) -> PeerReport {
+        var bootEpochs = BootEpochs()
+        bootEpochs.add(tag: 1)
+        bootEpochs.remember(bootEpochs, of: 8)
+        var report = LogReport(term: 3, membership: members, last: position)
+        report.generation = Generation(number: 1, term: 2, base: position, members: [1, 2])
+        report.trust = .lostTail(upTo: 2)
+        report.formerVoters = [1, 2]
+        report.acknowledged = LogReport.Acknowledged(matched: position, lossCount: 1)
+        return PeerReport(
+            log: report, directory: 7, bootEpochs: bootEpochs, receiversDirectory: 8, committedChain: 9,
+            committedConfiguration: 2)
+    }
+
     /// At least one frame of each kind.
     static var samples: [PeerFrame] {
         let position = Position(index: 5, term: 2)
@@ -23,14 +37,11 @@ extension PeerFrame {
             term: 3, previous: position, last: 7,
             runs: [TermRun(term: 2, first: 6), TermRun(term: 3, first: 7)], commit: 4)
         let base = LogPoint(index: 9, term: 3, chain: change.chain)
-        var bootEpochs = BootEpochs()
-        bootEpochs.add(tag: 1)
-        bootEpochs.remember(bootEpochs, of: 8)
         return [
             .space(
                 SpaceReport(
                     space: DiskSpace(free: 1 << 30, total: 1 << 40), bytesForBucket: 1 << 20, isLow: true,
-                    firstIndex: 7, committed: Position(index: 9, term: 2)
+                    firstIndex: 7, snapshotIndex: 9
                 )),
             .raft(.preVoteRequest(VoteRequest(term: 3, last: position, isTransfer: false)), entries: []),
             .raft(.voteReply(VoteReply(term: 3, isGranted: true)), entries: []),
@@ -53,11 +64,7 @@ extension PeerFrame {
                         listeners: [
                             ListenerAddress("kafka", Endpoint(host: "h", port: 9092))
                         ]), levels: ClusterLevel.supportedInTests)),
-            .bootEpochs(
-                BootEpochReport(
-                    directory: 7, bootEpochs: bootEpochs, term: 3, isOldCopy: false, last: position, membership: members
-                )),
-            .lossAccepted(PossibleLoss(absent: [NodeID(3)], entries: 4...5)),
+            .report(sampleReport(members, position)),
             .notMember(configuration: 8), .incarnationMismatch(configuration: 9),
             .forward(.admin, id: 2, request: ByteSlice([4])),
             .forward(.kafka, id: 1, request: ByteSlice([1, 2])), .forwardReply(id: 1, reply: ByteSlice([3])),
@@ -69,8 +76,8 @@ extension PeerFrame {
             .snapshotPart(term: 3, source: position, offset: 0, total: 4, bytes: ByteSlice([1, 2, 3, 4])),
             .repairRead(first: 6, last: 7), .repairReply(first: 6, .entries([command, change])),
             .repairReply(first: 6, .damaged(first: 6, last: 6)),
-            .repairReply(first: 6, .absent(base: .zero, committed: .zero, isMissing: false)),
-            .repairReply(first: 6, .absent(base: base, committed: Position(index: 12, term: 4), isMissing: true)),
+            .repairReply(first: 6, .absent(base: .zero)),
+            .repairReply(first: 6, .absent(base: base)),
             .raft(.preVoteReply(VoteReply(term: 3, isGranted: true, isRejoining: true)), entries: []),
             .raft(.voteRequest(VoteRequest(term: 3, last: position, isTransfer: true, ledLastTerm: true)), entries: []),
             .chain(index: 5, chain: 6), .level(.test),

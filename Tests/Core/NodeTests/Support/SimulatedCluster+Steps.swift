@@ -1,5 +1,6 @@
 import HoldfastLogStore
 import HoldfastPorts
+import HoldfastRaft
 import HoldfastReplication
 import HoldfastSimulatedIO
 import HoldfastSimulator
@@ -28,9 +29,9 @@ extension SimulatedCluster {
     /// Starts the `stopped` nodes, waits until `member` reports a possible loss, and accepts it there.
     func acceptLoss(at member: Member, starting stopped: [Member]) throws {
         for member in stopped { try start(member) }
-        let witnesses = try #require(member.node?.replica.witnesses)
-        try #require(run(until: { witnesses.possibleLoss != nil }))
-        witnesses.acceptLoss()
+        let replica = try #require(member.node?.replica)
+        try #require(run(until: { replica.raft.possibleLoss != nil }))
+        replica.acceptLoss()
     }
 
     /// Like `run(until:)`, but checks `condition` after each step, so that it can stop in the middle of a tick.
