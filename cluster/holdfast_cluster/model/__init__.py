@@ -1,1 +1,1 @@
-"""cluster/dev/model: model-checks the voting rules."""
+"""cluster/dev/model: model-checks the rules that protect acknowledged entries."""

@@ -1,4 +1,4 @@
-"""Checks the Murphi model of the voting rules, cluster/holdfast_cluster/model/voting.m, with Debian's rumur.
+"""Checks the rules for votes, accepted losses and deletion in cluster/holdfast_cluster/model/voting.m with rumur.
 
 The rules as built must have no violation. The model must have one when any single safety rule is removed.
 """
@@ -13,75 +13,91 @@ import sys
 import tempfile
 from pathlib import Path
 
-from holdfast_cluster.arguments import positive
 from holdfast_cluster.errors import ClusterError
 from holdfast_cluster.processes import running_as
 
-MODEL = Path(__file__).with_name("voting.m")
-# Values of the model's constants
+MODEL = "".join(Path(__file__).with_name(name).read_text() for name in ("state.m", "voting.m"))
+# Each cluster has values for the model's constants, and the safety rules that it needs.
 CLUSTERS = {
-    "three-voters": {"INITIAL_VOTERS": 3, "CHANGES": "true", "LOSSES": 1},
-    "two-voters": {"INITIAL_VOTERS": 2, "CHANGES": "true", "LOSSES": 1},
-    "one-voter": {"INITIAL_VOTERS": 1, "CHANGES": "true", "LOSSES": 1},
-    "two-losses": {"INITIAL_VOTERS": 3, "CHANGES": "false", "LOSSES": 2},
+    "three-voters": (
+        "CHANGES=true LATE_REPLIES=true",
+        "MarkTornTail MarkVote LearnTerm FormerLeaderOnly NoRestart NoExceptionForCopy CurrentCommit AwaitCommit",
+    ),
+    "two-voters": (
+        "VOTERS=3 CHANGES=true LATE_REPLIES=true LENGTH=4",
+        "AskLearners AskPeers ShrinkFirst AskPeersIfShrinking NewestMembership",
+    ),
+    "one-voter": (
+        "VOTERS=1 LEARNERS=2 CHANGES=true LOSSES=2 DECISIONS=1",
+        "DoubtSoleVoter CommandProcess CommandAtLearner OwnMembership",
+    ),
+    "two-losses": ("FAULTY=2 LOSSES=2", "KnownCommit"),
+    "standby": ("NODES=4 LEARNERS=8 CHANGES=true TERMS=2", ""),
+    "operator": (
+        "LOSSES=2 DECISIONS=1",
+        "SeparateGenerations NamedOnly GenerationTerm JoinAfterCommit ResumeOnce",
+    ),
+    "operator-standby": ("NODES=4 LEARNERS=8 DECISIONS=1 LENGTH=2 TERMS=2", "AskAllMembers"),
+    "two-decisions": ("DECISIONS=2 LENGTH=2", "UnusedSibling JoinOnlyLater"),
+    "snapshots": (
+        "SNAPSHOTS=true DECISIONS=1 TERMS=2",
+        "NotByAppliedState NotByLeader VerifiedPrefix ResetOnlyBehind",
+    ),
+    "lost-commit": ("SNAPSHOTS=true FAULTY=2 LOSSES=2 DECISIONS=1 LENGTH=2 TERMS=2", "SnapshotIsCommit"),
 }
-# Each safety rule, with a cluster that needs it
-RULES = {
-    "MarkTornTail": "three-voters",
-    "MarkVote": "three-voters",
-    "AskNonVoters": "two-voters",
-    "LearnTerm": "three-voters",
-    "DoubtSoleVoter": "one-voter",
-    "FormerLeaderOnly": "three-voters",
-    "NoRestart": "three-voters",
-    "NoExceptionForCopy": "three-voters",
-    "CurrentCommit": "three-voters",
-    "KnownCommit": "two-losses",
-}
+RULES = {rule: name for name, (_, rules) in CLUSTERS.items() for rule in rules.split()}
+# Replaces the result of the model's `removedRule`. Compiling takes longer than most checks, so each cluster is
+# compiled only once.
+REMOVED_RULE = r"""
+static int removed_rule;
+__attribute__((constructor)) static void read_removed_rule(void) { removed_rule = atoi(getenv("REMOVED_RULE")); }
+\g<0> return removed_rule;
+"""
 
 
-def check(constants):
-    """Output of the model checker for these values of the constants."""
-    text = MODEL.read_text()
-    for name, value in constants.items():
-        text = re.sub(rf"(?m)^  {name}: \w+;", f"  {name}: {value};", text, count=1)
+def model_rules():
+    """The cases of the model's enum `Rules`, in order."""
+    text = re.sub(r"--.*", "", MODEL)
+    return re.findall(r"\w+", re.search(r"Rules: enum \{([^}]*)\}", text)[1])
+
+
+def run_tool(command, folder):
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
+    if done.returncode != 0:
+        raise ClusterError(f"{command[0]} failed:\n{done.stderr}")
+
+
+def build(constants, folder):
+    """Builds the checker `folder/model`. Each of the constants has the form NAME=VALUE."""
+    text = MODEL
+    for constant in constants:
+        name, _, value = constant.partition("=")
+        text, count = re.subn(rf"(?m)^  {re.escape(name)}: \w+;", f"  {name}: {value};", text, count=1)
+        if not count:
+            raise ClusterError(f"the model has no constant {name}")
+    (folder / "model.m").write_text(text)
+    options = ["--deadlock-detection", "off", "--threads", "1", "--colour", "off", "--pack-state", "off"]
+    run_tool(["rumur", *options, "-o", "model.c", "model.m"], folder)
+    source = folder / "model.c"
+    code, count = re.subn(r"(?m)^static .*value_t ru_removedRule\(.*\{$", REMOVED_RULE, source.read_text())
+    if count != 1:
+        raise ClusterError("cannot find the function removedRule in the code that rumur generated")
+    source.write_text(code)
     # The checker is several times faster with clang, which comes with Swift.
     compiler = shutil.which("clang") or "gcc"
-    flags = ["-O3"] + ["-mcx16", "-march=native"] * (platform.machine() == "x86_64")
-    with tempfile.TemporaryDirectory() as folder:
-        (Path(folder) / "model.m").write_text(text)
-        for command in (
-            [
-                "rumur",
-                "--deadlock-detection",
-                "off",
-                "--threads",
-                "1",
-                "--colour",
-                "off",
-                "--pack-state",
-                "off",
-                "-o",
-                "model.c",
-                "model.m",
-            ],
-            [compiler, "-std=c11", *flags, "-o", "model", "model.c", "-lpthread", "-latomic"],
-        ):
-            done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
-            if done.returncode != 0:
-                raise ClusterError(f"{command[0]} failed:\n{done.stderr}")
-        return subprocess.run(["./model"], cwd=folder, capture_output=True, text=True).stdout
+    flags = ["-O3", "-DNDEBUG"] + ["-mcx16", "-march=native"] * (platform.machine() == "x86_64")
+    run_tool([compiler, "-std=c11", *flags, "-o", "model", "model.c", "-lpthread", "-latomic"], folder)
 
 
-def run(name, length):
+def check(name, folder):
     """Prints the result for a cluster or a removed rule. Returns whether it is the expected one."""
-    without = name if name in RULES else "None"
-    output = check({**CLUSTERS[RULES.get(name, name)], "WITHOUT": without, "LENGTH": length})
-    violated = re.search(r'invariant "(.*)" failed', output)
+    environment = {**os.environ, "REMOVED_RULE": str(model_rules().index(name if name in RULES else "None"))}
+    output = subprocess.run(["./model"], cwd=folder, env=environment, capture_output=True, text=True).stdout
+    violated = re.search(r'invariant "(.*)" failed|Assertion failed: \S+ (.*)', output)
     if not violated and "No error found" not in output:
         raise ClusterError(f"the model checker did not finish:\n{output[-2000:]}")
     states = int(re.search(r"(\d+) states, ", output)[1])
-    result = f"violates '{violated[1]}'" if violated else "no violation"
+    result = f"violates '{violated[1] or violated[2]}'" if violated else "no violation"
     print(f"{'without ' * (name in RULES)}{name}: {result}, {states:,} states")
     for step in re.findall(r"(?m)^Rule (.*) fired", output):
         print("    " + step)
@@ -100,12 +116,11 @@ def parse() -> argparse.Namespace:
         help="clusters to check, and rules to remove: %(choices)s",
     )
     parser.add_argument(
-        "--length",
-        type=positive,
-        default=3,
-        choices=range(3, 10),
-        metavar="N",
-        help="maximum number of entries in a log (default: 3)",
+        "--set",
+        nargs="+",
+        default=[],
+        metavar="NAME=VALUE",
+        help="other values for the model's constants, such as LENGTH=4 for longer logs",
     )
     return parser.parse_args()
 
@@ -114,7 +129,15 @@ def main() -> None:
     arguments = parse()
     if os.environ.get("CLUSTER_ONLY_CHECK"):
         return
-    if unexpected := [name for name in arguments.only if not run(name, arguments.length)]:
+    if unchecked := set(model_rules()) - {"None", *RULES}:
+        raise ClusterError("no cluster checks these rules: " + ", ".join(sorted(unchecked)))
+    unexpected = []
+    for cluster, (constants, _) in CLUSTERS.items():
+        if names := [name for name in arguments.only if RULES.get(name, name) == cluster]:
+            with tempfile.TemporaryDirectory() as folder:
+                build(constants.split() + arguments.set, Path(folder))
+                unexpected += [name for name in names if not check(name, Path(folder))]
+    if unexpected:
         raise ClusterError("unexpected results: " + ", ".join(unexpected))
 
 
