@@ -1,4 +1,4 @@
-/// What a member has heard from the other nodes, members or not. Times are in ticks since the member's start.
+/// The latest report from each other node, member or not. Times are in ticks since this member started.
 struct PeerReports: Hashable, Sendable {
     struct Received: Hashable, Sendable {
         let id: MemberID

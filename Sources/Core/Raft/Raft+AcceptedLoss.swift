@@ -100,7 +100,7 @@ extension Raft {
             let hasIntactMajority = survey.hasMajority { $0.trust == .intact && $0.lastIntact == $0.last }
             return hasIntactMajority || loss.absent.isEmpty ? nil : loss
         }
-        // Nobody waits for a standby, but it may have the lost entries.
+        // An absent standby may have the lost entries, so the operator is told about it, too.
         loss.absent = Set(loss.absent + loss.leftOut.filter(members.learners.contains)).sorted()
         loss.needsRecovery = survey.answers.contains(where: \.report.hasStrandedEntries)
         return loss

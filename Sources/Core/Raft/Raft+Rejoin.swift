@@ -29,8 +29,8 @@ extension Raft {
         return isCommitted ? [] : memberships.membership(at: index - 1).voters
     }
 
-    /// Of three or more voters, at least two store each commit, even one that changes the voters. One of two voters can
-    /// promote a learner, and go on with that alone. A sole voter can add any node.
+    /// Nodes that may have the only copy of a commit. With three or more voters, these are the voters. With fewer, one
+    /// voter can go on with a learner that it promotes, and a sole voter can add any node, so those count, too.
     func recoveryQuorum(of membership: Membership, formerVoters: [MemberID]) -> [MemberID] {
         var nodes = membership.voters
         if nodes.count < 3 { nodes += membership.learners + formerVoters + laterMembers }

@@ -272,7 +272,7 @@ def test_changes_that_would_stop_the_cluster_are_refused(new_cluster):
         cluster.change("remove", "--node", up.number, "--timeout-ms", 1000)
     # The node that is down may be removed.
     cluster.change("remove", "--node", down.number)
-    # Of two voters, one can be removed only while it runs. The last one has to stay.
+    # Removing one of two voters needs both running. The last voter cannot be removed.
     up.kill()
     with pytest.raises(ClusterError, match=f"node {up.number} is not responding"):
         cluster.change("remove", "--node", up.number, "--timeout-ms", 1000, via=[leader])
