@@ -66,8 +66,10 @@ extension Raft {
         return nil
     }
 
-    /// Whether the membership lets this member campaign. It must be a voter, with two exceptions:
+    /// Whether the membership lets this member campaign. It must be a voter, with three exceptions:
     ///
+    /// - Any node may campaign if it `mayHaveLastCopy`, even one whose removal is committed. The voters may need its
+    ///   vote, which it refuses to an older log. It hands over the leadership as soon as they have its entries.
     /// - A voter that the newest membership removes may campaign until its removal is committed. Perhaps no other voter
     ///   has a log that is new enough to win (thesis §4.2.2).
     /// - A learner may campaign after a candidate with an older log has asked for its vote. Its log may lack the entry
@@ -79,7 +81,12 @@ extension Raft {
     /// 4. Node 3 needs the vote of node 2. Node 2 refuses, because its own log is longer. Only node 4 can win.
     private var isEligible: Bool {
         membership.voters.contains(id) || memberships.membership(at: machine.committed).voters.contains(id)
-            || (mayCampaignAsLearner && membership.learners.contains(id))
+            || (mayCampaignAsLearner && membership.learners.contains(id)) || mayHaveLastCopy
+    }
+
+    /// Whether no node leads, and a node that may have lost entries has an older log than this one.
+    private var mayHaveLastCopy: Bool {
+        !isLedElsewhere && survey.answers.contains { $0.report.trust != .intact && $0.report.last < log.lastPosition }
     }
 }
 

@@ -55,8 +55,6 @@ extension Raft {
         if trust.isRolledBack, knowsLaterState(received) { onLaterState(received) }
         guard report.generation == generation else { return }
         adoptDecision(of: report)
-        // A voter that knows of committed entries which it has lost asks nobody for votes.
-        if report.trust != .intact, report.last < log.lastPosition { mayCampaignAsLearner = true }
         // The receiver of a snapshot offer needs an answer to its report, and should not wait for the next heartbeat.
         if isFirst { repeatSnapshotOffer(to: sender) }
     }

@@ -33,7 +33,7 @@ package struct Raft: ~Copyable, Sendable {
     /// Number of elections that this member has started since it last had a leader.
     var campaignCount = 0
     var tally = VoteTally()
-    /// Set when a voter turns out to have an older log. Cleared when a leader is known. See `campaignBlocker`.
+    /// Set when a candidate turns out to have an older log. Cleared when a leader is known. See `campaignBlocker`.
     var mayCampaignAsLearner = false
     var conditions = NodeConditions()
 

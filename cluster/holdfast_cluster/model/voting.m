@@ -105,11 +105,8 @@ begin
   return includes(q, recoveryQuorum(c, c));
 end;
 
--- Raft.isEligible, generously: any member, and any node that was a voter in its log.
-function mayCampaign(n: Node): boolean;
-begin
-  return has(members(n), n) | exists i: Index do i <= log[n].last & has(votersAt(log[n], i), n) end;
-end;
+-- Raft.isEligible, generously: any member, and any node with entries.
+function mayCampaign(n: Node): boolean; begin return has(members(n), n) | log[n].last > 0; end;
 
 -- Whether another first election differs from this one only by swapping two voters that are alike.
 function isMirrorImage(c: Node; q: Set): boolean;

@@ -57,7 +57,8 @@ package final class LostEntriesRun {
     private func tick(steps: Int = 1_000) throws {
         try nodes.tick(steps: steps)
         victims.removeAll { $0.node?.replica.isRejoining == false }
-        if victims.isEmpty { termAtRollback = nil }
+        // A node in a new generation ignores all leaders of the earlier one, whatever their terms.
+        if victims.isEmpty || victims[0].node?.replica.raft.generation.number ?? 0 > 0 { termAtRollback = nil }
         if let term = termAtRollback, let replica = victims[0].node?.replica, !replica.isOldCopy, replica.term < term {
             throw ViolationError("I7: node \(replica.node) has forgotten term \(term), and may follow a deposed leader")
         }
