@@ -14,6 +14,7 @@ enum Ending: String, CaseIterable, Sendable, CustomStringConvertible {
     case lowDisks = "low-disks"
     case slowFollower = "slow-follower"
     case fullTable = "full-table"
+    case fullFollower = "full-follower"
 
     var description: String { rawValue }
 }
@@ -39,7 +40,7 @@ extension Simulation {
         }
         guard let ending = plan.ending, areWell, clusterOperator.membership.voters.count >= 3 else { return }
         logEvent("phase", "ending", "\(ending)")
-        if ending == .lowDisks || ending == .fullTable { addWatermark() }
+        if [.lowDisks, .fullTable, .fullFollower].contains(ending) { addWatermark() }
         // The restart ends all connections and calls, and brings the new settings.
         stopClients()
         for machine in machines { crash(machine, .killed) }
@@ -54,6 +55,7 @@ extension Simulation {
             backup?.setFault(.bucketDown)
             ending == .lowDisks ? drainLowDisks() : compactOnLowDisks()
             if violation == nil { backup?.audit() }
+        case .fullFollower: drainFullFollower()
         case .slowFollower: if let follower = leaveFollowerBehind() { awaitCatchingUp(of: follower) }
         }
     }
@@ -102,6 +104,25 @@ extension Simulation {
         // A merged checkpoint moves as a whole, so it must be smaller than the reserve.
         plan.settings.maximumIndexCheckpoints = NodeSettings().maximumIndexCheckpoints
         plan.settings.rewriteLivePercent = NodeSettings().rewriteLivePercent
+    }
+
+    /// Deletes records after a follower has run out of space, so that it cannot store the deletion.
+    private func drainFullFollower() {
+        var segments = 8 + reserveSegments
+        guard createEndingTopic(alone: true), write(segments: segments, to: Self.passingPartition), awaitRest() else {
+            return
+        }
+        let follower = networkRandom.pick(members.filter { !$0.isLeader })
+        follower.disk.capacity = follower.disk.usedBytes + plan.settings.minimumFreeBytes - 1
+        // A follower that is further behind would have to replace its whole log.
+        while run(until: now + 500_000, { self.hasCaughtUp(follower) }), segments < 3 * (8 + reserveSegments) {
+            segments += 1
+            guard write(segments: segments, to: Self.passingPartition) else { return }
+        }
+        guard deletePassingRecords() else { return }
+        _ = wait(within: Self.rewriteBound) {
+            self.hasCaughtUp(follower) ? nil : "I25: most records are deleted, but node \(follower.id) stays full"
+        }
     }
 
     private func drainLowDisks() {
@@ -192,11 +213,13 @@ extension Simulation {
         slowLink = (follower.id, Int(bandwidth))
         start(follower)
         _ = wait(within: 2 * (Self.livenessBound + copying)) {
-            guard let leader = self.leadingReplica, let replica = follower.node?.replica,
-                min(replica.log.flushedIndex, replica.appliedIndex) >= leader.log.lastIndex
-            else { return "I26: no client writes, but node \(follower.id) does not catch up" }
-            return nil
+            self.hasCaughtUp(follower) ? nil : "I26: no client writes, but node \(follower.id) does not catch up"
         }
+    }
+
+    private func hasCaughtUp(_ follower: Machine) -> Bool {
+        guard let leader = leadingReplica, let replica = follower.node?.replica else { return false }
+        return min(replica.log.flushedIndex, replica.appliedIndex) >= leader.log.lastIndex
     }
 
     /// Gives the followers that answer some time to copy what is committed now. Until then they hold old segments.
