@@ -36,8 +36,12 @@ extension PossibleLoss: CustomStringConvertible {
 struct Survey {
     var answers: [(id: MemberID, report: LogReport)]
 
-    /// Report of the newest log that names voters.
-    var newest: LogReport? { answers.map(\.report).filter { !$0.membership.voters.isEmpty }.max { $0.last < $1.last } }
+    /// Report of the newest log that names voters. A damaged tail does not count, because it may hide their changes.
+    var newest: LogReport? {
+        func end(_ report: LogReport) -> Position { report.hasStrandedEntries ? report.last : report.lastIntact }
+        return answers.map(\.report).filter { !$0.membership.voters.isEmpty }.max { end($0) < end($1) }
+    }
+
     var membership: Membership { newest?.membership ?? Membership(voters: []) }
 
     var highestTerm: Term { answers.reduce(0) { max($0, $1.report.term) } }
