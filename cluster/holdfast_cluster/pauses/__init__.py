@@ -1,1 +1,1 @@
-"""cluster/dev/pauses: measures how long clients wait when a host becomes unreachable."""
+"""cluster/dev/pauses: measures how long clients wait when the leader fails or a host becomes unreachable."""

@@ -1,9 +1,11 @@
 """Clients of cluster/dev/pauses. The arguments are the name of a function below, and its task as JSON.
 
-Each function runs until it is killed, and calls `progress` after each success. Consumers read the topic "feed".
+Each function runs until it is killed, and calls `progress` after each success. Consumers read the topic "feed",
+or a queue that is bound to "amq.fanout". A client has its library's default settings, except for those in the task.
 """
 
 import asyncio
+import contextlib
 import itertools
 import json
 import os
@@ -43,16 +45,20 @@ def repeat(action):
 # Kafka
 
 
-def librdkafka_producer():
+def librdkafka_producer(**settings):
     from confluent_kafka import Producer
 
-    producer = Producer({"bootstrap.servers": KAFKA, "enable.idempotence": True, **SETTINGS})
+    producer = Producer({"bootstrap.servers": KAFKA, **settings, **SETTINGS})
 
     def send():
         producer.produce(NAME, b"message", on_delivery=lambda error, _: error or progress())
         producer.poll(0)
 
     repeat(send)
+
+
+def librdkafka_idempotent():
+    librdkafka_producer(**{"enable.idempotence": True})
 
 
 def librdkafka_consumer():
@@ -63,21 +69,14 @@ def librdkafka_consumer():
     repeat(lambda: any(not record.error() for record in consumer.consume(1000, PACE)))
 
 
+def _run_java(file, role, *arguments):
+    source = Path(__file__).with_name(file)
+    os.execvp("java", ["java", "-XX:TieredStopAtLevel=1", "-cp", TASK["java"], source, role, NAME, *arguments])
+
+
 def _java(role):
     settings = [f"{key}={value}" for key, value in {"bootstrap.servers": KAFKA, **SETTINGS}.items()]
-    os.execvp(
-        "java",
-        [
-            "java",
-            "-XX:TieredStopAtLevel=1",
-            "-cp",
-            TASK["java"],
-            Path(__file__).with_name("Pause.java"),
-            role,
-            NAME,
-            *settings,
-        ],
-    )
+    _run_java("Pause.java", role, *settings)
 
 
 def java_producer():
@@ -112,13 +111,17 @@ def _aiokafka(make, step):
     asyncio.run(work())
 
 
-def aiokafka_producer():
+def aiokafka_producer(**settings):
     from aiokafka import AIOKafkaProducer
 
     _aiokafka(
-        lambda: AIOKafkaProducer(bootstrap_servers=KAFKA, enable_idempotence=True, **SETTINGS),
+        lambda: AIOKafkaProducer(bootstrap_servers=KAFKA, **settings, **SETTINGS),
         lambda producer: producer.send_and_wait(NAME, b"message"),
     )
+
+
+def aiokafka_idempotent():
+    aiokafka_producer(enable_idempotence=True)
 
 
 def aiokafka_consumer():
@@ -142,14 +145,17 @@ def share_holder():
 # AMQP
 
 
-def _channel(address, **settings):
+def _channel(*addresses, **settings):
+    """Opens a channel on the first node that accepts a connection."""
     import pika
 
-    host, port = address.split(":")
-    return pika.BlockingConnection(pika.ConnectionParameters(host, int(port), **settings)).channel()
+    pairs = (address.split(":") for address in addresses)
+    nodes = [pika.ConnectionParameters(host, int(port), **settings) for host, port in pairs]
+    return pika.BlockingConnection(nodes).channel()
 
 
 def pika_publisher():
+    """Moves to the next node after any error, including a nack."""
     addresses = itertools.cycle(AMQP)
 
     def publish():
@@ -162,6 +168,43 @@ def pika_publisher():
             channel.connection.sleep(PACE)
 
     repeat(publish)
+
+
+def pika_list_publisher():
+    """Leaves the choice of the node to pika, which tries the old leader first. Stays connected after a nack."""
+    from pika.exceptions import NackError
+
+    def publish():
+        channel = _channel(*AMQP, **SETTINGS)
+        channel.queue_declare(NAME, durable=True)
+        channel.confirm_delivery()
+        while True:
+            with contextlib.suppress(NackError):
+                channel.basic_publish("", NAME, b"message")
+                progress()
+            channel.connection.sleep(PACE)
+
+    repeat(publish)
+
+
+def pika_list_consumer():
+    def consume():
+        channel = _channel(*AMQP, **SETTINGS)
+        channel.queue_declare(NAME, durable=True)
+        channel.queue_bind(NAME, "amq.fanout")
+        for method, _, _ in channel.consume(NAME):
+            channel.basic_ack(method.delivery_tag)
+            progress()
+
+    repeat(consume)
+
+
+def rabbitmq_java_publisher():
+    _run_java("RabbitPause.java", "publisher", ",".join(AMQP))
+
+
+def rabbitmq_java_consumer():
+    _run_java("RabbitPause.java", "consumer", ",".join(AMQP))
 
 
 def amqp_holder():

@@ -1,4 +1,4 @@
-"""cluster/dev/pauses: clients go on after a host has become unreachable."""
+"""cluster/dev/pauses: clients go on after the leader has failed or a host has become unreachable."""
 
 import os
 import subprocess
@@ -28,6 +28,21 @@ def test_clients_leave_an_unreachable_leader():
         "librdkafka_producer socket.timeout.ms=5000",
         "command_line",
         "spool",
+    ]
+
+
+@pytest.mark.long
+@pytest.mark.slow(seconds=70)
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("fault", ["cut-off", "killed"])
+def test_clients_with_default_settings_find_the_new_leader(fault):
+    assert clients_that_went_on("--leader", fault, "--defaults", "--only", "librdkafka", "--only", "pika_list") == [
+        "a new leader",
+        "librdkafka_producer",
+        "librdkafka_idempotent",
+        "librdkafka_consumer",
+        "pika_list_publisher",
+        "pika_list_consumer",
     ]
 
 
