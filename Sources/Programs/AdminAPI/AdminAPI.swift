@@ -133,11 +133,17 @@ package final class AdminAPI: AdminHandler {
         _ path: ByteString, _ body: ByteSlice, _ fallback: @escaping (@escaping Responder) -> Void,
         _ respond: @escaping Responder
     ) {
+        let readHere = { [self] in
+            // The leader may know a name that this node does not.
+            fallback { [self] in
+                respond($0.status == 404 && !replica.isLeader ? AdminError.noLeader(localID).response : $0)
+            }
+        }
         let isSent = context.forwarder.send(path, body, to: replica.leaderID, timeout: Self.readTimeout) { response in
-            guard let response else { return fallback(respond) }
+            guard let response else { return readHere() }
             respond(response)
         }
-        if !isSent { fallback(respond) }
+        if !isSent { readHere() }
     }
 
     /// Delays the response to a change until this node has applied the change, so that the caller can read it here.

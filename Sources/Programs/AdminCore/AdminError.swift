@@ -38,6 +38,9 @@ package struct AdminError: Error {
 
     package static let notReady = AdminError(503, "not-ready", "the leader is new and not ready yet; try again")
 
+    package static let unverifiedRefusal = AdminError(
+        503, "not-ready", "this node would refuse the request, but may not know the newest users and permissions")
+
     package static func noLeader(_ node: NodeID) -> AdminError {
         AdminError(503, "no-leader", "node \(node) has no leader; check that a majority of the nodes is running")
     }

@@ -7,8 +7,8 @@ import HoldfastSystemIO
 
 /// A gateway whose ports also serve gRPC. Its port without TLS accepts TLS, too.
 package protocol HTTP2Gateway: Gateway {
-    /// Gateway for the calls of a new connection; nil while clients should try another node.
-    var callGateway: (any Gateway)? { get }
+    /// Gateway for the calls of a new connection.
+    var callGateway: any Gateway { get }
 }
 
 /// Connects the socket of a gRPC client with its session in the gateway, which sees only whole messages.

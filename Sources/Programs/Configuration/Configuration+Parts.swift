@@ -58,6 +58,8 @@ extension Configuration {
         var settings = GatewaySettings()
         settings.access = access.settings
         settings.idleMilliseconds = idleMilliseconds
+        // An election with two split votes must stay invisible to clients.
+        settings.outageTimeout = max(settings.outageTimeout, .milliseconds(5 * electionMilliseconds))
         settings.requiresImport = access.definitionsFile != nil
         return settings
     }

@@ -25,6 +25,7 @@ package final class ClientListeners {
     }
 
     private var ports: [Port] = []
+    private var isListening = true
     private var isClosed = false
     private var hasWarnedOfCertificate = false
     /// Memory for large length-prefixed requests, shared by all ports.
@@ -111,6 +112,9 @@ package final class ClientListeners {
                 : Listener(loop: loop, settings: settings, files: files) { [unowned self] in
                     serve($0, port.listener, gateway, subject: nil, optionalTLS: tls)
                 }
+            listener.onAcceptFailure = { [logger] in
+                logger.warning("a port cannot accept connections", ["reason": $0.description])
+            }
             return Port(configuration: port, gateway: gateway, listener: listener, tls: tls)
         } catch {
             throw .system(error)
@@ -186,9 +190,7 @@ package final class ClientListeners {
         handler.otherProtocol = { [http2, hub] byte in
             if byte == 0x16, let optionalTLS { return { connection.switchToTLS(optionalTLS) } }
             guard byte == UInt8(ascii: "P") else { return nil }
-            guard let calls = gateway.callGateway else {
-                return { connection.close(.closedLocally("this node cannot serve gRPC clients without a leader")) }
-            }
+            let calls = gateway.callGateway
             let user = listener.needsAuthentication ? nil : subject
             return {
                 connection.switchToRaw(HTTP2Connection(connection, listener, calls, hub, user: user, shared: http2))
@@ -267,6 +269,18 @@ package final class ClientListeners {
         metrics.waitingConnections = memory.waitingCount
         metrics.arrivingBytes += hub.replica.ledger.localTotal(of: .grpcRequests)
         return metrics
+    }
+
+    /// Lets the ports refuse connections during a `GatewayHub.outage`. Call it after each tick of the hub.
+    package func followHub() {
+        guard !isClosed, isListening != (hub.outage == nil) else { return }
+        isListening.toggle()
+        for port in ports {
+            port.listener.setListening(isListening)
+            port.tls?.setListening(isListening)
+        }
+        guard let outage = hub.outage else { return logger.info("the client ports are open again") }
+        logger.warning("closing the client ports, so that clients try other nodes", ["reason": outage.description])
     }
 
     /// Stops accepting connections; open ones stay.

@@ -128,8 +128,9 @@ package final class ManagementPort: AdminHandler {
                 reply, "this password is publicly known, so it is accepted only on loopback, and not through a proxy")
         }
         if let error = context.startup?.loginError { return send(error.managementResponse, reply) }
-        authenticator.check(credentials, reply) { [self] proof in
-            if let proof { return accept(proof) }
+        authenticator.check(credentials, reply) { [self] verdict in
+            if case .accepted(let proof) = verdict { return accept(proof) }
+            if case .unknown = verdict { return send(AdminError.unverifiedRefusal.managementResponse, reply) }
             // The import may still bring the user.
             if let error = api.missingDefinitions { send(error.managementResponse, reply) } else { refuseLogin() }
         }
@@ -148,7 +149,11 @@ package final class ManagementPort: AdminHandler {
         var segments = Array(request.segments.dropFirst())
         while segments.last == "" { segments.removeLast() }
         let path = segments.starts(with: ["auth", "hash_password"]) ? "/api/auth/hash_password" : request.path
-        let respond = { [self, segments] (given: HTTPResponse) in
+        var deliver: Responder = { [self] in send($0, reply) }
+        if proof != nil {
+            deliver = verifyingRefusals(orSend: AdminError.unverifiedRefusal.managementResponse, deliver)
+        }
+        let respond = { [self, segments, deliver] (given: HTTPResponse) in
             var response = given
             if response.status == 405 { response.headers.append(("Allow", ManagementRoute.methods(for: segments))) }
             if response.status == 401 {
@@ -157,7 +162,7 @@ package final class ManagementPort: AdminHandler {
                         .permissionDenied, user: account, host: host, listener: listener.name, action: request.method,
                         resource: path.description, details: response.document?["reason"]?.text ?? ""))
             }
-            send(response, reply)
+            deliver(response)
         }
         let call: ManagementCall
         do {

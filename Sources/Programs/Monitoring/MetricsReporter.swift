@@ -71,6 +71,9 @@ package final class MetricsReporter: AdminHandler {
             replica.level.rawValue)
         page.gauge("holdfast_ready", "1 if the node is ready to serve clients", context.isReady ? 1 : 0)
         page.gauge(
+            "holdfast_client_ports_closed", "1 while the node refuses clients, because it cannot serve them",
+            hub.outage == nil ? 0 : 1)
+        page.gauge(
             "holdfast_rejoining", "1 while the node may be missing entries that it acknowledged",
             status.isRejoining ? 1 : 0)
         page.counter(

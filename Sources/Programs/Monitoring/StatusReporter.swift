@@ -68,6 +68,7 @@ package final class StatusReporter: AdminHandler {
         let status = node.status
         var text = status.isReady ? "ready" : "not ready"
         if !status.isReady { text += status.leader == nil ? "; it has no leader" : "; it has not caught up" }
+        if hub.outage != nil { text += ", so its client ports are closed" }
         if let disk = status.diskSpace, disk.isLow {
             text += "; disk low: \(disk.space.free) of \(disk.space.total) bytes are free"
         }

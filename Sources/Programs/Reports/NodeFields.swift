@@ -158,6 +158,8 @@ package enum ShardFields {
 package enum PortListFields {
     package static var cluster: Field<String?> { Field() }
     package static var ports: Field<[Report<PortFields>]> { Field() }
+    /// Reason why the Kafka and AMQP ports refuse connections; absent while they are open.
+    package static var outage: Field<String?> { Field() }
 }
 
 /// A port for the command line.

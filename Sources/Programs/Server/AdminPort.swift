@@ -93,7 +93,7 @@ final class AdminPort: HTTPPortMetrics {
         // Other requests from a shard's host must not make this shard unreachable. Its own calls wait for 2 s at most.
         let isShardCall = scope == .shard && ShardRequest.paths.contains(request.path)
         if AdminGuard.probes.contains(request.path) || scope == .admin || isShardCall {
-            return route(request, reply, caller.unlimited)
+            return route(request, caller.unlimited, reply.send)
         }
         let isAnonymous = adminGuard.isAnonymous(request) && !WebUIFiles.has(request.path)
         if isAnonymous, request.path == "/status" { return reply.send(status.role.response) }
@@ -106,15 +106,15 @@ final class AdminPort: HTTPPortMetrics {
             self?.pendingRequests[host]? -= 1
             if self?.pendingRequests[host] == 0 { self?.pendingRequests[host] = nil }
         }
-        guard hasLogin || isAnonymous else { return route(request, reply, caller.unlimited) }
+        guard hasLogin || isAnonymous else { return route(request, caller.unlimited, reply.send) }
         if let error = context.startup?.loginError { return reply.send(error.response) }
-        if isAnonymous { return route(request, reply, caller.anonymous(context.hub)) }
-        authenticator.check(request, reply) { [self] user in
+        if isAnonymous { return route(request, caller.anonymous(context.hub), reply.send) }
+        authenticator.check(request, reply) { [self] result in
+            switch result {
+            case .success(let user):
+                route(request, user, api.verifyingRefusals(orSend: AdminError.unverifiedRefusal.response, reply.send))
             // The import may still bring the user.
-            if let user {
-                route(request, reply, user)
-            } else {
-                refuse(reply, api.missingDefinitions ?? .authenticationFailed)
+            case .failure(let error): refuse(reply, api.missingDefinitions ?? error)
             }
         }
     }
@@ -159,10 +159,10 @@ final class AdminPort: HTTPPortMetrics {
         }
     }
 
-    private func route(_ request: HTTPRequest, _ reply: HTTPReply, _ caller: AdminCaller) {
+    private func route(_ request: HTTPRequest, _ caller: AdminCaller, _ respond: @escaping Responder) {
         let path = request.path
         if path.hasPrefix("\(AdminAPI.prefix)/"), !WebUIFiles.has(path) {
-            return api.handle(request, from: caller, reply.send)
+            return api.handle(request, from: caller, respond)
         }
         let serve: (@escaping Responder) -> Void
         switch path {
@@ -179,14 +179,14 @@ final class AdminPort: HTTPPortMetrics {
         default:
             guard let file = WebUIFiles.response(to: request) else {
                 let message = "there is no \(path); the API is under \(AdminAPI.prefix)/"
-                return reply.send(AdminError(404, "not-found", message).response)
+                return respond(AdminError(404, "not-found", message).response)
             }
             serve = { $0(file) }
         }
-        if request.method == "POST" { return reply.send(AdminError.wrongMethod(path, expected: "GET").response) }
-        respondToErrors(reply.send) { () throws(AdminError) in
+        if request.method == "POST" { return respond(AdminError.wrongMethod(path, expected: "GET").response) }
+        respondToErrors(respond) { () throws(AdminError) in
             try PermissionCheck(caller, context)?.requireMonitor()
-            serve(reply.send)
+            serve(respond)
         }
     }
 }

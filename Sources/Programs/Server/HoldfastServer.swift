@@ -165,6 +165,7 @@ package final class HoldfastServer {
     private func scheduleTick() {
         loop.schedule(after: .milliseconds(runtime.node.settings.tickMilliseconds)) { [unowned self] in
             runtime.tick()
+            listeners.followHub()
             admin.api.context.startup?.tick()
             shutdown.tick()
             serviceManager?.report(admin.api.context, isStopping: shutdown.hasBegun, now: loop.now)

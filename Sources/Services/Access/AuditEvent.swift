@@ -46,6 +46,7 @@ extension Permissions {
     /// Counts a refusal, and logs it unless the request has logged one already.
     package func auditRefusal(_ permission: @autoclosure () -> String, _ resource: @autoclosure () -> String) {
         authorizer.refusalCount += 1
+        link?.onRefusal()
         if hasLoggedRefusal == true { return }
         if hasLoggedRefusal == false { hasLoggedRefusal = true }
         audit(.permissionDenied, permission(), resource(), "")

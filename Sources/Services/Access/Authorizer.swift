@@ -25,7 +25,7 @@ package final class Authorizer {
     var broker: Broker { node.replica.broker }
 
     /// Permissions of a client. `link` is throttled when the client exceeds a rate quota.
-    package func permissions(of client: ClientIdentity, link: (any Throttled)? = nil) -> Permissions {
+    package func permissions(of client: ClientIdentity, link: (any PermissionsDelegate)? = nil) -> Permissions {
         Permissions(self, of: client, link: link)
     }
 
@@ -68,8 +68,10 @@ package final class Authorizer {
     }
 }
 
-/// A client link that stops reading while its client exceeds a rate quota.
-package protocol Throttled: AnyObject {
-    /// Charges the `bytes` of messages to `user`.
+/// A client's connection, as its `Permissions` see it.
+package protocol PermissionsDelegate: AnyObject {
+    /// Charges the `bytes` of messages to `user`. The link stops reading while its client exceeds a rate quota.
     func charge(_ kind: RateQuotaKind, bytes: Int, to user: ByteString)
+    /// Called when the access rules have refused an operation.
+    func onRefusal()
 }

@@ -15,8 +15,8 @@ package final class Permissions {
     private static let maximumCached = 10_000
 
     unowned let authorizer: Authorizer
-    /// Link that a rate quota throttles; nil if there is none, or once it has ended.
-    package var link: (any Throttled)?
+    /// The client's link; nil if there is none, or once it has ended.
+    package var link: (any PermissionsDelegate)?
     package let client: ClientIdentity
     package let areUnlimited: Bool
     /// Whether these are `Authorizer.nodePermissions`, on this node or on the one that has sent a call.
@@ -30,7 +30,7 @@ package final class Permissions {
     /// Whether the current request has logged a refusal; nil if each operation is a request of its own.
     package var hasLoggedRefusal: Bool?
 
-    init(_ authorizer: Authorizer, of client: ClientIdentity, link: (any Throttled)?) {
+    init(_ authorizer: Authorizer, of client: ClientIdentity, link: (any PermissionsDelegate)?) {
         self.authorizer = authorizer
         self.client = client
         self.link = link

@@ -83,6 +83,8 @@ package protocol ClientSession: AnyObject {
     func onEnd()
     /// Called before the link closes because the node stops or a login is revoked. The session may tell its client.
     func onDismissed(reason: String)
+    /// Called at each tick of an `Outage`. Returns true if the session closes the connection itself, now or later.
+    func onOutage(reason: String) -> Bool
     /// Whether a dismissed session still stores input or follows its output. A stopping node gives it a moment.
     var isDraining: Bool { get }
     /// Called for each frame that was read, but that `receive` will not get because the link closes.
@@ -94,6 +96,7 @@ package protocol ClientSession: AnyObject {
 extension ClientSession {
     package var needsTimeForInput: Bool { false }
     package func onDismissed(reason: String) {}
+    package func onOutage(reason: String) -> Bool { false }
     package var isDraining: Bool { false }
     package func onDropped(_ frame: ByteSlice) {}
     package func onReadAfterClose(_ frame: ByteSlice) { onDropped(frame) }

@@ -42,6 +42,10 @@ package final class GatewayHub {
     private var changes = BrokerChanges()
     /// Time since which this node has known no leader; nil while it knows one.
     private var leaderlessSince: Instant?
+    /// Time since which this node cannot serve clients; nil while it can.
+    private var unavailableSince: Instant?
+    /// Reason why the client ports must refuse connections; nil while they are open.
+    package private(set) var outage: Outage?
     /// The parts that serve all protocols. None of them knows the hub.
     package let turns = Turns()
     package let protocols = ProtocolRegistry()
@@ -58,6 +62,7 @@ package final class GatewayHub {
     package let delays: DelayOperations
     package let halfMessages: HalfMessages
     package let users: UserOperations
+    package let refusals: RefusalVerifier
     private let appender: InternalAppender
     private let deadLetterPermissions: DeadLetterPermissions
 
@@ -105,7 +110,9 @@ package final class GatewayHub {
         halfMessages = HalfMessages(
             replica: replica, clock: clock, authorizer: authorizer, acknowledgements: acknowledgements, proxy: proxy,
             appender: appender)
-        users = UserOperations(node: node, authorizer: authorizer, proposer: proposer, proxy: proxy, metrics: metrics)
+        refusals = RefusalVerifier(node: node, proxy: proxy, timeout: settings.outageTimeout)
+        users = UserOperations(
+            node: node, authorizer: authorizer, proposer: proposer, proxy: proxy, refusals: refusals, metrics: metrics)
         deadLetterPermissions = DeadLetterPermissions(replica: replica, authorizer: authorizer)
 
         proxy.serveTopicCalls(topics: topics, authorizer: authorizer)
@@ -249,6 +256,7 @@ package final class GatewayHub {
         acknowledgements.abandon()
         proposer.abandon()
         forwarder.abandon()
+        refusals.abandon()
         proxy.abandon()
         appender.abandon()
         halfMessages.abandon()
@@ -264,18 +272,20 @@ package final class GatewayHub {
     /// Collects the changes of applied entries. `endTurn` passes them on to the gateways.
     package func onApplied(_ changes: BrokerChanges) {
         self.changes.merge(changes)
+        if changes.parts.contains(.access) { refusals.version += 1 }
         if changes.parts.contains(.topics) { shards?.onTopicsChanged() }
     }
 
     package func onRoleChange() {
-        updateLeaderlessSince()
+        updateAvailability()
         longPolls.onRoleChange()
         for gateway in gateways { gateway.onRoleChange() }
         acknowledgements.onRoleChange()
     }
 
     package func tick() {
-        updateLeaderlessSince()
+        updateAvailability()
+        if let outage { for link in clients(where: \.isOpen) { link.close(for: outage) } }
         let now = now
         watchStalls(now: now)
         acknowledgements.expireCommands(now: now)
@@ -341,12 +351,12 @@ package final class GatewayHub {
         if replica.leader?.hasTurns == true { turns.request?() }
     }
 
-    private func updateLeaderlessSince() {
-        if replica.leaderID != nil {
-            leaderlessSince = nil
-        } else if leaderlessSince == nil {
-            leaderlessSince = now
-        }
+    private func updateAvailability() {
+        let hasLeader = replica.leaderID != nil
+        leaderlessSince = hasLeader ? nil : leaderlessSince ?? now
+        unavailableSince = hasLeader && !replica.lacksState && !users.areStale ? nil : unavailableSince ?? now
+        let isOutage = unavailableSince.map { now - $0 >= settings.outageTimeout } ?? false
+        outage = !isOutage ? nil : hasLeader ? .catchingUp : .noLeader
     }
 
     /// Time for which this node has known no leader; zero while it knows one.
@@ -362,7 +372,7 @@ package final class GatewayHub {
 
     private func expireLogins(now: Instant) {
         for link in awaitingLogin.items(where: { $0.isOpen && $0.login?.deadline ?? .distantFuture <= now }) {
-            if let login = link.login { link.close(reason: login.reason) }
+            if let login = link.login, !link.isVerifyingRefusal { link.close(reason: login.reason) }
         }
     }
 

@@ -21,6 +21,8 @@ package struct GatewaySettings: Sendable {
     package var idleMilliseconds = 600_000
     /// Time that a request waits for a leader before it gets a retriable error.
     package var leaderWaitMilliseconds = 1000
+    /// Time without service after which a node closes its client ports and connections. See `Outage`.
+    package var outageTimeout = Duration.seconds(3)
     /// Time limit for a request that sets none.
     package var commandTimeoutMilliseconds = 10_000
     /// Whether clients wait until an import of definitions has succeeded in the cluster.

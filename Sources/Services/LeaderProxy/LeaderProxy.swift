@@ -109,6 +109,7 @@ package final class LeaderProxy {
         budget = ProxyBudget(node.replica.ledger)
         calls = PendingCalls(budget)
         node.router.relay = relay
+        serveAppliedIndex()
         serve(AllocateProducerCall.self) { _, _, respond in
             proposer.propose([.producers(.allocate(bumping: nil))], by: .cluster) { outcomes in
                 if case .applied(.producer(let producer)) = outcomes[0] { return respond(.success(producer.id)) }

@@ -112,6 +112,17 @@ int holdfast_listen(const struct holdfast_address *address, int backlog) {
     return fd;
 }
 
+int holdfast_suspend_listening(int fd) {
+    // Two sockets with SO_REUSEADDR can share a port while neither listens.
+    int off = 0;
+    return setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &off, sizeof off) || shutdown(fd, SHUT_RD) ? -errno : 0;
+}
+
+int holdfast_resume_listening(int fd, int backlog) {
+    int on = 1;
+    return setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) || listen(fd, backlog) ? -errno : 0;
+}
+
 int holdfast_local_port(int fd) {
     struct sockaddr_storage storage;
     socklen_t length = sizeof storage;

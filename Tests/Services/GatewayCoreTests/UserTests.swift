@@ -13,7 +13,7 @@ struct UserTests {
         for host in ["127.0.0.1", "10.0.0.1"] {
             var isAccepted: Bool?
             hub.users.check(password, of: "guest", from: ByteString(host), isAbandoned: { false }) {
-                isAccepted = $0 != nil
+                isAccepted = if case .accepted = $0 { true } else { false }
             }
             nodes.cluster.run(milliseconds: 500)
             #expect(isAccepted == (host == "127.0.0.1"))

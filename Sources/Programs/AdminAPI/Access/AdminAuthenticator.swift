@@ -38,26 +38,30 @@ package final class AdminAuthenticator: AdminHandler {
         return user.map { caller($0, host) }
     }
 
-    /// Checks the login. `completion` gets nil if it is refused.
-    package func check(_ request: HTTPRequest, _ reply: HTTPReply, _ completion: @escaping (AdminCaller?) -> Void) {
+    package func check(
+        _ request: HTTPRequest, _ reply: HTTPReply, _ completion: @escaping (Result<AdminCaller, AdminError>) -> Void
+    ) {
         let host = reply.clientHost
         func refuse(_ user: ByteString?, _ reason: String) {
             hub.authorizer.auditFailedAuthentication(
                 of: user, host: host, listener: AdminCaller.listener.name, reason: reason)
-            completion(nil)
+            completion(.failure(.authenticationFailed))
         }
         guard let credentials = BasicCredentials(request) else {
-            if let caller = knownCaller(of: request, from: host) { return completion(caller) }
+            if let caller = knownCaller(of: request, from: host) { return completion(.success(caller)) }
             return refuse(nil, "the credentials are malformed, or the session has ended")
         }
         if credentials.isDefault, request.isProxied {
             return refuse(credentials.user, "the default password, through a proxy")
         }
-        passwords.check(credentials, reply) { [self] proof in
-            guard let proof, let key = keys?.current else { return completion(nil) }
+        passwords.check(credentials, reply) { [self] verdict in
+            if case .unknown = verdict { return completion(.failure(.unverifiedRefusal)) }
+            guard case .accepted(let proof) = verdict, let key = keys?.current else {
+                return completion(.failure(.authenticationFailed))
+            }
             var caller = caller(credentials.user, host)
             caller.makeSession = { SessionToken.make(for: credentials.user, proof.credential, end: $0, key: key) }
-            completion(caller)
+            completion(.success(caller))
         }
     }
 

@@ -1,4 +1,5 @@
 import HoldfastAccess
+import HoldfastAdminCore
 import HoldfastBytes
 import HoldfastDigests
 import HoldfastGatewayCore
@@ -52,28 +53,41 @@ package final class HTTPAuthenticator: AdminHandler {
         return nil
     }
 
-    /// `completion` gets nil for a wrong name or password. It is not called if the client leaves before the check.
+    /// `completion` is not called if the client leaves before the check.
     package func check(
-        _ credentials: BasicCredentials, _ reply: HTTPReply, _ completion: @escaping (PasswordProof?) -> Void
+        _ credentials: BasicCredentials, _ reply: HTTPReply, _ completion: @escaping (PasswordVerdict) -> Void
     ) {
         let host = reply.clientHost
-        if let proof = cachedProof(of: credentials, from: host) { return completion(proof) }
+        if let proof = cachedProof(of: credentials, from: host) { return completion(.accepted(proof)) }
         hub.users.check(credentials.password, of: credentials.user, from: host, isAbandoned: { !reply.isConnected }) {
-            [self] in
-            guard let proof = $0 else {
+            [self] verdict in
+            guard case .accepted(let proof) = verdict else {
                 hub.authorizer.auditFailedAuthentication(
                     of: credentials.user, host: host, listener: listener, reason: "wrong name or password")
-                context.loop.schedule(after: Self.refusalDelay) { completion(nil) }
+                context.loop.schedule(after: Self.refusalDelay) { completion(verdict) }
                 return
             }
             if accepted.count >= Self.maximumCached { accepted = [:] }
             accepted[[host, credentials.user]] = (hash(credentials), proof)
-            completion(proof)
+            completion(verdict)
         }
     }
 
     private func hash(_ credentials: BasicCredentials) -> ByteString {
         ByteString(Digest.sha256.authenticate(credentials.password, key: hub.settings.access.mockSaltSecret))
+    }
+}
+
+extension AdminHandler {
+    /// Makes a responder that passes on a user's 401 or 403 only if the leader confirms it. Otherwise it sends `retry`.
+    package func verifyingRefusals(
+        orSend retry: @autoclosure @escaping () -> HTTPResponse, _ respond: @escaping Responder
+    ) -> Responder {
+        let version = hub.refusals.version
+        return { [refusals = hub.refusals] response in
+            guard response.status == 401 || response.status == 403 else { return respond(response) }
+            refusals.verify(basedOn: version) { respond($0 == .confirmed ? response : retry()) }
+        }
     }
 }
 

@@ -15,10 +15,12 @@ package struct PortDirectory {
     package static let path: ByteString = "/ports"
 
     private let cluster: String
+    private let outage: Outage?
     private var ports: [(name: String, document: Report<PortFields>)] = []
 
     package init(_ context: AdminContext) {
         cluster = "\(context.hub.node.identity.cluster)"
+        outage = context.hub.outage
         let own = context.configuration
         ports = [("admin", [\.port: Int(own.adminListen.port), \.tls: own.trust.adminFiles != nil])]
         for gateway in context.hub.gateways where gateway is KafkaGateway || gateway.descriptor.name == "amqp" {
@@ -34,7 +36,8 @@ package struct PortDirectory {
 
     package func document(without name: String? = nil) -> Report<PortListFields> {
         let rows = ports.filter { $0.name != name }.map { ([\.protocol: $0.name] as Report<PortFields>) + $0.document }
-        return [\.cluster: cluster, \.ports: rows]
+        let list: Report<PortListFields> = [\.cluster: cluster, \.ports: rows]
+        return outage.map { list + [\.outage: $0.description] } ?? list
     }
 
     /// Lets the Kafka ports name the others. They leave out their own kind, which would reveal internal host names.

@@ -19,6 +19,7 @@ struct Discovery: Sendable {
         /// Nil for Apache Kafka and RabbitMQ.
         var cluster: String?
         var others: [Report<PortFields>] = []
+        var outage: String?
         var failure: String?
     }
 
@@ -40,10 +41,47 @@ struct Discovery: Sendable {
         }
         if !own.isEmpty { return Found(ports: own, cluster: known.first?.cluster) }
         guard let cluster = known.first?.cluster else {
+            let siblings = try siblingAdminPorts(of: named)
+            if kind == .admin, let first = siblings.first {
+                return Found(ports: siblings.filter { $0.cluster == first.cluster }.map(\.port), cluster: first.cluster)
+            }
+            if let outage = Self.outage(of: siblings) { throw .failed(outage) }
             let reasons = greetings.map { $0.failure ?? "\($0.port.address) does not advertise its other ports" }
             throw selection.unreachable(missing(kind, reasons).reason)
         }
+        if kind != .admin, let outage = Self.outage(of: known) { throw .failed(outage) }
         return Found(ports: try verified(try candidates(kind, known), of: cluster), cluster: cluster)
+    }
+
+    /// Explains why the client ports refuse connections; nil unless all admin ports that answer report an outage.
+    func outage() throws(CommandError) -> String? {
+        let admin = try selection.namedPorts(.admin)
+        let others = try selection.namedPorts(.kafka) + selection.namedPorts(.amqp)
+        return Self.outage(of: admin.isEmpty ? try siblingAdminPorts(of: others) : try greet(admin, isNeeded: false))
+    }
+
+    private static func outage(of greetings: [Greeting]) -> String? {
+        let answers = greetings.filter { $0.cluster != nil }
+        guard !answers.isEmpty, answers.allSatisfy({ $0.outage != nil }) else { return nil }
+        let lines = answers.map {
+            "the node with the admin port \($0.port.address) refuses clients, because \($0.outage ?? "")"
+        }
+        let advice = "'holdfast status' shows why. Usually, too few nodes are running and able to reach each other."
+        return (lines + [advice]).joined(separator: "\n")
+    }
+
+    /// Guesses the admin ports beside client ports that do not answer. A node counts only if it is in an outage, and
+    /// lists the client port as its own.
+    private func siblingAdminPorts(of ports: [NodePort]) throws(CommandError) -> [Greeting] {
+        let clients = ports.filter { $0.kind != .admin }
+        let guesses = clients.map(\.siblingAdminPort)
+        let distinct = guesses.indices.filter { guesses.firstIndex(of: guesses[$0]) == $0 }.map { guesses[$0] }
+        return try greet(distinct, isNeeded: false).filter { greeting in
+            greeting.outage != nil
+                && zip(clients, guesses).contains { client, guess in
+                    guess == greeting.port && greeting.others.contains { $0.port == client.address.port }
+                }
+        }
     }
 
     private func missing(_ kind: PortKind, _ reasons: [String]) -> CommandError {
@@ -112,7 +150,7 @@ struct Discovery: Sendable {
             do {
                 let document = try Self.ask(port, port.usesTLS ? context : nil, limit)
                 let others = document.ports
-                return Greeting(port: port, cluster: document.cluster, others: others)
+                return Greeting(port: port, cluster: document.cluster, others: others, outage: document.outage)
             } catch {
                 let reason = error is BlockingError ? "\(error)" : "\(port.address) is not the \(port.kind.title) port"
                 return Greeting(port: port, failure: reason)

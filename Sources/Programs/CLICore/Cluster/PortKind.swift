@@ -7,7 +7,7 @@ package enum PortKind: String, CaseIterable, Sendable {
 
     var title: String { self == .kafka ? "Kafka" : self == .amqp ? "AMQP" : "admin" }
 
-    private var defaultPort: Int { self == .kafka ? 9092 : self == .amqp ? 5672 : 8081 }
+    fileprivate var defaultPort: Int { self == .kafka ? 9092 : self == .amqp ? 5672 : 8081 }
 
     /// Addresses of the cluster that `cluster/up` starts on this machine.
     var local: String { (0..<3).map { "127.0.0.1:\(defaultPort + $0)" }.joined(separator: ",") }
@@ -57,4 +57,12 @@ struct NodePort: Sendable, Hashable {
     var isClear = false
     /// Whether the port requires authentication; nil if that is unknown.
     var needsAuthentication: Bool?
+
+    /// Admin port of the same node, if that has the default ports. The nodes of `cluster/up` count up from these.
+    var siblingAdminPort: NodePort {
+        let offset = Int(address.port) - kind.defaultPort
+        let port = PortKind.admin.defaultPort + (0..<9 ~= offset ? offset : 0)
+        return NodePort(
+            kind: .admin, address: Address(host: address.host, port: UInt16(port)), usesTLS: usesTLS, isClear: isClear)
+    }
 }

@@ -98,7 +98,14 @@ package struct CommandLineTool: Sendable {
                 throw .usage("\(reason)\nusage: \(synopsis)\nRun '\(program) \(command.name) --help' for details.")
             case (.cluster(let cause), let arguments?):
                 if cause.code == .notFound { reason += Command.suggestion(for: reason, arguments) }
-                if let advice = try ClusterSelection(arguments).advice(on: cause) { reason += "\n" + advice }
+                let selection = try ClusterSelection(arguments)
+                if [.unreachable, .timedOut].contains(cause.code),
+                    let outage = try Discovery(selection: selection).outage()
+                {
+                    reason = cause.code == .unreachable ? outage : reason + "\n" + outage
+                    break
+                }
+                if let advice = try selection.advice(on: cause) { reason += "\n" + advice }
             case (.missing, let arguments?): reason += Command.suggestion(for: reason, arguments)
             default: break
             }

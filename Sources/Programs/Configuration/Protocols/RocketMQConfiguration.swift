@@ -270,5 +270,5 @@ struct RocketMQConfiguration: ProtocolConfiguration {
 }
 
 extension RocketMQGateway: HTTP2Gateway {
-    package var callGateway: (any Gateway)? { grpc.acceptsClients ? grpc : nil }
+    package var callGateway: any Gateway { grpc }
 }

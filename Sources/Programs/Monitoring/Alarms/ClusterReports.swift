@@ -72,10 +72,10 @@ package struct ClusterReports {
     /// The alarm of a node without a leader. Without a majority, it cannot know whether the others have one.
     private var noLeader: Alarm {
         let count = members.count { $0.isReachable }
-        var text = "There is no leader, so clients can neither write nor read."
+        var text = "There is no leader, so clients can neither write nor read. Nodes refuse connections meanwhile."
         var advice = "An election takes a few seconds. If it takes longer, check the network between the nodes."
         if 2 * count <= members.count {
-            text = "Node \(collector) has no leader, so its clients can neither write nor read."
+            text = "Node \(collector) has no leader, so it refuses clients."
             advice =
                 "It can reach \(count) of \(members.count) nodes. The others may have a leader, so ask them, too. "
                 + "Start the missing nodes. If they are running, check the network."

@@ -50,6 +50,9 @@ final class DispatchedRequest: LeaderRequest {
         refusal(self)
     }
 
+    /// Refuses a request whose response has no error after which clients ask another node.
+    func closeConnection() { link.close(reason: "no leader has responded to \(header.apiKey)") }
+
     func respond(_ body: some KafkaResponseBody) { session.fill(ticket, header, body) }
 
     /// Passes on the leader's response frame. An empty frame means that the leader would have closed the connection.

@@ -44,27 +44,16 @@ extension KafkaSession {
         call.refuse(.noLeader)
     }
 
-    /// Called for a request that clients retry at the same node until their connection ends. A node that is cut off
-    /// refuses the first one, and closes the connection at the next. Returns whether it has closed the connection.
-    func closeIfStillCutOff() -> Bool {
-        let isCutOff = !link.isForwarded && replica.leaderID == nil && !gateway.hub.isElecting
-        guard exchange(&hasReportedNoCoordinator, with: isCutOff), isCutOff else { return false }
-        link.close(reason: "no coordinator known here; the other nodes may know one")
-        return true
-    }
-
     /// Runs a read request on the leader, so that a client also sees changes that it has made through other nodes. If
-    /// there is no leader in time, this node responds from its own applied state.
+    /// there is no leader in time, the connection closes.
     func respondFromLeader(
         _ header: KafkaRequestHeader, frame: ByteSlice,
         _ makeResponse: @escaping (KafkaSession) -> some KafkaResponseBody
     ) {
-        let reply = { (call: DispatchedRequest) in
-            call.session.scans.whenFree(call.link) { call.respond(makeResponse(call.session)) }
-        }
         runOnLeader(
-            header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, isRead: true, execute: reply,
-            refusal: reply)
+            header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, isRead: true,
+            execute: { call in call.session.scans.whenFree(call.link) { call.respond(makeResponse(call.session)) } },
+            refusal: { $0.closeConnection() })
     }
 
     /// Logs and proposes `commands`. `completion` gets their outcomes at about the deadline of `call`, or earlier.

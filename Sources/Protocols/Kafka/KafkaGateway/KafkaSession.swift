@@ -32,10 +32,10 @@ package final class KafkaSession: ClientSession {
     /// Share session that this connection has opened last.
     var shareSession: ShareSession?
     var redirects = RedirectHistory()
-    /// Whether a Metadata response on this connection has reported that there is no leader.
-    var hasReportedNoLeader = false
-    /// Whether a response on this connection has reported that there is no coordinator.
-    var hasReportedNoCoordinator = false
+    /// Last term in which this leader has checked whether the client must look for its coordinator.
+    var checkedTerm: UInt64 = 0
+    /// Whether the current fetch gets NOT_LEADER_OR_FOLLOWER although this node leads.
+    var isPromptingRejoin = false
     /// Whether the next frame is a SASL message without a request header, as after version 0 of SaslHandshake.
     var expectsBareSasl = false
     /// Last group whose offsets this connection has set without being a member, and when that was logged.
@@ -138,6 +138,7 @@ package final class KafkaSession: ClientSession {
         if begin(request.header) { handle(request, frame: frame) }
         recordChanges(request.header.apiKey, ticket)
         link.endRateQuotas()
+        if asksForUnknownLeader(request.header) { link.close(reason: "this node has no leader") }
     }
 
     /// Whether a small request can cause much work, because its group or its fetch session is large.
@@ -151,7 +152,7 @@ package final class KafkaSession: ClientSession {
 
     /// Holds a request that cannot begin yet. Returns false if it can.
     private func hold(_ header: KafkaRequestHeader, isCostly: Bool, frame: ByteSlice) -> Bool {
-        if mustWaitForElection(header) {
+        if asksForUnknownLeader(header), gateway.hub.isElecting {
             link.holdForLeader(frame)
         } else if scans.isRunning(for: link) || isCostly && scans.isSpent {
             link.hold(frame)

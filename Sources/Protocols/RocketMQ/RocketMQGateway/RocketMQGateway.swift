@@ -45,8 +45,7 @@ package final class RocketMQGateway: Gateway {
         self.hub = hub
         self.settings = settings
         meter = FlowMeter(clock: hub.node.clock, proxy: hub.proxy)
-        topics = Topics(
-            replica: hub.replica, acknowledgements: hub.acknowledgements, authorizer: hub.authorizer, proxy: hub.proxy)
+        topics = Topics(authorizer: hub.authorizer, proxy: hub.proxy)
         transactions = Transactions(
             clock: hub.node.clock, halfMessages: hub.halfMessages, rateQuotas: hub.rateQuotas, settings)
         hub.add(self)

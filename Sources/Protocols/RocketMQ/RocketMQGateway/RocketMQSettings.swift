@@ -31,9 +31,6 @@ package struct RocketMQSettings: Sendable {
     package var onewayTimeout = Duration.seconds(30)
     /// Maximum time for which a node that leaves still serves its clients. They renew their routes every 30 seconds.
     package var drainTime = Duration.seconds(35)
-    /// Time without a leader after which routes name only other nodes, and a node with a shared address closes the
-    /// connections that send or read messages.
-    package var maximumTimeWithoutLeader = Duration.seconds(2)
     /// Lag behind the leader after which routes name only other nodes.
     package var maximumLag = Duration.seconds(5)
     /// Number of bytes that a search by key reads at most.

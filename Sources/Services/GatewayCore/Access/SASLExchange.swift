@@ -11,7 +11,7 @@ struct SASLExchange {
         case awaitsChoice
         case awaitsMessage(SASLMechanism)
         case awaitsProof(ScramExchange)
-        /// Another thread is comparing the client's password with the stored credential.
+        /// Another thread is comparing the client's password, or the leader has yet to confirm that it is wrong.
         case isComparing
         case isRefused
         /// The user's password was changed or deleted, as the string explains. Earlier requests still get responses.
@@ -75,7 +75,7 @@ extension ClientLink {
         return true
     }
 
-    /// Handles a login message. The callback runs at once, or later if another thread has to compare a password.
+    /// Handles a login message. The callback runs at once or later, unless the connection closes first.
     package func authenticate(_ message: ByteSlice, _ completion: @escaping (AuthenticationResult) -> Void) {
         switch login?.step {
         case nil, .awaitsChoice, .isComparing, .isRefused, .isRevoked: completion(.illegalState)
@@ -90,10 +90,27 @@ extension ClientLink {
         case .awaitsProof(let exchange):
             guard let proof = exchange.finish(message),
                 isCurrent(exchange.credential, of: exchange.user, exchange.mechanism)
-            else { return refuseLogin(of: exchange.user, "wrong name or password", completion) }
+            else { return refuseProof(of: exchange, completion) }
             setUser(exchange.user, byPassword: true)
             completion(.accepted(proof))
         }
+    }
+
+    /// Refuses a SCRAM proof, unless it was made for an outdated credential. The client must then begin again.
+    private func refuseProof(of exchange: ScramExchange, _ completion: @escaping (AuthenticationResult) -> Void) {
+        login?.step = .isComparing
+        hub.refusals.verify(basedOn: hub.refusals.version) { [weak self] verdict in
+            guard let self, isOpen else { return }
+            let latest = hub.users.credential(of: exchange.user, exchange.mechanism).credential
+            guard verdict != .unknown, latest == exchange.credential else { return abandonLogin(of: exchange.user) }
+            refuseLogin(of: exchange.user, "wrong name or password", completion)
+        }
+    }
+
+    /// Closes the connection without a verdict on its login, so that the client tries again.
+    private func abandonLogin(of name: ByteString) {
+        auditFailedAuthentication(of: name, reason: RefusalVerifier.reason)
+        dismiss(reason: RefusalVerifier.reason)
     }
 
     /// Decodes a PLAIN message (RFC 4616): authorisation identity, name and password, separated by zero bytes. Nil if
@@ -122,6 +139,7 @@ extension ClientLink {
     /// Ends the connection after a short delay, because the session has found a proof to be wrong.
     package func refuseLogin() {
         hub.awaitLogin(of: self, SASLExchange(step: .isRefused, deadline: hub.now + SASLExchange.refusalDelay))
+        onRefusal()
     }
 
     package var isLoginRefused: Bool { if case .isRefused? = login?.step { true } else { false } }
@@ -133,10 +151,14 @@ extension ClientLink {
     ) {
         guard let (name, password) = credentials else { return refuseLogin(of: nil, "no name or password", completion) }
         login?.step = .isComparing
-        hub.users.check(password, of: name, from: client.host, isAbandoned: { self.isClosed }) { [self] proof in
-            guard proof != nil else { return endLogin(of: name, "wrong name or password", completion) }
-            setUser(name, byPassword: true)
-            completion(.accepted(.empty))
+        hub.users.check(password, of: name, from: client.host, isAbandoned: { self.isClosed }) { [self] verdict in
+            switch verdict {
+            case .accepted:
+                setUser(name, byPassword: true)
+                completion(.accepted(.empty))
+            case .refused: endLogin(of: name, "wrong name or password", completion)
+            case .unknown: abandonLogin(of: name)
+            }
         }
     }
 

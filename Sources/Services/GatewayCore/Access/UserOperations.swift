@@ -10,22 +10,29 @@ import HoldfastQueues
 /// The credential that a client's password has matched.
 package typealias PasswordProof = (mechanism: ScramMechanism, credential: ScramCredential)
 
+package enum PasswordVerdict {
+    case accepted(PasswordProof)
+    /// The name or the password is wrong, and the leader has confirmed that.
+    case refused
+    /// The password does not match here, but this node may be behind.
+    case unknown
+}
+
 /// Checks passwords on any node, and changes users and permissions on the leader. The caller authorizes that.
 package final class UserOperations {
     /// Gets true if the user or the permission is new.
     package typealias Reply = (Result<Bool, UserError>) -> Void
 
     package static let staleReason = "this node has not caught up with the cluster's users and permissions yet"
-    /// Maximum time for which a client waits while `areStale`. It is then disconnected, and can try another node.
-    static let staleWaitMilliseconds: Int64 = 3000
 
-    /// Whether the node has not caught up since its start. It must not refuse a login or a permission then: the refusal
-    /// may be wrong, and clients do not retry after it.
+    /// Whether the node has not caught up since its start. Clients wait then, because its old state may accept a
+    /// password or a permission that was revoked.
     package var areStale = false
     let node: Node
     let authorizer: Authorizer
     private let proposer: Proposer
     private let proxy: LeaderProxy
+    private let refusals: RefusalVerifier
     private let metrics: GatewayMetrics
     /// Queue of password comparisons. Each takes milliseconds on purpose, so that guessing is slow.
     private let passwords = FairQueue()
@@ -34,11 +41,15 @@ package final class UserOperations {
     /// Log index of each user's last proposed tag `administrator`.
     private var promotions: [ByteString: UInt64] = [:]
 
-    init(node: Node, authorizer: Authorizer, proposer: Proposer, proxy: LeaderProxy, metrics: GatewayMetrics) {
+    init(
+        node: Node, authorizer: Authorizer, proposer: Proposer, proxy: LeaderProxy, refusals: RefusalVerifier,
+        metrics: GatewayMetrics
+    ) {
         self.node = node
         self.authorizer = authorizer
         self.proposer = proposer
         self.proxy = proxy
+        self.refusals = refusals
         self.metrics = metrics
         proposer.onOwnCommands = { [unowned self] in onProposed($0) }
         proxy.serve(CompleteCredentialsCall.self) { call, _, respond in
@@ -54,11 +65,11 @@ package final class UserOperations {
 
     // MARK: Passwords
 
-    /// Checks a password on a worker thread. `completion` gets nil for a wrong name or password. It is not called once
-    /// the client `isAbandoned`. The first match with an imported hash gives the user SCRAM credentials.
+    /// Checks a password on a worker thread. `completion` is not called once the client `isAbandoned`. The first match
+    /// with an imported hash gives the user SCRAM credentials.
     package func check(
         _ password: ByteSlice, of user: ByteString, from host: ByteString, isAbandoned: @escaping () -> Bool,
-        _ completion: @escaping (PasswordProof?) -> Void
+        _ completion: @escaping (PasswordVerdict) -> Void
     ) {
         let (mechanism, stored) = credential(of: user, nil)
         let hash = stored.isPending ? node.replica.broker.accounts[user]?.hash : nil
@@ -76,14 +87,19 @@ package final class UserOperations {
             node.replica.compute(compare) { [self] proofs in
                 defer { done() }
                 if isAbandoned() { return }
-                let proof = proofs.first { isCurrent($0, of: user) }
-                // The user was written meanwhile, perhaps with the same password.
-                if proof == nil, !proofs.isEmpty {
-                    return check(password, of: user, from: host, isAbandoned: isAbandoned, completion)
+                if let proof = proofs.first(where: { isCurrent($0, of: user) }) {
+                    if hash != nil, !isDefault { store(proofs.map(\.credential), of: user) }
+                    return completion(.accepted(proof))
                 }
-                if proof == nil { metrics.failedAuthentications += 1 }
-                if proof != nil, hash != nil, !isDefault { store(proofs.map(\.credential), of: user) }
-                completion(proof)
+                refusals.verify(basedOn: refusals.version) { [unowned self] verdict in
+                    if isAbandoned() { return }
+                    // The user was written meanwhile, perhaps with this password.
+                    if verdict != .unknown, !proofs.isEmpty || credential(of: user, nil).credential != stored {
+                        return check(password, of: user, from: host, isAbandoned: isAbandoned, completion)
+                    }
+                    metrics.failedAuthentications += 1
+                    completion(verdict == .unknown ? .unknown : .refused)
+                }
             }
         }
     }

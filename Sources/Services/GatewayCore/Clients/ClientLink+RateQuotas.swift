@@ -23,7 +23,7 @@ struct RateQuotaUsage {
 }
 
 /// Throttling as in KIP-219: a response tells the client how long to wait; meanwhile the link does not read.
-extension ClientLink: Throttled {
+extension ClientLink: PermissionsDelegate {
     /// Looks up the client's quotas and starts timing a request. Call this before the request is handled. `clientID` is
     /// the name that the client gives itself in the request.
     package func beginRateQuotas(clientID: ByteSlice?) {

@@ -37,6 +37,9 @@ package final class ClientLink {
     /// Whether the link stops reading while the log is congested. Sessions with their own backpressure set this to
     /// false.
     package var pausesWhenCongested = true
+    /// Whether a denial by `permissions` waits for the `RefusalVerifier`. Sessions whose operations the leader checks
+    /// set this to false.
+    package var verifiesRefusals = true
     /// Whether the idle timeout is off, because the protocol has its own way to find dead clients.
     package var mayBeSilent = false
     /// Whether the session wants an `onSent` call once the connection's queue is empty, because it has more to send.
@@ -51,6 +54,8 @@ package final class ClientLink {
     private var session: (any ClientSession)?
     /// Whether the connection was told to close. Frames that it still delivers are dropped.
     private var isClosing = false
+    /// Whether responses and further requests wait for the `RefusalVerifier`.
+    private(set) var isVerifyingRefusal = false
     private var isDirty = false
     package private(set) var isPaused = false
     /// Beginning of the present pause. A wait for a rate quota counts only if the client has hung up meanwhile.
@@ -145,9 +150,9 @@ package final class ClientLink {
     }
 
     /// Called when the connection has read to the end of its input. Returns true, and stops reading, if the session
-    /// must handle earlier input first. The connection then finds the end again later.
+    /// must handle earlier input first, or a refusal is still to be sent. The connection finds the end again later.
     package func postponeEnd() -> Bool {
-        guard isOpen, session?.needsTimeForInput == true else { return false }
+        guard isOpen, isVerifyingRefusal || session?.needsTimeForInput == true else { return false }
         pause()
         return true
     }
@@ -169,7 +174,7 @@ package final class ClientLink {
     /// Sends the responses that are ready, then closes the connection. `reason` is for the log.
     package func close(reason: String) {
         guard isOpen else { return }
-        session?.sendReady()
+        if !isVerifyingRefusal { session?.sendReady() }
         isClosing = true
         dropUnhandled()
         connection?.close(reason: reason)
@@ -180,6 +185,25 @@ package final class ClientLink {
     func dismiss(reason: String, mayDrain: Bool = false) {
         if isOpen { session?.onDismissed(reason: reason) }
         if !mayDrain || !isDraining { close(reason: reason) }
+    }
+
+    /// Closes the connection, unless the session does that itself. The hub calls this at each tick of an outage.
+    func close(for outage: Outage) {
+        let reason = "this node cannot serve clients: \(outage)"
+        if session?.onOutage(reason: reason) != true { close(reason: reason) }
+    }
+
+    /// Withholds all responses until the leader has confirmed a refusal. Otherwise closes the connection without them,
+    /// so that the client tries again. A forwarded request has passed a read barrier already.
+    package func onRefusal() {
+        guard isOpen, verifiesRefusals, !isForwarded, !exchange(&isVerifyingRefusal, with: true) else { return }
+        hub.refusals.verify(basedOn: hub.refusals.version) { [weak self] verdict in
+            guard let self, isOpen else { return }
+            guard verdict == .confirmed else { return dismiss(reason: RefusalVerifier.reason) }
+            isVerifyingRefusal = false
+            flush()
+            release()
+        }
     }
 
     /// Closes the connection now, without the responses that are not sent yet.
@@ -205,15 +229,12 @@ package final class ClientLink {
         activity.hasSentRequest = true
         summary.receivedBytes += frame.count
         if replica.lacksState { return refuse(frame, "this node does not have the cluster's state yet") }
-        if !held.isEmpty { return hold(frame) }
+        if !held.isEmpty || isVerifyingRefusal { return hold(frame) }
         if hub.awaitsImport, !isForwarded {
             let mayWait = (hub.now - openedAt).wholeMilliseconds < hub.settings.importWaitMilliseconds
             return mayWait ? holdForLeader(frame) : refuse(frame, GatewayHub.importReason)
         }
-        if hub.users.areStale, !isForwarded, mustLogIn || !permissions.areUnlimited {
-            let mayWait = (hub.now - openedAt).wholeMilliseconds < UserOperations.staleWaitMilliseconds
-            return mayWait ? holdForLeader(frame) : refuse(frame, UserOperations.staleReason)
-        }
+        if hub.users.areStale, !isForwarded, mustLogIn || !permissions.areUnlimited { return holdForLeader(frame) }
         if replica.isTransferringLeadership, !isForwarded { return holdForLeader(frame) }
         session?.receive(frame)
         pauseIfFull()
@@ -324,7 +345,7 @@ package final class ClientLink {
 
     func flush() {
         isDirty = false
-        guard isOpen else { return }
+        guard isOpen, !isVerifyingRefusal else { return }
         session?.sendReady()
         session?.onSent()
         if isPaused { resumeIfDrained() } else { recount() }

@@ -464,9 +464,11 @@ package final class QueueSession {
 
     // MARK: No leader
 
+    package var awaitsLeader: Bool { state == .detached || state == .attaching }
+
     /// Blocks, and at last ends, a session without a leader. `elapsed` is the time since the last call.
     func tick(elapsed: Duration, _ timeouts: SessionTimeouts) {
-        guard state == .detached || state == .attaching, delegate != nil else { return }
+        guard awaitsLeader, delegate != nil else { return }
         detachedTime = detachedTime + elapsed
         guard detachedTime >= timeouts.block else { return }
         if identity.isNew || detachedTime >= timeouts.close {
@@ -490,7 +492,7 @@ package final class QueueSession {
     }
 
     /// Gives up everything that the client will retry, and tells the protocol to close the connection.
-    func lose(_ failure: String) {
+    package func lose(_ failure: String) {
         guard loss == nil else { return }
         finishOpenOperation()
         loss = .inDoubt

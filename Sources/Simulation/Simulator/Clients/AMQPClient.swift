@@ -14,6 +14,10 @@ class AMQPClient {
     private struct Session {
         /// Whether the client has asked for messages or for an exclusive queue.
         var hasClaims = false
+        /// Whether the node has turned on confirms or transactions for channel 1, and that is still open.
+        var isSelected = false
+        /// Whether the client may have published without either. An outage need not close its connection then.
+        var hasUnconfirmedPublishes = false
         var isBlocked = false
         var isClosing = false
         /// Last known `QueueSessions.resumedCount` of the node.
@@ -232,6 +236,7 @@ class AMQPClient {
 
     private var contact: LeaderContact { sessions.contacts[machine] }
     private var timeouts: SessionTimeouts { sessions.plan.timeouts }
+    private var outageTimeout: Duration { simulation.plan.gateways.outageTimeout }
 
     /// `QueueSessions.resumedCount` of the connection's process; nil if that has exited.
     private var resumedCount: Int? {
@@ -247,7 +252,9 @@ class AMQPClient {
             if isPatient, now > socket.lastResponseArrival + timeout { disconnect() }
             return
         }
-        check(contact.checkDelay(of: "closed its connection", timeout: timeouts.close, now: now))
+        let mayStay = !session.isSelected || session.hasUnconfirmedPublishes || session.isClosing
+        let limit = mayStay ? timeouts.close : min(timeouts.close, outageTimeout)
+        check(contact.checkDelay(of: "closed its connection", timeout: limit, now: now))
         guard !session.isBlocked, !session.isClosing else { return }
         check(contact.checkDelay(of: "blocked its connection", timeout: timeouts.block, now: now))
     }
@@ -274,7 +281,7 @@ class AMQPClient {
         let limit = session.map { min($0.hasClaims ? timeouts.claims : timeouts.publisher, timeouts.close) }
         // The first tick after a pause counts up to 250 ms, also for a connection that has just begun.
         let life = connectedAt - min(connectedAt, 250_000)...simulation.now
-        check(contact.checkReason(for: "closed", during: life, timeout: limit ?? timeouts.block))
+        check(contact.checkReason(for: "closed", during: life, timeout: min(limit ?? timeouts.block, outageTimeout)))
     }
 
     // MARK: Sending
@@ -283,6 +290,8 @@ class AMQPClient {
         writer.method(method, channel: number)
         switch method {
         case .consume, .get: session?.hasClaims = true
+        case .channelOpen, .channelClose, .channelCloseOk: session?.isSelected = false
+        case .publish where number > 1 || session?.isSelected == false: session?.hasUnconfirmedPublishes = true
         case .queueDeclare(_, let options, _) where options.contains(.exclusive): session?.hasClaims = true
         default: break
         }
@@ -369,6 +378,7 @@ class AMQPClient {
     private func onResponse(_ method: AMQPMethod) throws {
         guard !calls.isEmpty else { throw ViolationError("\(method), which nobody asked for") }
         replies += 1
+        if isOpen, method == .confirmSelectOk || method == .txSelectOk { session?.isSelected = true }
         calls.removeFirst()(method)
     }
 }

@@ -119,6 +119,12 @@ final class ClientSocket: ClientConnection {
     }
 
     private func open(at machine: Machine) -> ClientLink? {
+        if machine.gateways?.outage != nil {
+            simulation.coverage[.connectionRefused] += 1
+            close(reason: "the client ports are closed")
+            endSession()
+            return nil
+        }
         let user = simulation.plan.mixed.has(.tenants) ? Tenants.user(ofClient: client) : nil
         // A real node that lacks the rules does not know the user either, and refuses the login.
         if user != nil, machine.node?.replica.broker.acls.entries.isEmpty == true {

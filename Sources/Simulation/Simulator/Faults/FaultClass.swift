@@ -153,6 +153,8 @@ package enum FaultClass: String, CaseIterable, Sendable {
     case sessionResumed = "session-resumed"
     case sessionBlocked = "session-blocked"
     case sessionLost = "session-lost"
+    // Sessions: a node without a leader has refused a connection of any protocol.
+    case connectionRefused = "connection-refused"
     // Sessions: a node has kept the unconfirmed publishes of a lost session. It counts once in a run.
     case publishKept = "publish-kept"
     // Sessions: a node without a leader has nacked a publish, and a publish has closed its channel.

@@ -81,7 +81,6 @@ struct RocketMQPlan: Sendable {
         settings.consumers.lockRefusalHold = .milliseconds(100)
         settings.consumers.lockTimeout = .milliseconds(200)
         settings.sendTimeout = .milliseconds(choices.pick("rocketmq.send-timeout-ms", [200, 600, 2_000]))
-        settings.maximumTimeWithoutLeader = .milliseconds(choices.pick("rocketmq.without-leader-ms", [300, 2_000]))
         settings.consumers.probePause = .milliseconds(200)
         settings.consumers.offsetInterval = .milliseconds(200)
         settings.consumers.offsetLifetime = .milliseconds(
@@ -91,7 +90,6 @@ struct RocketMQPlan: Sendable {
         settings.grpc.renewalTime = .microseconds(SubscriptionPlan.renewalTime)
         settings.grpc.renewalInterval = .microseconds(SubscriptionPlan.renewalTime / 3)
         settings.grpc.maximumSilence = .seconds(1)
-        settings.grpc.maximumTimeWithoutLeader = .seconds(1)
         return settings
     }
 }

@@ -324,6 +324,7 @@ package struct SimulationPlan: Sendable {
         // timeouts, that must come before it nacks and blocks.
         let block = Int(sessions.timeouts.block.wholeMilliseconds)
         if block <= gateways.leaderWaitMilliseconds { gateways.leaderWaitMilliseconds = block / 2 }
+        gateways.outageTimeout = .milliseconds(choices.pick("outage-ms", [1_100, 2_000, 3_000]))
         gateways.idleWriterTime = .milliseconds(choices.pick("idle-writer-ms", [100, 10_000]))
         rocketMQSettings = RocketMQPlan.shortenedSettings(choices)
     }

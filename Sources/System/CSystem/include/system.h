@@ -69,6 +69,9 @@ void holdfast_address_text(const struct holdfast_address *address, char *text, s
 void holdfast_error_text(int error, char *text, size_t capacity);
 
 int holdfast_listen(const struct holdfast_address *address, int backlog);
+/// Makes a listening socket refuse connections. It keeps its port, so no other socket can take that meanwhile.
+int holdfast_suspend_listening(int fd);
+int holdfast_resume_listening(int fd, int backlog);
 /// Returns the port that the socket is bound to.
 int holdfast_local_port(int fd);
 /// Returns the socket of the next connection (non-blocking, close-on-exec), or -EAGAIN if there is none.

@@ -7,13 +7,14 @@ final class Acceptor {
     let port: UInt16
     /// Called for each new connection. The callback owns the non-blocking descriptor, and must close it.
     var onAccept: ((Int32, SocketAddress) -> Void)?
-    /// Called when accepting fails for lack of descriptors or memory. The acceptor tries again after a pause.
+    /// Called when accepting or listening fails, as for lack of descriptors. The acceptor tries again after a pause.
     var onFailure: ((SystemError) -> Void)?
 
     private let loop: EventLoop
     private let host: String
     private let descriptor: Int32
     private var retryTimer: TimerID?
+    private var isListening = true
     private var isClosed = false
 
     private static let backlog: Int32 = 1024
@@ -48,8 +49,32 @@ final class Acceptor {
         isClosed = true
         onAccept = nil
         if let retryTimer { loop.cancel(retryTimer) }
-        loop.unregister(descriptor)
+        if isListening { loop.unregister(descriptor) }
         holdfast_close(descriptor)
+    }
+
+    /// Makes the port refuse connections, or accept them again. The port must not be one that the system has chosen.
+    /// After a failure, `onFailure` is called, and the acceptor tries again.
+    func setListening(_ isWanted: Bool) {
+        guard !isClosed else { return }
+        if let timer = retryTimer.take() {
+            loop.cancel(timer)
+            if isListening { loop.setInterest(descriptor, .readable) }
+        }
+        guard isWanted != isListening else { return }
+        do throws(SystemError) {
+            let result =
+                isWanted ? holdfast_resume_listening(descriptor, Self.backlog) : holdfast_suspend_listening(descriptor)
+            if result < 0 { throw SystemError("listening", hostAndPort(host, port), errno: -result) }
+            if isWanted { try loop.register(descriptor, .readable, self) } else { loop.unregister(descriptor) }
+            isListening = isWanted
+        } catch {
+            onFailure?(error)
+            retryTimer = loop.schedule(after: Self.retryDelay) { [weak self] in
+                self?.retryTimer = nil
+                self?.setListening(isWanted)
+            }
+        }
     }
 
     /// Stops accepting for a short time. The listening socket stays readable, so the loop would otherwise spin.
@@ -66,7 +91,7 @@ final class Acceptor {
 
 extension Acceptor: EventHandler {
     func ready(_ events: Readiness) {
-        for _ in 0..<Self.acceptsPerTurn where !isClosed {
+        for _ in 0..<Self.acceptsPerTurn where isListening && !isClosed {
             var address = holdfast_address()
             let accepted = holdfast_accept(descriptor, &address)
             if accepted >= 0 {

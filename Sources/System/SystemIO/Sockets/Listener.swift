@@ -61,6 +61,9 @@ package final class Listener {
     /// Stops accepting; open connections stay.
     package func close() { acceptor?.close() }
 
+    /// Makes the port refuse connections, or accept them again. Open connections stay.
+    package func setListening(_ isWanted: Bool) { acceptor?.setListening(isWanted) }
+
     package func closeConnections(_ reason: String) {
         for (_, connection) in connections { connection.close(.closedLocally(reason)) }
     }

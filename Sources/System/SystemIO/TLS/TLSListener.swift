@@ -12,7 +12,12 @@ package final class TLSListener {
         package let peer: String
     }
 
-    private let commands: Mailbox<Void>
+    private enum Command {
+        case setListening(Bool)
+        case close
+    }
+
+    private let commands: Mailbox<Command>
     private let sockets: Mailbox<(descriptor: Int32, peer: String)>
     private let clients: TLSClients
 
@@ -35,7 +40,15 @@ package final class TLSListener {
                 clients.socketCount.add(1, ordering: .relaxed)
                 clients.accept(descriptor, peer: address.description)
             }
-            commands = loop.makeMailbox { _ in acceptor?.close() }
+            acceptor?.onFailure = { logger.warning("a port cannot accept connections", ["reason": $0.description]) }
+            commands = loop.makeMailbox {
+                for command in $0 {
+                    switch command {
+                    case .setListening(let isWanted): acceptor?.setListening(isWanted)
+                    case .close: acceptor?.close()
+                    }
+                }
+            }
             sockets = loop.makeMailbox { for socket in $0 { clients.accept(socket.descriptor, peer: socket.peer) } }
             // From here on, only the new thread uses the loop.
             nonisolated(unsafe) let thread = loop
@@ -55,7 +68,10 @@ package final class TLSListener {
     }
 
     /// Stops accepting; open connections stay.
-    package func close() { commands.post(()) }
+    package func close() { commands.post(.close) }
+
+    /// See `Listener.setListening`.
+    package func setListening(_ isWanted: Bool) { commands.post(.setListening(isWanted)) }
 }
 
 /// Clients of one `TLSListener`. For the TLS thread only, except for `socketCount`.

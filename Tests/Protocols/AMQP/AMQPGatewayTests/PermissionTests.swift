@@ -179,6 +179,16 @@ struct PermissionTests {
         #expect(try admin.drain() == ["old"])
     }
 
+    @Test func furtherChangesOfTheRulesDoNotEndTheConnectionOfADeniedConsumer() throws {
+        let client = try cluster.connect(user: "ann")
+        try client.call(.consume())
+        cluster.propose(.access(.add([Self.rule(.read, "q", isDenial: true)])))
+        while cluster.gateway.hub.authorizer.refusalCount == 0, cluster.nodes.step() {
+            cluster.propose(.access(.add([Self.rule(.read, "other")])))
+        }
+        #expect(try client.ending(after: .empty) == "channel 403" && client.socket.closeReason == nil)
+    }
+
     @Test func aRemovedRuleEndsARunningConsumer() throws {
         let client = try cluster.connect(user: "ann")
         try client.call(.consume())

@@ -124,7 +124,7 @@ struct PublishTests {
         let late = cluster.dial()
         late.send(.login(), .opening())
         cluster.nodes.run(milliseconds: 5_000)
-        #expect(try late.ending() == "connection 320")
+        #expect(try late.ending() == "open" && late.socket.closeReason != nil)
         #expect(cluster.gateway.metrics.heldBytes == 0)
     }
 

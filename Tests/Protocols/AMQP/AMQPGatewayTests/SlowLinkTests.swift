@@ -83,10 +83,7 @@ struct SlowLinkTests {
         let client = cluster.dial()
         client.send(.login(), .opening())
         cluster.nodes.run(milliseconds: 6_000)
-        let texts = try client.replies().compactMap { reply -> String? in
-            if case .connectionClose(let close) = reply.method { "\(close.text)" } else { nil }
-        }
-        #expect(texts.map { $0.hasPrefix("CONNECTION_FORCED - the leader has not stored this session") } == [true])
+        #expect(client.socket.closeReason?.hasPrefix("CONNECTION_FORCED - the leader has not stored this") == true)
     }
 
     /// The deliveries hold up the statuses of the follower's other channels for seconds.

@@ -15,25 +15,21 @@ struct AddressTests {
             count: count,
             rocketMQ: {
                 $0.ownAddresses[RocketMQListener.plain.rawValue] = .init(endpoint, ipv4: ipv4)
-                $0.maximumTimeWithoutLeader = .milliseconds(300)
                 $0.consumers.rewindPause = .milliseconds(100)
             })
     }
 
-    /// The followers of `RocketMQCluster` know that node 1 advertises node1:9801, and so on.
-    @Test(.slow) func aNodeWithoutALeaderClosesConnectionsOnlyIfItsAddressIsShared() throws {
+    /// Routes cannot move the clients of node 2, which shares the address of node 1.
+    @Test(.slow) func aNodeWithoutALeaderClosesItsConnections() throws {
         let cluster = try cluster(at: Endpoint(host: "node1", port: 9801), ipv4: "10.0.0.1")
         let (alone, sharing) = (cluster.nodes.member(1), cluster.nodes.member(2))
         let clients = try [alone, sharing].map { try cluster.connect(to: $0) }
         for client in clients { #expect(try client.code(.send("m")) == .success) }
         for machine in [alone, sharing] { cluster.isolate(machine) }
-        cluster.run(milliseconds: 3000)
-        for client in clients {
-            #expect(try TopicRoute(body: try client.call(.route("t")).body).brokers.count == 1)
-            client.post(.send("m"))
-        }
-        cluster.settle()
-        #expect(clients.map(\.closeReason) == [nil, "this node has no leader"])
+        cluster.run(milliseconds: 2000)
+        for client in clients { #expect(try TopicRoute(body: try client.call(.route("t")).body).brokers.count == 1) }
+        cluster.run(milliseconds: 2500)
+        #expect(clients.allSatisfy { $0.closeReason == "this node cannot serve clients: it has no leader" })
     }
 
     @Test func withoutAnIPv4AddressOnlyCppPushConsumersAreStopped() throws {

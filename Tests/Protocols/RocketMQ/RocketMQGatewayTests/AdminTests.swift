@@ -52,7 +52,7 @@ struct AdminTests {
     }
 
     @Test(.slow) func topicsAreCreatedGrownAndDeletedWithANodeDown() throws {
-        let cluster = try RocketMQCluster()
+        let cluster = try RocketMQCluster(clients: { $0.outageTimeout = .hours(1) })
         cluster.nodes.crash(cluster.followers[1], losesPower: false)
         let client = try cluster.connect()
         for count in [2, 2, 3] {

@@ -86,10 +86,12 @@ struct RetryTests {
         client.post(.sendBack(locator, level: 4))
         cluster.run(milliseconds: 10_000)
         client.disconnect()
+        cluster.isolate(cluster.followers[0], false)
+        let hub = client.gateway.hub
+        while hub.outage != nil { if !cluster.nodes.step() { cluster.run(milliseconds: 1) } }
+        #expect(client.gateway.metrics.retries == 0)
         let second = try cluster.connect()
         second.post(.commit(1))
-        cluster.isolate(cluster.followers[0], false)
-        let hub = second.gateway.hub
         #expect(cluster.nodes.run(until: { !hub.broker.offsets(ofGroup: "g").isEmpty }))
         #expect(second.gateway.metrics.retries == 1)
         #expect(try second.message(at: 0, of: "%RETRY%g").body.text == "m")

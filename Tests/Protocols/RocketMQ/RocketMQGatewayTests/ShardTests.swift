@@ -101,14 +101,10 @@ struct ShardTests {
         shards.run()
         for follower in shards[1].followers { shards[1].nodes.crash(follower, losesPower: false) }
         shards.run(milliseconds: 4000)
-        let client = try shards[1].connect(to: shards[1].leader)
-        let response = try client.response(to: client.post(.send("m")), withinMilliseconds: 0)
-        #expect(response.responseCode == .serviceNotAvailable)
+        #expect(shards[1].leader.gateways?.outage == .noLeader)
         shards.run(milliseconds: 5000)
-        for (cluster, node) in [(shards[0], shards[0].leader), (shards[1], shards[1].leader)] {
-            #expect(try names("t", at: cluster, node) == ["holdfast-0"])
-            #expect(try names("one", at: cluster, node) == ["holdfast-1"])
-        }
+        #expect(try names("t", at: shards[0], shards[0].leader) == ["holdfast-0"])
+        #expect(try names("one", at: shards[0], shards[0].leader) == ["holdfast-1"])
         #expect(try shards[0].connect().code(.send("m")) == .success)
     }
 
@@ -122,7 +118,7 @@ struct ShardTests {
             let brokers = try route("t", at: shards[0], node).brokers
             #expect(brokers.map(\.name) == Self.both && brokers.last?.address != "node\(old.id):980\(old.id)")
         }
-        #expect(try names("t", at: shards[1], old) == Self.both)
+        #expect(old.gateways?.shards?.isOwnUnreachable == false)
     }
 
     /// Schedule 4.

@@ -31,7 +31,7 @@ struct TopicTests {
         try cluster.createTopic("fifo", partitions: 2, [ConfigCatalog.secondBrokerName: "true", fifo: "fifo"])
         #expect(try route(client, "t") == names(first) && route(client, "fifo") == names(first))
         cluster.isolate(first)
-        cluster.run(milliseconds: 3000)
+        cluster.run(milliseconds: 2500)
         #expect(try [names(cluster.leader), names(cluster.followers[1])].contains(route(client, "t")))
     }
 
@@ -46,7 +46,7 @@ struct TopicTests {
         #expect(try route(client, "%RETRY%g") == names(first, partitions: 1))
         for topic in ["new", "%DLQ%g"] { #expect(try client.code(.route(ByteString(topic))) == .topicNotExist) }
         cluster.isolate(first)
-        cluster.run(milliseconds: 3000)
+        cluster.run(milliseconds: 2500)
         #expect(try route(atLeader) == names(leader, second))
         #expect(try route(try cluster.connect(to: second)) == names(second, leader))
         #expect(try [names(leader, second), names(second, leader)].contains(route(client)))

@@ -50,7 +50,9 @@ extension AMQPSession {
     /// Closes the socket of a client that has not answered `connection.close`. An orderly close would discard further
     /// publishes while the client's writes succeed. It could also write deliveries that are requeued.
     func endDrain() {
-        if hasLatePublishes || !unwritten.isEmpty { return link.abort(reason: closeReason) }
+        if hasLatePublishes || !unwritten.isEmpty {
+            return link.abort(reason: closeReason)
+        }
         transition(to: .closed, reason: closeReason)
         closeLink()
     }
@@ -73,9 +75,12 @@ extension AMQPSession {
 }
 
 extension Channel {
-    /// Whether the channel should last until the socket closes. A mere consumer ends at once, to free its messages.
+    /// Whether the channel should last until the socket closes. A mere consumer ends at once, to free its messages,
+    /// unless no leader could learn of that.
     var needsDrain: Bool {
-        queues.hasUnwritten || isDraining && (queues.isUnconfirmed || incoming != nil || consumerBytes == 0)
+        queues.hasUnwritten
+            || isDraining
+                && (queues.isUnconfirmed || incoming != nil || consumerBytes == 0 || session.link.hub.outage != nil)
     }
 
     /// Handles a frame while the channel `isDraining`. Methods other than publishes and settlements end that, because

@@ -108,6 +108,14 @@ extension AMQPSession {
         closeLink()
     }
 
+    /// Closes the socket for a reason on the node's side, in a way after which clients try again. Bunny exits after a
+    /// `connection.close`. RabbitMQ's Java client takes a close before `connection.tune` for a wrong password.
+    func abandonHandshake(reason: String) {
+        if phase == .awaitsStartOk { sendTune() }
+        transition(to: .closed, reason: reason)
+        closeLink()
+    }
+
     // MARK: Authentication
 
     private func logIn(_ mechanism: ByteString, _ response: ByteString) throws(AMQPError) {
@@ -165,10 +173,14 @@ extension AMQPSession {
     // MARK: Tuning and opening
 
     private func offerTune(to user: ByteString) {
-        let settings = gateway.settings
         parameters.user = ByteString(user)
         input.maximumFrame = Self.bytesBeforeLogin
         phase = .awaitsTuneOk
+        sendTune()
+    }
+
+    private func sendTune() {
+        let settings = gateway.settings
         send(
             .connectionTune(
                 channelMax: settings.maximumChannels, frameMax: UInt32(settings.maximumFrame),

@@ -66,6 +66,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
         self.link = link
         timeLeft = link.hub.settings.access.loginMilliseconds
         link.pausesWhenCongested = false
+        link.verifiesRefusals = false
     }
 
     // MARK: ClientSession
@@ -133,6 +134,24 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     }
 
     func onDismissed(reason: String) { fail(AMQPError(.connectionForced, reason)) }
+
+    /// A client that publishes without confirms cannot tell which messages to send again. So its connection waits for
+    /// `SessionTimeouts.close`, and a short outage loses nothing.
+    func onOutage(reason: String) -> Bool {
+        if mayPublishUnconfirmed { return true }
+        if let queueSession, queueSession.awaitsLeader {
+            queueSession.lose(reason)
+        } else {
+            onDismissed(reason: reason)
+        }
+        return true
+    }
+
+    /// Whether a channel has published without confirms, or no channel has shown another purpose yet.
+    private var mayPublishUnconfirmed: Bool {
+        channels.values.contains(where: \.queues.isUnconfirmed)
+            || !channels.isEmpty && channels.values.allSatisfy { $0.isUnconfirmed && $0.consumerBytes == 0 }
+    }
 
     func onEnd() {
         transition(to: .closed, reason: "")
@@ -204,6 +223,7 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
                 gateway.onWarning?(link.client.host, error.description)
                 if error.isUnsupported { link.note(.refused, reason: error.description) }
             }
+            if !isClientError, phase != .open { return abandonHandshake(reason: error.description) }
             if phase == .awaitsStartOk, error.code == .accessRefused, !parameters.supportsAuthenticationFailure {
                 transition(to: .closed, reason: error.description)
                 return closeLink()

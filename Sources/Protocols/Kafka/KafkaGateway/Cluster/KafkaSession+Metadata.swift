@@ -10,10 +10,8 @@ extension KafkaSession {
     /// Metadata (key 3). This node responds if it knows all requested topics. Otherwise the request goes to the leader,
     /// because this node's state may be stale. The leader also creates missing topics, if that is allowed.
     func metadata(_ header: KafkaRequestHeader, _ request: MetadataRequest, frame: ByteSlice) {
-        if shouldRedirect() { return link.close(reason: "no leader known here; the other nodes may know one") }
         noteInternalTopics(in: request)
         let describer = MetadataDescriber(for: self, header, request)
-        // Without a leader, respond from this node's state. Clients soon retry.
         guard mayBeStale(request), replica.leaderID != nil else {
             return describer.respond(reserve(holding: 0), errors: [:], isAuthoritative: false)
         }
@@ -57,22 +55,14 @@ extension KafkaSession {
         view.topicNumber(named: name) == nil && TopicName.invalidReason(of: name) == nil
     }
 
-    /// Whether a request for the leader's address waits until the current election ends. If Metadata names no leader,
-    /// librdkafka may treat partitions as missing for minutes. If FindCoordinator fails three times on one connection,
-    /// its transactional producer stops asking and hangs.
-    func mustWaitForElection(_ header: KafkaRequestHeader) -> Bool {
-        (header.apiKey == .metadata || header.apiKey == .findCoordinator) && !link.isForwarded && gateway.hub.isElecting
-    }
-
-    /// Whether to close the connection, so that the client tries another node, because this node may be cut off from
-    /// the leader. The first leaderless response is still sent, because it lists the other nodes.
-    private func shouldRedirect() -> Bool {
-        guard !link.isForwarded, replica.leaderID == nil else {
-            hasReportedNoLeader = false
-            return false
-        }
-        defer { hasReportedNoLeader = true }
-        return hasReportedNoLeader
+    /// Whether the request asks for the leader's address, and this node knows none.
+    ///
+    /// Such a request waits during an election: if Metadata names no leader, librdkafka may treat partitions as missing
+    /// for minutes. Later, the connection closes after the response, so that the client asks another node. Besides,
+    /// librdkafka's transactional producer hangs once FindCoordinator has failed three times on one connection.
+    func asksForUnknownLeader(_ header: KafkaRequestHeader) -> Bool {
+        (header.apiKey == .metadata || header.apiKey == .findCoordinator) && !link.isForwarded
+            && replica.leaderID == nil
     }
 
     private func createMissing(

@@ -13,8 +13,9 @@ extension KafkaSession {
         else {
             return describeConfigs(header, request, reserve(holding: 0))
         }
-        let reply = { (call: DispatchedRequest) in call.session.describeConfigs(header, request, call.ticket) }
-        runOnLeader(header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, execute: reply, refusal: reply)
+        runOnLeader(
+            header, frame: frame, timeoutMs: nil, expecting: Self.expectedBytes, isRead: true,
+            execute: { $0.session.describeConfigs(header, request, $0.ticket) }, refusal: { $0.closeConnection() })
     }
 
     private func describeConfigs(

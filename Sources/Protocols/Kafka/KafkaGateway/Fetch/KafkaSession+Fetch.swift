@@ -10,6 +10,8 @@ extension KafkaSession {
     /// Fetch (key 1). In all later steps, the request's `sessionId` is the one for the response.
     func fetch(_ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice) {
         if request.isIncremental { return continueSession(header, request, frame: frame) }
+        isPromptingRejoin = mustPromptRejoin(header)
+        defer { isPromptingRejoin = false }
         var request = request
         let opens = request.sessionEpoch == 0
         let route = route(of: request)
@@ -25,6 +27,14 @@ extension KafkaSession {
             replica.announceCommit()
         }
         search(header, request, frame: frame)
+    }
+
+    /// Whether this is the first fetch in this term of a consumer that may be one of the `StrandedMembers`.
+    private func mustPromptRejoin(_ header: KafkaRequestHeader) -> Bool {
+        guard checkedTerm != replica.term, gateway.coordinator.refusal == nil else { return false }
+        checkedTerm = replica.term
+        let client = StrandedMembers.Client(id: header.clientIdText ?? "", host: "/\(link.client.host)")
+        return gateway.coordinator.stranded.contains(client, now: gateway.hub.now)
     }
 
     private func continueSession(_ header: KafkaRequestHeader, _ request: FetchRequest, frame: ByteSlice) {
@@ -59,6 +69,7 @@ extension KafkaSession {
 
     func route(of request: FetchRequest) -> FetchRoute {
         if request.replicaId == KafkaGateway.debuggingReplica { return .own }
+        if isPromptingRejoin { return .notLeader }
         if gateway.hub.isActiveLeader, gateway.hub.now < redirects.pausedUntil { return .own }
         return gateway.followerReads.route(rack: request.rackId, listener: link.client.listener)
     }

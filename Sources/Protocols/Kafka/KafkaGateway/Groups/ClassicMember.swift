@@ -23,6 +23,8 @@ final class ClassicMember {
     private(set) var sync: ((SyncGroupResponse) -> Void)?
     /// Whether the member has asked for the assignment of this generation.
     private(set) var hasSynced = false
+    /// False for a member from the log, until it sends a request.
+    private(set) var hasMadeContact = true
 
     init(_ request: JoinGroupRequest, id: ByteString, client: GroupClient, now: Instant) {
         self.id = id
@@ -52,12 +54,16 @@ final class ClassicMember {
         assignment = stored.assignment
         hasSynced = true
         touch(now)
+        hasMadeContact = false
     }
 
     var rebalanceTimeout: Duration { .milliseconds(max(rebalanceMilliseconds, 0)) }
 
     /// Restarts the session timeout.
-    func touch(_ now: Instant) { deadline = now + .milliseconds(max(sessionMilliseconds, 0)) }
+    func touch(_ now: Instant) {
+        deadline = now + .milliseconds(max(sessionMilliseconds, 0))
+        hasMadeContact = true
+    }
 
     /// Whether the session has expired. It does not expire while a request of the member waits for its response.
     func isExpired(_ now: Instant) -> Bool { deadline <= now && join == nil && sync == nil }

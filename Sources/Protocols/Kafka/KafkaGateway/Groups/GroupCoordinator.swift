@@ -25,6 +25,7 @@ final class GroupCoordinator {
     /// Groups of earlier terms, whose pending requests have still to fail.
     private var retired: [Deque<any CoordinatedGroup>] = []
     var shareGroups = ShareGroups()
+    var stranded = StrandedMembers()
     var patterns = SharedMatches()
     /// Term for which the groups were loaded; nil while this node does not lead.
     private var term: UInt64?
@@ -62,6 +63,7 @@ final class GroupCoordinator {
         groupOfName = [:]
         consumerGroupOfName = [:]
         shareGroups = ShareGroups()
+        stranded = StrandedMembers()
         term = leadingTerm
         unloadedCount = term == nil ? 0 : permissions.view.storedGroups.count
         continueChangeOfTerm()
@@ -142,6 +144,7 @@ final class GroupCoordinator {
             store: { [unowned self] generation, completion in store(generation, completion) })
         group.user = user(of: stored.group)
         group.chargeStoredMembers()
+        stranded.add(group)
         enter(group)
         groupOfName[stored.group] = group
         return group
@@ -256,6 +259,7 @@ final class GroupCoordinator {
         guard term != nil else { return }
         let time = now
         shareGroups.expire(now: time)
+        stranded.tick(now: time)
         // New groups add to the budget, so that requests cannot leave idle groups faster than ticks drop them.
         let end = scans.spent + ClientScans.stepsPerTurn + Steps.item * exchange(&addedCount, with: 0)
         for _ in 0..<rotation.count {

@@ -24,7 +24,6 @@ extension KafkaSession {
 
     /// FindCoordinator (key 10): names the leader, for groups and transactions. Without a leader, clients ask again.
     func findCoordinator(_ header: KafkaRequestHeader, _ request: FindCoordinatorRequest) {
-        if closeIfStillCutOff() { return }
         let leader = gateway.brokers(by: link.client.listener).first { $0.id == gateway.controllerID }
         let keys = request.coordinatorKeys
         fill(reserve(holding: 0), header, from: keys) { [self] key -> FindCoordinatorResponse.Coordinator? in

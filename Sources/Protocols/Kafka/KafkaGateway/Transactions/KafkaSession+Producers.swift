@@ -21,11 +21,10 @@ extension KafkaSession {
                 return respond(header, Self.failed(error.code))
             }
         }
-        // Permission to write to any topic is enough, as in Kafka (KIP-679). This node refuses without a leader, too.
+        // Permission to write to any topic is enough, as in Kafka (KIP-679).
         if !permissions.allowWritingSomewhere, let refusal = permissions.refusal(.idempotentWrite) {
             return respond(header, Self.failed(refusal))
         }
-        if closeIfStillCutOff() { return }
         runOnLeader(
             header, frame: frame, timeoutMs: nil,
             execute: { [unowned self] call in

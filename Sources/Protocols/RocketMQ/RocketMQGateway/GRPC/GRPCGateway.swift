@@ -5,8 +5,6 @@ import HoldfastNode
 import HoldfastRocketMQWire
 
 package struct GRPCSettings: Sendable {
-    /// Time without a leader after which the node closes its connections. Only then do clients try another node.
-    package var maximumTimeWithoutLeader = Duration.seconds(5)
     /// Invisible time of a push consumer's messages, from their delivery and from each renewal.
     package var renewalTime = Duration.seconds(30)
     package var renewalInterval = Duration.seconds(10)
@@ -41,20 +39,13 @@ package final class GRPCGateway: Gateway {
     package var protocolID: ProtocolID { .rocketMQ }
     package var listeners: [ClientListener] { gateway.listeners }
 
-    /// Whether the transport may accept a connection. A client that is refused tries its next address.
-    package var acceptsClients: Bool { gateway.hub.timeWithoutLeader < gateway.settings.grpc.maximumTimeWithoutLeader }
-
     package func makeSession(_ link: ClientLink) -> any ClientSession {
         let session = GRPCSession(gateway.openSession(link))
         sessions[session.base.number] = session
         return session
     }
 
-    package func tick() {
-        consumers.tick()
-        if acceptsClients { return }
-        for number in sessions.keys.sorted() { sessions[number]?.link.close(reason: "this node has no leader") }
-    }
+    package func tick() { consumers.tick() }
 
     package func report(to page: inout MetricsPage, listeners: ListenerMetrics) {
         page.gauge("holdfast_rocketmq_grpc_connections", "open gRPC connections", sessions.count)

@@ -101,7 +101,6 @@ final class Sends {
         guard let key = partition(header.partition, of: topic, permissions), let target = recent else {
             return try lookUp(topic, header, request)
         }
-        if replica.leaderID == nil { try refuseIfSpread(topic, request) }
         if target.hasConflict {
             throw .unavailable("topic \(topic.name) is in several shards, and has FIFO or deduplication in one of them")
         }
@@ -125,14 +124,6 @@ final class Sends {
         }
         if grant.operation != .write { grant = gateway.topics.grantCopying(after: grant) }
         try store(send, header, to: key, with: grant, request.responder, mayBeLate: mayBeLate)
-    }
-
-    /// Refuses a send that another shard can take, if this node has long had no leader. A oneway send has no retry.
-    private func refuseIfSpread(_ topic: RocketMQTopic, _ request: Request) throws(RocketMQError) {
-        guard gateway.hub.timeWithoutLeader >= gateway.settings.maximumTimeWithoutLeader, !request.responder.isOneway,
-            gateway.routes.groups.isInOtherShard(topic)
-        else { return }
-        throw .unavailable("this node has no leader; send to another shard")
     }
 
     /// A consumer writes its own copy of a failed message if its send-back has failed. That needs permission to read.

@@ -71,7 +71,6 @@ final class RocketMQSession: ClientSession {
         }
         if command.isResponse { return gateway.admin.relay.onResponse(command, from: self) }
         gateway.metrics.requests += 1
-        if mustChangeNode(for: command) { return link.refuse(frame, "this node has no leader") }
         if isForOtherShard(command) { return link.close(reason: "the request may be for another shard") }
         let responder = Responder(self, command)
         let request = Request(command: consume command, frame: frame, responder: responder)
@@ -92,14 +91,6 @@ final class RocketMQSession: ClientSession {
         } catch {
             gateway.metrics.malformedFrames += 1
         }
-    }
-
-    /// Whether a producer or a consumer must connect again, so that its load balancer chooses a node that works.
-    private func mustChangeNode(for command: RemotingCommand) -> Bool {
-        guard link.hub.timeWithoutLeader >= gateway.settings.maximumTimeWithoutLeader else { return false }
-        // A send-back waits for a leader, even after its connection has ended.
-        return command.requestCode?.rateQuota != nil && command.requestCode != .consumerSendMessageBack
-            && gateway.routes.sharesAddress(of: link.client.listener)
     }
 
     /// Whether a consumer has reached this node in place of another shard, for example by an outdated address. Its

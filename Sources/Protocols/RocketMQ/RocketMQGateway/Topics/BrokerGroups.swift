@@ -41,9 +41,7 @@ struct BrokerGroups {
     }
 
     func own(partitions: Int) -> BrokerGroup {
-        BrokerGroup(
-            shard: shards?.settings.own ?? 0, partitionCount: partitions,
-            isUnreachable: shards?.isOwnUnreachable ?? false)
+        BrokerGroup(shard: shards?.settings.own ?? 0, partitionCount: partitions)
     }
 
     private func group(_ watch: ShardWatch, partitions: Int) -> BrokerGroup {

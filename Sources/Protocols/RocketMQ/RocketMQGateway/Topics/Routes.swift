@@ -152,7 +152,7 @@ final class Routes {
     }
 
     private var isUsable: Bool {
-        !gateway.isStopping && gateway.hub.timeWithoutLeader < gateway.settings.maximumTimeWithoutLeader
+        !gateway.isStopping && (localNode.replica.leaderID != nil || gateway.hub.isElecting)
             && proxy.lag < gateway.settings.maximumLag
             && !localNode.replica.membership.isLeaving(localNode.replica.node)
     }

@@ -10,20 +10,13 @@ import HoldfastRocketMQWire
 /// Finds and creates the topics of RocketMQ clients, on any node. It also gives the node's own permissions to the few
 /// steps that a client may cause but not take itself.
 final class Topics {
-    private let replica: Replica
-    private let acknowledgements: Acknowledgements
     private let authorizer: Authorizer
     private let proxy: LeaderProxy
     private var nodePermissions: Permissions { authorizer.nodePermissions }
 
-    init(replica: Replica, acknowledgements: Acknowledgements, authorizer: Authorizer, proxy: LeaderProxy) {
-        self.replica = replica
-        self.acknowledgements = acknowledgements
+    init(authorizer: Authorizer, proxy: LeaderProxy) {
         self.authorizer = authorizer
         self.proxy = proxy
-        proxy.serve(AppliedIndexCall.self) { [unowned replica] _, _, respond in
-            replica.readBarrier { respond($0 ? .success(replica.appliedIndex) : .failure(.notLeader)) }
-        }
     }
 
     /// Looks in this node's state, which may be behind. A topic that the client may not see is not found.
@@ -98,15 +91,7 @@ final class Topics {
 
     /// Waits until this node has applied all that the leader has applied now. `completion` gets nil on success.
     func catchUp(deadline: Instant, completion: @escaping (RocketMQError?) -> Void) {
-        proxy.call(AppliedIndexCall(), deadline: deadline) { [unowned acknowledgements] result in
-            switch result {
-            case .success(let index):
-                acknowledgements.whenApplied(index, deadline: deadline) {
-                    completion($0 ? nil : .unavailable("this node is behind the leader"))
-                }
-            case .failure(let error): completion(RocketMQError(error))
-            }
-        }
+        proxy.catchUp(deadline: deadline) { completion($0.map { RocketMQError($0) }) }
     }
 }
 
@@ -148,14 +133,4 @@ extension RocketMQTopic {
         }
         return found
     }
-}
-
-/// Call for the index of the leader's last applied entry, after a read barrier.
-private struct AppliedIndexCall: LeaderCall {
-    typealias Response = UInt64
-    static let id: CallID = 100
-
-    init() {}
-    init(from reader: inout ByteReader) {}
-    func encode(into writer: inout ByteWriter) {}
 }

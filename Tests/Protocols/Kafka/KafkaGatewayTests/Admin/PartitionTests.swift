@@ -113,7 +113,7 @@ struct PartitionTests {
         #expect(answer.topics.isEmpty)
         let (other, client) = try begin(nodes: 3)
         other.isolate(try other.elect())
-        other.run(milliseconds: 5000)
+        other.run(milliseconds: 2000)
         #expect(try ask(client, ["c"]).topics[0].partitions.map(\.errorCode) == [.leaderNotAvailable])
     }
 

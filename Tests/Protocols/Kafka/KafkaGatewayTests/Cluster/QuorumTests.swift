@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastNode
@@ -9,8 +10,9 @@ import Testing
 
 /// Responses in a cluster of three nodes: from followers, without a majority, and after a loss of leadership.
 struct QuorumTests {
+    /// These nodes keep their connections without a leader, as they do with a long election timeout.
     private func begin() throws -> (cluster: TestCluster, leader: Int, client: TestClient) {
-        let cluster = try TestCluster.ready(nodes: 3)
+        let cluster = try TestCluster.ready(nodes: 3, clients: { $0.outageTimeout = .hours(1) })
         let leader = try cluster.elect()
         let client = try cluster.connect(to: leader)
         try client.create("t")
@@ -138,8 +140,11 @@ struct QuorumTests {
             $0.strict = false
         }
         try asker.send(quotas)
+        let second = try cluster.connect(to: followers(of: leader)[0])
+        try second.send(
+            DescribeConfigsRequest(resources: [.init(resourceType: 2, resourceName: "x", configurationKeys: nil)]))
         cluster.run(milliseconds: 20_000)
-        #expect(try asker.receive(DescribeClientQuotasResponse.self).errorCode == .none, "it answers by itself")
+        #expect([asker, second].allSatisfy { $0.connection.frameCount == 0 && $0.connection.closeReason != nil })
     }
 
     /// Found by the fault suite: two nodes returned different lists of brokers.
@@ -288,35 +293,26 @@ struct QuorumTests {
         let request = FindCoordinatorRequest(coordinatorKeys: ["g"])
         try client.send(request)
         cluster.settle()
-        #expect(client.connection.frameCount == 0)
+        #expect(client.connection.frameCount == 0 && client.connection.closeReason == nil)
         cluster.isolate(late, !heals)
         cluster.run(milliseconds: 1_000)
         let found = try client.receive(FindCoordinatorResponse.self).coordinators[0]
         #expect(heals ? found.nodeId == Int32(leader) + 1 : found.errorCode == .coordinatorNotAvailable)
-        try client.send(request, isAnswered: heals)
         #expect((client.connection.closeReason == nil) == heals)
     }
 
-    /// Otherwise a client that is connected to a node without a leader would never find the new leader.
-    @Test func aNodeThatIsCutOffSendsItsClientsToOtherNodes() throws {
+    /// The response names the other nodes. It also stops a producer with `acks=0` from sending to this one.
+    @Test func aNodeThatIsCutOffAnswersMetadataOnceAndThenClosesTheConnection() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate(leader)
         cluster.run(milliseconds: 2200)
-        #expect(cluster.gateways[leader].node.replica.leaderID == nil)
-        // The first response names the other nodes.
-        let response: MetadataResponse = try client.call(MetadataRequest(topics: [.init(name: "t")]))
-        #expect(response.brokers.count == 3 && response.topics[0].partitions[0].leaderId == -1)
-        #expect(client.connection.closeReason == nil)
-        try client.send(MetadataRequest(topics: nil))
+        let metadata: MetadataResponse = try client.call(
+            MetadataRequest(topics: [.init(name: "t"), .init(name: "unknown")]))
+        #expect(metadata.brokers.count == 3 && metadata.controllerId == -1)
+        #expect(metadata.topics.map(\.errorCode) == [.none, .leaderNotAvailable])
+        #expect(metadata.topics[0].partitions.map(\.errorCode) == [.leaderNotAvailable])
+        #expect(metadata.topics[0].partitions.map(\.leaderId) == [-1])
         #expect(client.connection.closeReason != nil)
-        // The node is connected again and answers all requests.
-        cluster.isolate(leader, false)
-        cluster.run(milliseconds: 1000)
-        let third = try cluster.connect(to: leader)
-        for _ in 0..<2 {
-            let response: MetadataResponse = try third.call(MetadataRequest(topics: nil))
-            #expect(response.controllerId > 0)
-        }
     }
 
     @Test func aCommitThatTakesTooLongTimesOutBeforeLeadershipIsLost() throws {
@@ -363,10 +359,7 @@ struct QuorumTests {
                 ]
             })
         expectRetriable(epochs.topics[0].partitions.map(\.errorCode), "offset for leader epoch")
-        let coordinator: FindCoordinatorResponse = try alone.call(FindCoordinatorRequest(coordinatorKeys: ["g"]))
-        expectRetriable(coordinator.coordinators.map(\.errorCode), "find coordinator")
-        // After that refusal, InitProducerId would end the connection.
-        try expectAdministrationRetriable(cluster, try cluster.connect(to: survivor))
+        try expectAdministrationRetriable(cluster, alone)
     }
 
     /// Sends requests that wait for a leader for up to one second.
@@ -389,12 +382,6 @@ struct QuorumTests {
         expectRetriable(try client.receive(DeleteTopicsResponse.self).responses.map(\.errorCode), "delete topics")
         expectRetriable(
             try client.receive(CreatePartitionsResponse.self).results.map(\.errorCode), "create partitions")
-        let metadata: MetadataResponse = try client.call(
-            MetadataRequest(topics: [.init(name: "t"), .init(name: "unknown")]))
-        #expect(metadata.controllerId == -1)
-        #expect(metadata.topics.map(\.errorCode) == [.none, .leaderNotAvailable])
-        #expect(metadata.topics[0].partitions.map(\.errorCode) == [.leaderNotAvailable])
-        #expect(metadata.topics[0].partitions.map(\.leaderId) == [-1])
     }
 
     /// The epoch shows clients which of two nodes has the newer metadata. Found by the fault suite: a consumer asked

@@ -8,6 +8,7 @@ final class GroupClient {
     let client: TestClient
     var id: ByteString = ""
     var generation: Int32 = -1
+    var assignor: ByteString = "range"
     private let group: ByteString
     private let instance: ByteString?
 
@@ -26,7 +27,7 @@ final class GroupClient {
             $0.memberId = id
             $0.groupInstanceId = instance
             $0.protocolType = "consumer"
-            $0.protocols = [.init(name: "range", metadata: subscription(to: "t"))]
+            $0.protocols = [.init(name: assignor, metadata: subscription(to: "t"))]
         }
     }
 
@@ -71,7 +72,7 @@ final class GroupClient {
                 $0.memberId = id
                 $0.groupInstanceId = instance
                 $0.protocolType = "consumer"
-                $0.protocolName = "range"
+                $0.protocolName = assignor
                 $0.assignments = assignments.sorted { $0.key < $1.key }.map { assigned in
                     .with {
                         $0.memberId = assigned.key

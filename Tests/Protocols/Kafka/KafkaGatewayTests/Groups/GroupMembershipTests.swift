@@ -284,32 +284,6 @@ struct GroupMembershipTests {
         #expect(try next.join().members.map(\.memberId) == [next.id], "the other member has left")
     }
 
-    @Test(.slow) func aCutOffNodeSendsGroupClientsAway() throws {
-        let cluster = try cluster(nodes: 3)
-        let client = try cluster.connect()
-        cluster.isolate(try cluster.elect())
-        cluster.run(milliseconds: 4_000)
-        let request = FindCoordinatorRequest(coordinatorKeys: ["g"])
-        let found = try client.call(request, as: FindCoordinatorResponse.self)
-        #expect(found.coordinators[0].errorCode == .coordinatorNotAvailable && client.connection.closeReason == nil)
-        try client.send(request, isAnswered: false)
-        #expect(client.connection.closeReason != nil)
-    }
-
-    @Test(.slow) func aCutOffNodeSendsNewProducersAway() throws {
-        let cluster = try cluster(nodes: 3)
-        let client = try cluster.connect()
-        cluster.isolate(try cluster.elect())
-        cluster.run(milliseconds: 4_000)
-        let request = InitProducerIdRequest(transactionalId: nil, transactionTimeoutMs: 1_000)
-        try client.send(request)
-        cluster.run(milliseconds: 4_000)
-        #expect(try client.receive(InitProducerIdResponse.self).errorCode == .coordinatorLoadInProgress)
-        #expect(client.connection.closeReason == nil)
-        try client.send(request, isAnswered: false)
-        #expect(client.connection.closeReason != nil)
-    }
-
     @Test func followersNameTheCoordinatorAndRefuseMembers() throws {
         let cluster = try cluster(nodes: 3)
         let leader = try cluster.elect()

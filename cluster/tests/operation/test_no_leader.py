@@ -1,0 +1,75 @@
+"""A node without a leader looks like a node that is down, except on its admin port."""
+
+import socket
+
+import pytest
+
+from holdfast_cluster.certificates import SASL, SASL_SSL, SSL, secure_options
+from holdfast_cluster.link_cuts import allow_cuts, directions, set_cuts
+from holdfast_cluster.testing.clusters import leader_and_followers, metric
+from holdfast_cluster.testing.commands import run
+from holdfast_cluster.waiting import wait_until
+from holdfast_cluster.wire import Connection
+
+SECONDS = 60
+# The longest election timeout with which a node closes its ports after 3 s.
+ELECTION = "--election-ms=600"
+
+
+def client_ports(node):
+    kafka = [node.kafka_port + offset for offset in (0, SSL, SASL, SASL_SSL)]
+    return [*kafka, node.amqp_port, node.rocketmq_port, node.broker_port]
+
+
+def accepts(port):
+    try:
+        socket.create_connection(("127.0.0.1", port), SECONDS).close()
+        return True
+    except (ConnectionRefusedError, ConnectionResetError):
+        return False
+
+
+def test_a_node_that_is_cut_off_refuses_clients_explains_that_and_returns(new_cluster, certificates):
+    cluster = new_cluster(prepare=allow_cuts, serve_options=(ELECTION, *secure_options(certificates)))
+    _, node, _ = leader_and_followers(cluster)
+    with socket.create_connection(("127.0.0.1", node.kafka_port), SECONDS) as earlier:
+        set_cuts(cluster, directions(node, cluster.nodes))
+        assert earlier.recv(1) == b""
+    wait_until(lambda: not any(map(accepts, client_ports(node))), SECONDS, "all client ports refuse")
+    with socket.socket() as other, pytest.raises(OSError, match="in use"):
+        other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        other.bind(("127.0.0.1", node.kafka_port))
+
+    assert node.get("/health/live")[0] == 200
+    assert node.get("/health/ready") == (503, b"not ready; it has no leader, so its client ports are closed\n")
+    assert metric(node, "holdfast_client_ports_closed") == 1
+    assert node.get("/api/v1/topic?name=new")[0] == 503, "the majority may have this topic"
+    assert "closing the client ports" in node.log_tail(100)
+    for addresses in (["--admin", node.admin], ["--admin", node.admin, "--bootstrap", node.bootstrap]):
+        code, _, error = run("topic", "list", *addresses, "--timeout", "1")
+        assert code == 1 and "refuses clients, because it has no leader" in error and "refused" not in error
+
+    set_cuts(cluster, set())
+    wait_until(lambda: all(map(accepts, client_ports(node))), SECONDS, "all client ports accept")
+    cluster.wait_ready(SECONDS)
+    assert run("topic", "list", "--bootstrap", node.bootstrap)[0] == 0
+
+
+@pytest.mark.slow(seconds=20)
+def test_transfers_and_a_rolling_restart_close_no_port(new_cluster):
+    cluster = new_cluster(serve_options=(ELECTION,))
+    connections = {node: Connection(node.kafka_port, seconds=SECONDS) for node in cluster.nodes}
+    for _ in range(20):
+        _, heir, _ = leader_and_followers(cluster)
+        cluster.change("transfer", "--to", heir.number)
+    for node in cluster.nodes:
+        connections.pop(node).close()
+        node.stop()
+        node.start()
+        cluster.wait_ready(SECONDS)
+        connections[node] = Connection(node.kafka_port, seconds=SECONDS)
+        for connection in connections.values():
+            assert connection.metadata([])["brokers"]
+    assert not any("closing the client ports" in node.log_tail(10_000) for node in cluster.nodes)
+    for connection in connections.values():
+        connection.close()
