@@ -48,7 +48,8 @@ extension Raft {
         let received = PeerReports.Received(id: sender, report: report, evidence: evidence, time: now)
         reports.record(received)
         onProbed(sender)
-        if report.last == .zero, !evidence.isRecognized { onEmptyPeer(sender) }
+        // An empty node enters a later generation only beside a leader, whose election may need its answer.
+        if report.last == .zero, !evidence.isRecognized || report.generation < generation { onEmptyPeer(sender) }
         if ownReport.mayEnterGeneration(of: report, as: id) { enter(report.generation) }
         updateExcludedPeers()
         if provesOldCopy(received) { becomeOldCopy(provenBy: received) }
