@@ -152,7 +152,7 @@ package final class KafkaSession: ClientSession {
 
     /// Holds a request that cannot begin yet. Returns false if it can.
     private func hold(_ header: KafkaRequestHeader, isCostly: Bool, frame: ByteSlice) -> Bool {
-        if asksForUnknownLeader(header), gateway.hub.isElecting {
+        if asksForUnknownLeader(header), gateway.hub.isElecting || wouldReturn(header) {
             link.holdForLeader(frame)
         } else if scans.isRunning(for: link) || isCostly && scans.isSpent {
             link.hold(frame)

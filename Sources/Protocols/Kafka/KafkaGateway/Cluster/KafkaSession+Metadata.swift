@@ -65,6 +65,13 @@ extension KafkaSession {
             && replica.leaderID == nil
     }
 
+    /// Whether the client has connected to this node without a leader, to find its coordinator. Its request then waits
+    /// until the ports close. After an earlier error, kafka-go would return here to leave its group. That would fail,
+    /// and its partitions would be blocked until its session expires.
+    func wouldReturn(_ header: KafkaRequestHeader) -> Bool {
+        header.apiKey == .findCoordinator && gateway.hub.now - link.openedAt <= gateway.hub.timeWithoutLeader
+    }
+
     private func createMissing(
         _ names: [ByteString], _ refused: [ByteString: KafkaErrorCode], for call: DispatchedRequest,
         _ describer: MetadataDescriber

@@ -4,6 +4,7 @@ import HoldfastBytes
 import HoldfastGatewayCore
 import HoldfastKafkaGateway
 import HoldfastKafkaWire
+import HoldfastSimulator
 import HoldfastTestSupport
 import Testing
 
@@ -26,6 +27,18 @@ struct LeaderlessTests {
         cluster.run(milliseconds: 500)
         #expect(cluster.gateways[old].hub.outage == nil)
         #expect(try cluster.connect(to: old).call(metadata, as: MetadataResponse.self).controllerId > 0)
+    }
+
+    /// kafka-go opens a new connection for each attempt, to the first node that accepts one.
+    @Test func aNewConnectionGetsNoCoordinatorErrorWhileThePortsAreOpen() throws {
+        let cluster = try TestCluster.ready(nodes: 3)
+        let old = try cluster.elect()
+        cluster.isolate(old)
+        cluster.run(milliseconds: 2_000)
+        let client = try cluster.connect(to: old)
+        try client.send(FindCoordinatorRequest(coordinatorKeys: ["g"]))
+        #expect(cluster.cluster.run(until: { client.connection.closeReason != nil }))
+        #expect(cluster.gateways[old].hub.outage == .noLeader && client.connection.frameCount == 0)
     }
 
     @Test func theTimeWithoutALeaderBeginsAtTheStart() throws {
