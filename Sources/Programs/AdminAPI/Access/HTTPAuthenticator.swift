@@ -83,10 +83,9 @@ extension AdminHandler {
     package func verifyingRefusals(
         orSend retry: @autoclosure @escaping () -> HTTPResponse, _ respond: @escaping Responder
     ) -> Responder {
-        let version = hub.refusals.version
-        return { [refusals = hub.refusals] response in
+        { [refusals = hub.refusals] response in
             guard response.status == 401 || response.status == 403 else { return respond(response) }
-            refusals.verify(basedOn: version) { respond($0 == .confirmed ? response : retry()) }
+            refusals.verify(basedOn: refusals.version) { respond($0 == .confirmed ? response : retry()) }
         }
     }
 }
