@@ -399,9 +399,7 @@ def test_routes_follow_the_new_leader_of_a_shard_whose_old_one_is_cut_off(uneven
         SECONDS,
         "a route without the old leader",
     )
-    with connect(old.rocketmq_broker) as link:
-        wait_until(lambda: "send to another shard" in link.send(TOPIC, b"refused").remark, SECONDS, "the refusal")
-        assert link.send(TOPIC, b"refused").code == NOT_AVAILABLE
+    wait_until(lambda: metric(old, "holdfast_client_ports_closed"), SECONDS, "the old leader to close its ports")
     with connect(routed) as link:
         wait_until(lambda: link.send(TOPIC, b"stored").code == remoting.SUCCESS, SECONDS, "a stored send")
     wait_until(lambda: (one := seen())["term"] > term and one["state"] == "up", SECONDS, "the new term")
