@@ -67,7 +67,10 @@ final class StateRecovery {
         case .beginLog(let point): beginApplied(after: point)
         case .fetchState(let end, let peer, let base):
             guard context.ticks >= nextFetch, !transfers.isReplacingLog, !transfers.isActive else { return }
-            transfers.fetch(.skipDamage(through: end, base: base), from: peer)
+            // If the damage goes beyond the commit, a later snapshot may be impossible without this node's replies.
+            let commit = consensus.raft.commitIndex
+            let asOf = range.first <= commit ? min(end, commit) : end
+            transfers.fetch(.skipDamage(through: end, base: base, asOf: asOf), from: peer)
         }
     }
 
@@ -148,7 +151,7 @@ final class StateRecovery {
     // MARK: With the state of a peer
 
     func onFetched(_ fetched: FetchedSnapshot, mayReplaceLog: Bool) {
-        guard case .skipDamage(let end, let base) = fetched.purpose else {
+        guard case .skipDamage(let end, let base, _) = fetched.purpose else {
             return replaceState(with: fetched.metadata, from: fetched.peer)
         }
         use(fetched, through: end, base: base, mayReplaceLog: mayReplaceLog)

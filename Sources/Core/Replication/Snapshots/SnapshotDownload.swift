@@ -16,8 +16,9 @@ struct SnapshotTransfer {
     enum Purpose {
         /// The log will be replaced by one that begins after the offered entry. `chain` is this entry's chain checksum.
         case restart(SnapshotOffer, chain: UInt64)
-        /// The log will leave out damaged entries up to `through`. The peer's log begins after `base`.
-        case skipDamage(through: UInt64, base: LogPoint)
+        /// The log will leave out damaged entries up to `through`. The peer's log begins after `base`, and its
+        /// snapshot must cover entry `asOf`.
+        case skipDamage(through: UInt64, base: LogPoint, asOf: UInt64)
         /// The state before the log's first entry is lost. A snapshot that covers entry `asOf` will replace it.
         case replaceState(asOf: UInt64)
         /// The disk is too full for the entries that free the segments up to `through`. The snapshot frees them, too.
@@ -43,7 +44,7 @@ struct SnapshotTransfer {
     var minimumIndex: UInt64 {
         switch purpose {
         case .restart(let offer, _): offer.position.index
-        case .skipDamage(let index, _), .replaceState(let index), .freeSpace(let index): index
+        case .skipDamage(_, _, let index), .replaceState(let index), .freeSpace(let index): index
         }
     }
 }
