@@ -25,7 +25,8 @@ package final class ClientListeners {
     }
 
     private var ports: [Port] = []
-    private var isListening = true
+    /// False while the ports refuse connections because of an outage.
+    package private(set) var isListening = true
     private var isClosed = false
     private var hasWarnedOfCertificate = false
     /// Memory for large length-prefixed requests, shared by all ports.

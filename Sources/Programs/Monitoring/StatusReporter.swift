@@ -66,14 +66,15 @@ package final class StatusReporter: AdminHandler {
         if let reason = context.startup?.obstacle { return .text("not ready; \(reason)\n", status: 503) }
         if context.isLeaving { return .text("not ready; it is shutting down\n", status: 503) }
         let status = node.status
-        var text = status.isReady ? "ready" : "not ready"
-        if !status.isReady { text += status.leader == nil ? "; it has no leader" : "; it has not caught up" }
-        if hub.outage != nil { text += ", so its client ports are closed" }
+        let isReady = context.isReady
+        var text = isReady ? "ready" : "not ready"
+        if !isReady { text += status.leader == nil ? "; it has no leader" : "; it has not caught up" }
+        if !context.listeners.isListening { text += ", so its client ports are closed" }
         if let disk = status.diskSpace, disk.isLow {
             text += "; disk low: \(disk.space.free) of \(disk.space.total) bytes are free"
         }
         if status.areWritesBlocked { text += "; records are refused until disks have enough free space" }
-        return .text(text + "\n", status: status.isReady ? 200 : 503)
+        return .text(text + "\n", status: isReady ? 200 : 503)
     }
 
     /// State of this node, as both `/status` and the API show it.

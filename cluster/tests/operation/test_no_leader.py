@@ -50,8 +50,9 @@ def test_a_node_that_is_cut_off_refuses_clients_explains_that_and_returns(new_cl
         assert code == 1 and "refuses clients, because it has no leader" in error and "refused" not in error
 
     set_cuts(cluster, set())
-    wait_until(lambda: all(map(accepts, client_ports(node))), SECONDS, "all client ports accept")
     cluster.wait_ready(SECONDS)
+    assert accepts(node.kafka_port), "a ready node accepts clients"
+    wait_until(lambda: all(map(accepts, client_ports(node))), SECONDS, "all client ports accept")
     assert run("topic", "list", "--bootstrap", node.bootstrap)[0] == 0
 
 

@@ -13,6 +13,7 @@ from holdfast_cluster.paths import REPOSITORY, require_binary
 from holdfast_cluster.ports import KINDS, free_ports
 from holdfast_cluster.testing.clusters import find_cluster
 from holdfast_cluster.testing.port_blocks import next_offset
+from holdfast_cluster.waiting import wait_until
 
 PROGRAMS = {"development": ".build/development/debug/holdfast", "release": ".build/release/holdfast"}
 STUBS = """require_swift() {{ :; }}
@@ -100,6 +101,8 @@ def test_the_command_line_reaches_only_the_local_cluster(shell, scratch):
     shell("cluster/up")
     for fault in ("cut", "kill"):
         shell(f"cluster/{fault} 1; echo {fault} | cluster/holdfast produce notes")
+        # Until then, node 1 could pass the change on to its leader, and would have to report an unknown outcome.
+        wait_until(lambda: not nodes(scratch)[0].ready(), 60, "node 1 to notice the fault")
         # This change needs the cluster's key.
         shell(f"cd cluster; HOLDFAST_CONTEXT=far HOLDFAST_ADMIN=127.0.0.1:1 ./holdfast vhost set {fault}")
     assert shell("CLUSTER_NAME=other cluster/holdfast --name mine consume notes") == "cut\nkill\n"

@@ -40,7 +40,9 @@ package final class AdminContext {
     package var transactionWatch: TransactionWatch?
     package var startup: Startup?
     package private(set) lazy var alarms = AlarmWatch(self)
-    package var isReady: Bool { hub.node.status.isReady && startup?.obstacle == nil && !isLeaving }
+    package var isReady: Bool {
+        hub.node.status.isReady && startup?.obstacle == nil && !isLeaving && listeners.isListening
+    }
     package var isLeaving: Bool { hub.replica.membership.isLeaving(hub.replica.node) }
 
     /// Drops an HTTP request that has waited through a stall, if its client has hung up. Returns whether it did so.

@@ -288,6 +288,7 @@ struct QuorumTests {
         let (cluster, leader, _) = try begin()
         let late = followers(of: leader)[0]
         let client = try cluster.connect(to: late)
+        cluster.run(milliseconds: 50)
         cluster.isolate(late)
         cluster.run(milliseconds: 700)
         let request = FindCoordinatorRequest(coordinatorKeys: ["g"])
