@@ -90,6 +90,8 @@ extension Command {
         case .topics: [.topics, .offsets]
         case .transactions: [.transactions, .offsets]
         case .offsets, .groups, .subscriptions: [.offsets, .groups]
+        // A user's first login causes this command. It changes no password and no permission.
+        case .accounts(.completeCredentials): []
         case .access, .accounts: .access
         case .imports, .backups, .testMark: []
         case .rateQuotas: .rateQuotas

@@ -8,7 +8,7 @@ import HoldfastSimulator
 import HoldfastTestSupport
 import Testing
 
-/// What clients see of a node that has lost its leader, and of the next leader.
+/// Clients of a node that has lost its leader, and of the next leader.
 struct LeaderlessTests {
     private let metadata = MetadataRequest(topics: [.init(name: "t")])
 
