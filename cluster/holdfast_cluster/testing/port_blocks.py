@@ -1,5 +1,6 @@
 """Ports for the clusters of tests. Each worker of pytest has a range of its own."""
 
+import gc
 import itertools
 import os
 
@@ -15,16 +16,21 @@ SHARED_OFFSET = _FIRST + _WORKER * _SIZE
 # Lowest port for the RocketMQ brokers of the worker's shards. Their range is a sixth of that of the blocks.
 SHARD_BROKERS = FIRST_SHARD_PORT + SHARED_OFFSET // 6 % 4000
 # The last two blocks are for `free_ports`, which takes the next block if one is in use.
-_offsets = itertools.cycle(
+_OFFSETS = [
     offset
     for offset in range(SHARED_OFFSET + BLOCK, SHARED_OFFSET + _SIZE - 2 * BLOCK, BLOCK)
     if not has_default_port(offset)
-)
+]
+_indexes = itertools.cycle(range(len(_OFFSETS)))
 
 
 def next_offset():
     """Port offset for another cluster: the one that was not used for the longest time.
 
     A client that an earlier test has left behind still connects to its old ports, and would write to the new nodes.
+    If it is part of a reference cycle, only the garbage collector stops it. That runs twice for each round of offsets.
     """
-    return next(_offsets)
+    index = next(_indexes)
+    if index in (0, len(_OFFSETS) // 2):
+        gc.collect()
+    return _OFFSETS[index]

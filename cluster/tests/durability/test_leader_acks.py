@@ -89,6 +89,7 @@ def test_only_acks_1_is_answered_while_followers_stand_still(cluster):
         assert leader.status()["role"] == "leader", "the leader has changed, so the test took too long"
     finally:
         stopped(still, False)
+        python.close(SECONDS)
     for client in (plain, safe, idempotent):
         assert client.wait() == 0 and client.told[0][0] is None
     values = [value for _, _, value in read_all(cluster.bootstrap, "alone", 1)[0]]
