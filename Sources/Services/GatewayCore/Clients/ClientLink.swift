@@ -56,6 +56,8 @@ package final class ClientLink {
     private var isClosing = false
     /// Whether responses and further requests wait for the `RefusalVerifier`.
     private(set) var isVerifyingRefusal = false
+    /// Whether the first held frame waits for the `RefusalVerifier`, rather than for something else.
+    private var holdsForRefusal = false
     private var isDirty = false
     package private(set) var isPaused = false
     /// Beginning of the present pause. A wait for a rate quota counts only if the client has hung up meanwhile.
@@ -201,8 +203,9 @@ package final class ClientLink {
             guard let self, isOpen else { return }
             guard verdict == .confirmed else { return dismiss(reason: RefusalVerifier.reason) }
             isVerifyingRefusal = false
+            let mustRelease = exchange(&holdsForRefusal, with: false)
             flush()
-            release()
+            if mustRelease { release() }
         }
     }
 
@@ -229,7 +232,11 @@ package final class ClientLink {
         activity.hasSentRequest = true
         summary.receivedBytes += frame.count
         if replica.lacksState { return refuse(frame, "this node does not have the cluster's state yet") }
-        if !held.isEmpty || isVerifyingRefusal { return hold(frame) }
+        if !held.isEmpty { return hold(frame) }
+        if isVerifyingRefusal {
+            holdsForRefusal = true
+            return hold(frame)
+        }
         if hub.awaitsImport, !isForwarded {
             let mayWait = (hub.now - openedAt).wholeMilliseconds < hub.settings.importWaitMilliseconds
             return mayWait ? holdForLeader(frame) : refuse(frame, GatewayHub.importReason)
@@ -291,6 +298,9 @@ package final class ClientLink {
     }
 
     /// Handles the frames that were held. Some may be held again.
+    ///
+    /// Only the code that has held the first frame may call this, and only once. Otherwise a worker thread could still
+    /// be checking that frame, and the session would apply the result to the next one.
     package func release() {
         let frames = held
         held = []

@@ -1,5 +1,9 @@
+import HoldfastAccess
+import HoldfastBroker
 import HoldfastBytes
 import HoldfastCompression
+import HoldfastGatewayCore
+import HoldfastKafkaGateway
 import HoldfastKafkaWire
 import HoldfastRecords
 import HoldfastSimulatedIO
@@ -68,6 +72,35 @@ struct DedupTests {
             if isDuplicate { cluster.settle() }
             #expect((try client.receive() as ProduceResponse).partitions[0].errorCode == .none)
         }
+    }
+
+    /// The leader confirms a denial while a worker thread reads the ids of the next request on the same connection.
+    @Test func aDenialDoesNotGiveABatchTheIDsOfTheOneBefore() throws {
+        let cluster = try TestCluster.ready(nodes: 3, clients: { $0.access.isEnforced = true })
+        let hub = cluster.gateways[try cluster.elect()].hub
+        let rule = AclRule(principal: .user("ann"), host: "*", operation: .all, isDenial: false)
+        let binding = AclBinding(resource: AclResource(type: .topic, name: "t"), rule: rule)
+        hub.submit([.access(.add([binding]))], for: hub.authorizer.nodePermissions) { _ in }
+        cluster.settle()
+        let client = try cluster.connect(user: "ann")
+        try client.create(
+            "t",
+            configs: [
+                .init(name: "holdfast.dedup.window.ms", value: "60000"),
+                .init(name: "holdfast.dedup.id", value: "KEYS"),
+            ])
+        try client.send(MetadataRequest(topics: [.init(name: "secret")]))
+        try client.send(.one(try batch("a", .gzip), to: "t", acks: -1))
+        repeat { cluster.turn() } while cluster.cluster.network.deliverNext()
+        #expect((try client.receive() as MetadataResponse).topics[0].errorCode == .topicAuthorizationFailed)
+        cluster.settle()
+        #expect((try client.receive() as ProduceResponse).partitions[0].errorCode == .none)
+        #expect(try client.produce(batch("b"), to: "t").errorCode == .none)
+        guard case .inline(let stored) = try client.fetch("t", from: 1).records else {
+            Issue.record("the fetch has no records")
+            return
+        }
+        #expect(try RecordBatchHeader(stored).recordCount == 1)
     }
 
     @Test(.slow) func theIDsOfOneRequestAreLimited() throws {
