@@ -44,6 +44,32 @@ struct LeaderlessTests {
         #expect(try shipper.drain() == ["before", "during"])
     }
 
+    @Test func aConsumerWithAnUnusedChannelKeepsItsConnection() throws {
+        let worker = try cluster.connect(to: follower, declaring: "q", "jobs")
+        try worker.call(.methods(.channelOpen, .consume(queue: "jobs", consumer: "jobs", options: []), on: 2))
+        cluster.setLinks(of: follower, up: false)
+        cluster.nodes.run(milliseconds: 7_000)
+        #expect(try closeCode(of: worker) == nil)
+        worker.send(.publish("first"))
+        cluster.setLinks(of: follower, up: true)
+        cluster.nodes.run(milliseconds: 2_000)
+        #expect(try cluster.connect().drain() == ["first"])
+    }
+
+    /// A Celery worker waits for this response before it works on its new connection.
+    @Test(arguments: [4_500, 7_000]) func aPublisherThatClosesItsChannelLeavesWithoutALoss(after delay: Int) throws {
+        let shipper = try cluster.connect(to: follower, declaring: "q")
+        cluster.setLinks(of: follower, up: false)
+        shipper.send(.publish("first"))
+        cluster.nodes.run(milliseconds: delay)
+        shipper.send(.publish("last"), .methods(.channelClose(CloseReply())))
+        cluster.nodes.run(milliseconds: 200)
+        #expect(try closeCode(of: shipper) == 320)
+        cluster.setLinks(of: follower, up: true)
+        cluster.nodes.run(milliseconds: 2_000)
+        #expect(try cluster.connect().drain() == ["first", "last"])
+    }
+
     @Test func aConsumersFirstPublishIsStoredAlthoughItsConnectionIsClosing() throws {
         let worker = try cluster.connect(to: follower, declaring: "q", "jobs")
         try worker.call(.consume("jobs"))

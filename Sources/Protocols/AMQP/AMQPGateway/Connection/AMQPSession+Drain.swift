@@ -50,9 +50,8 @@ extension AMQPSession {
     /// Closes the socket of a client that has not answered `connection.close`. An orderly close would discard further
     /// publishes while the client's writes succeed. It could also write deliveries that are requeued.
     func endDrain() {
-        if hasLatePublishes || !unwritten.isEmpty {
-            return link.abort(reason: closeReason)
-        }
+        let mayPublish = hasLatePublishes || link.hub.outage != nil && !unconfirmedChannels.isEmpty
+        if mayPublish || !unwritten.isEmpty { return link.abort(reason: closeReason) }
         transition(to: .closed, reason: closeReason)
         closeLink()
     }

@@ -125,6 +125,7 @@ extension AMQPSession {
             if frame.channel == 0 { return }
             throw AMQPError(.unexpectedFrame, "heartbeat on channel \(frame.channel)")
         }
+        if frame.isChannelClose { channels[frame.channel]?.isCloseRequested = true }
         if inputState.isBlocked, !mayPassBlock(frame) { return inputState.deferFrame(frame.detached()) }
         guard frame.channel != 0, phase == .open else { return try handleOnConnection(frame) }
         if recentChannel?.number != frame.channel { recentChannel = channels[frame.channel] }
@@ -251,6 +252,7 @@ extension AMQPSession {
 }
 
 extension AMQPFrame {
+    private static let channelCloseID = AMQPMethod.channelClose(CloseReply()).id
     private static let selectIDs = [AMQPMethod.confirmSelect(noWait: false), .txSelect].map(\.id)
     private static let settlementIDs = [
         AMQPMethod.ack(tag: 0, multiple: false), .reject(tag: 0, requeue: false),
@@ -260,6 +262,7 @@ extension AMQPFrame {
     /// `AMQPMethod.id` of a method frame; 0 for other frames.
     private var methodID: UInt32 { kind == .method && payload.count >= 4 ? payload.uint32(at: 0) : 0 }
     var isPublish: Bool { methodID == Channel.publishID }
+    var isChannelClose: Bool { methodID == Self.channelCloseID }
     /// Whether the frame turns on confirms or transactions.
     var isSelect: Bool { Self.selectIDs.contains(methodID) }
     var isSettlement: Bool { Self.settlementIDs.contains(methodID) }

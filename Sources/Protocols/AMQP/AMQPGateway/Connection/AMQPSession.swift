@@ -147,10 +147,12 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
         return true
     }
 
-    /// Whether a channel has published without confirms, or no channel has shown another purpose yet.
+    /// Whether a channel has published without confirms, or has no confirms, transactions or consumers yet. A channel
+    /// that the client is closing does not count: its publishes are kept anyway.
     private var mayPublishUnconfirmed: Bool {
-        channels.values.contains(where: \.queues.isUnconfirmed)
-            || !channels.isEmpty && channels.values.allSatisfy { $0.isUnconfirmed && $0.consumerBytes == 0 }
+        channels.values.contains {
+            !$0.isCloseRequested && ($0.queues.isUnconfirmed || $0.isUnconfirmed && $0.consumerBytes == 0)
+        }
     }
 
     func onEnd() {
