@@ -210,6 +210,8 @@ extension Connection {
         guard state == .open else { return }
         state = .flushing
         isReadingPaused = false
+        // A closing connection cannot switch to another protocol any more.
+        settings.reportsFirstByte = false
         if deliversInput { lateInputEnd = bytesReceived + Self.lateInputBytes } else { assembler.dropStorage() }
         if assembler.largeFrame == nil { endLargeFrame() }
         closeLater(timeout)
