@@ -4,6 +4,7 @@ import HoldfastBroker
 import HoldfastBytes
 import HoldfastDefinitions
 import HoldfastGatewayCore
+import HoldfastLeaderProxy
 import HoldfastMonitoring
 import HoldfastNode
 import HoldfastOperations
@@ -86,6 +87,7 @@ package final class AdminAPI: AdminHandler {
             if !isSent { runHere(respond) }
         }
         switch isConsistent ? .leader : route.target {
+        case .local where route.isScan: readCatchingUp(runHere, respond)
         case .local, .peer: runHere(respond)
         // A response for a user with limited permissions neither comes from the cache nor enters it.
         case .allNodes where caller.isLimited || PermissionCheck(caller, context)?.isStranger == true: runHere(respond)
@@ -144,6 +146,16 @@ package final class AdminAPI: AdminHandler {
             respond(response)
         }
         if !isSent { readHere() }
+    }
+
+    /// Reads this node's state. If that lacks a name, the node catches up with the leader and reads again.
+    private func readCatchingUp(_ read: @escaping (@escaping Responder) -> Void, _ respond: @escaping Responder) {
+        read { [self] response in
+            guard response.status == 404 else { return respond(response) }
+            hub.proxy.catchUp(deadline: hub.now + Self.readTimeout) { [self] error in
+                error == nil ? read(respond) : respond(AdminError.noLeader(localID).response)
+            }
+        }
     }
 
     /// Delays the response to a change until this node has applied the change, so that the caller can read it here.

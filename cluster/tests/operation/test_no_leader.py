@@ -6,6 +6,7 @@ import pytest
 
 from holdfast_cluster.certificates import SASL, SASL_SSL, SSL, secure_options
 from holdfast_cluster.link_cuts import allow_cuts, directions, set_cuts
+from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clusters import leader_and_followers, metric
 from holdfast_cluster.testing.commands import run
 from holdfast_cluster.waiting import wait_until
@@ -32,9 +33,11 @@ def accepts(port):
 def test_a_node_that_is_cut_off_refuses_clients_explains_that_and_returns(new_cluster, certificates):
     cluster = new_cluster(prepare=allow_cuts, serve_options=(ELECTION, *secure_options(certificates)))
     _, node, _ = leader_and_followers(cluster)
-    with socket.create_connection(("127.0.0.1", node.kafka_port), SECONDS) as earlier:
+    with socket.create_connection(("127.0.0.1", node.rocketmq_port), SECONDS) as earlier:
         set_cuts(cluster, directions(node, cluster.nodes))
         assert earlier.recv(1) == b""
+        # The start of a TLS handshake, which crosses the close.
+        earlier.sendall(b"\x16")
     wait_until(lambda: not any(map(accepts, client_ports(node))), SECONDS, "all client ports refuse")
     with socket.socket() as other, pytest.raises(OSError, match="in use"):
         other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -43,7 +46,8 @@ def test_a_node_that_is_cut_off_refuses_clients_explains_that_and_returns(new_cl
     assert node.get("/health/live")[0] == 200
     assert node.get("/health/ready") == (503, b"not ready; it has no leader, so its client ports are closed\n")
     assert metric(node, "holdfast_client_ports_closed") == 1
-    assert node.get("/api/v1/topic?name=new")[0] == 503, "the majority may have this topic"
+    for path in ("topic?name=new", "messages?topic=new"):
+        assert node.get(f"/api/v1/{path}")[0] == 503, "the majority may have this topic"
     assert "closing the client ports" in node.log_tail(100)
     for addresses in (["--admin", node.admin], ["--admin", node.admin, "--bootstrap", node.bootstrap]):
         code, _, error = run("topic", "list", *addresses, "--timeout", "1")
@@ -54,6 +58,21 @@ def test_a_node_that_is_cut_off_refuses_clients_explains_that_and_returns(new_cl
     assert accepts(node.kafka_port), "a ready node accepts clients"
     wait_until(lambda: all(map(accepts, client_ports(node))), SECONDS, "all client ports accept")
     assert run("topic", "list", "--bootstrap", node.bootstrap)[0] == 0
+
+
+@pytest.mark.slow
+def test_a_node_that_is_cut_off_does_not_refuse_the_session_of_a_new_user(new_cluster):
+    cluster = new_cluster(prepare=allow_cuts)
+    leader, node, _ = leader_and_followers(cluster)
+    session = Api(node)
+    set_cuts(cluster, directions(node, cluster.nodes))
+    code, _, error = run("user", "set", "ann", "--bootstrap", leader.bootstrap, stdin="secret\n")
+    assert code == 0, error
+    session.token = Api(leader, login="ann:secret")("/login")["session"]
+    session("/access", 503)
+    set_cuts(cluster, set())
+    cluster.wait_ready(SECONDS)
+    assert session("/access")["user"] == "ann"
 
 
 @pytest.mark.slow(seconds=20)

@@ -49,7 +49,12 @@ package final class AdminAuthenticator: AdminHandler {
         }
         guard let credentials = BasicCredentials(request) else {
             if let caller = knownCaller(of: request, from: host) { return completion(.success(caller)) }
-            return refuse(nil, "the credentials are malformed, or the session has ended")
+            // Another node may have issued the token, for a user or a password that this one does not know yet.
+            return hub.refusals.verify(basedOn: hub.refusals.version) { [self] verdict in
+                if let caller = knownCaller(of: request, from: host) { return completion(.success(caller)) }
+                if verdict == .unknown { return completion(.failure(.unverifiedRefusal)) }
+                refuse(nil, "the credentials are malformed, or the session has ended")
+            }
         }
         if credentials.isDefault, request.isProxied {
             return refuse(credentials.user, "the default password, through a proxy")
