@@ -42,7 +42,7 @@ package struct AdminError: Error {
         503, "not-ready", "this node would refuse the request, but may not know the newest users and permissions")
 
     package static func noLeader(_ node: NodeID) -> AdminError {
-        AdminError(503, "no-leader", "node \(node) has no leader; check that a majority of the nodes is running")
+        AdminError(503, "no-leader", "node \(node) has no leader; a majority must be running and reach each other")
     }
 
     /// Describes why Raft has refused a change of the membership. `node` is the member that the change concerns.

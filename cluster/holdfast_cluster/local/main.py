@@ -397,7 +397,7 @@ def cut(arguments: argparse.Namespace, directory: Path) -> int:
     print("\n".join(describe(cuts)))
     if leader is not None and not has_majority(cluster, leader, cuts):
         print(f"node {leader.number} was the leader, and has lost its majority; {next_leader(cluster, leader, cuts)}")
-    print(f"clients can still reach every node; to end the cut, run: cluster/heal{name_flag(directory)}")
+    print(f"a node without a leader soon refuses clients; to end the cut, run: cluster/heal{name_flag(directory)}")
     return 0
 
 

@@ -126,7 +126,7 @@ DESCRIPTIONS = {
     "for their own timeouts.",
     "resume": "Lets paused nodes continue, and waits until they are ready.",
     "cut": "Cuts a node off from all other nodes, or cuts the link between two. The nodes drop what arrives there, as "
-    "a broken network would. Clients still reach every node. Cuts accumulate, and last until cluster/heal, even if"
+    "a broken network would. Client traffic is not cut. Cuts accumulate, and last until cluster/heal, even if"
     " a node restarts. Does not need root.",
     "heal": "Heals all links that cluster/cut has cut, and waits until the running nodes are ready.",
     "grow": "Adds nodes to the running cluster. Each begins as a learner, catches up and becomes a voter.",

@@ -106,7 +106,7 @@ extension ClusterStatus {
                 return .responded(address, status.jsonValue)
             }
             if member?.connected == true {
-                Console.error("node \(id) is connected, but is not sending a report; it is slow or hung")
+                Console.error("node \(id) is connected, but is not sending a report; it is slow, hung or cut off")
             }
             let isEmpty = best.document?.links.contains { $0.node == id && $0.empty } == true
             return isEmpty ? .emptyMember(id, via: address) : .unreachableMember(id, via: address)

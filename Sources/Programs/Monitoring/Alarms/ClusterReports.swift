@@ -78,7 +78,7 @@ package struct ClusterReports {
             text = "Node \(collector) has no leader, so it refuses clients."
             advice =
                 "It can reach \(count) of \(members.count) nodes. The others may have a leader, so ask them, too. "
-                + "Start the missing nodes. If they are running, check the network."
+                + "Start the missing nodes. If they are running, check the network. Do not restart this node."
         }
         if members.contains(where: \.isEmpty) { advice = adviceForEmptyNodes }
         if best.status.links.contains(where: { $0.cut }) {
