@@ -1,3 +1,5 @@
+import HoldfastBytes
+
 /// The requests that Holdfast serves or sends. A request with another code gets `ResponseCode.requestCodeNotSupported`.
 package enum RequestCode: Int32, CaseIterable, Sendable {
     case sendMessage = 10
@@ -98,6 +100,8 @@ package struct RocketMQError: Error, Equatable, Sendable, CustomStringConvertibl
     package var remark: String
     /// Whether the application must change, because it uses a feature, a name or a message that Holdfast never accepts.
     package let isPermanent: Bool
+    /// Stored name of a topic that this node lacks, but the leader may have; nil for other errors.
+    package var unverifiedTopic: ByteString?
 
     package init(_ code: ResponseCode, _ remark: String, isPermanent: Bool = false) {
         self.code = code

@@ -52,6 +52,23 @@ struct TopicTests {
         #expect(try [names(leader, second), names(second, leader)].contains(route(client)))
     }
 
+    @Test(arguments: [false, true]) func aNodeThatIsBehindDoesNotCallANewTopicUnknown(isHealed: Bool) throws {
+        let cluster = try RocketMQCluster()
+        let follower = cluster.followers[0]
+        let client = try cluster.connect(to: follower)
+        let header = PullRequest.with {
+            $0.group = "g"
+            $0.topic = "new"
+        }
+        let pull = RemotingCommand(.pullMessage, fields: header.fields)
+        #expect(try client.code(pull) == .topicNotExist)
+        cluster.isolate(follower)
+        try cluster.createTopic("new", partitions: 1)
+        let request = client.post(pull)
+        if isHealed { cluster.isolate(follower, false) }
+        #expect(try client.response(to: request).responseCode == .serviceNotAvailable)
+    }
+
     @Test func theListOfQueuesKeepsItsLengthWhenNodesFail() throws {
         let cluster = try RocketMQCluster()
         try cluster.createTopicWithSecondName()

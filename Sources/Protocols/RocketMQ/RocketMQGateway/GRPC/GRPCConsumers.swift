@@ -42,6 +42,7 @@ final class GRPCConsumers {
         _ topic: RocketMQTopic, for group: ByteString, _ call: GRPCCall
     ) throws(RocketMQError) -> (number: UInt32, grant: ConsumerGrant) {
         let grant = try call.responder.grantConsuming(topic, group: group)
+        if grant.topic.shape == nil { throw .unknownHere(topic) }
         guard let shape = topic.matching(grant.topic.shape) else { throw .unknown(topic) }
         guard !shape.isQueue else {
             throw RocketMQError(.noPermission, "topic \(topic.name) is an AMQP queue; only AMQP consumers can read it")

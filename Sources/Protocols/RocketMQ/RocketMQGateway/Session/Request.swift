@@ -117,6 +117,8 @@ extension Responder {
 struct Responder {
     /// Size up to which a session holds little, in bytes.
     private static let littleBytes = 16 << 10
+    /// Memory that a request counts while it waits in `verify`, in bytes.
+    private static let verificationBytes = 1 << 10
 
     let session: RocketMQSession
     let isOneway: Bool
@@ -172,6 +174,7 @@ struct Responder {
     }
 
     func fail(_ error: RocketMQError) {
+        if let topic = error.unverifiedTopic, !isOneway { return verify(error, about: topic) }
         let gateway = session.gateway
         gateway.metrics.failedRequests += 1
         if isOneway { gateway.metrics.failedOnewayRequests += 1 }
@@ -181,6 +184,19 @@ struct Responder {
         }
         if hidesErrors, error != .missingOriginal { return finish() }
         end(with: RemotingCommand(response: error.code, opaque: opaque, format: format, remark: error.remark))
+    }
+
+    /// Reports a missing topic only if it is still missing when this node has caught up with the leader.
+    private func verify(_ error: RocketMQError, about topic: ByteString) {
+        let responder: Responder
+        do { responder = try holding(Self.verificationBytes) } catch { return fail(error) }
+        let gateway = session.gateway
+        gateway.topics.catchUp(deadline: gateway.hub.now + gateway.settings.sendTimeout) { failure in
+            let exists = responder.permissions.view.shape(ofTopic: topic) != nil
+            let verdict =
+                exists ? .unavailable("this node was behind the leader") : RocketMQError(error.code, error.remark)
+            responder.fail(failure ?? verdict)
+        }
     }
 
     /// Ends the request without a response.

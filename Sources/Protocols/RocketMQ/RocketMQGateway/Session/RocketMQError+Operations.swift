@@ -60,6 +60,13 @@ extension RocketMQError {
     static func unknown(_ topic: RocketMQTopic) -> RocketMQError {
         RocketMQError(.topicNotExist, "topic \(topic.name) does not exist")
     }
+
+    /// Like `unknown`, for a node that has not caught up first. `Responder.fail` then does that.
+    static func unknownHere(_ topic: RocketMQTopic) -> RocketMQError {
+        var error = unknown(topic)
+        error.unverifiedTopic = topic.storedName
+        return error
+    }
 }
 
 extension OperationError {

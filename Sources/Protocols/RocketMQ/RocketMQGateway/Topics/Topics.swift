@@ -111,7 +111,7 @@ extension RocketMQTopic {
     /// Throws unless consumers may read the topic. A pull would not settle the messages of a queue, and the queue's own
     /// consumers would remove them meanwhile.
     func readable(_ shape: TopicShape?) throws(RocketMQError) -> TopicShape {
-        guard let found = matching(shape) else { throw .unknown(self) }
+        guard let found = matching(shape) else { throw shape == nil ? .unknownHere(self) : .unknown(self) }
         guard !found.isQueue else {
             throw RocketMQError(.noPermission, "topic \(name) belongs to a queue; consume it with an AMQP client")
         }
