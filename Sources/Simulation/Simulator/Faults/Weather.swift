@@ -1,4 +1,5 @@
 import HoldfastBytes
+import HoldfastNode
 import HoldfastPorts
 
 /// Watches the effects of the faults, for rules that hold only after a node was cut off, or while all nodes are well.
@@ -41,7 +42,8 @@ final class Weather {
         link.lastArrival[link.direction(from: from)] = delayEnd
     }
 
-    /// Time since which all nodes run and are connected, without any lasting fault; nil if that is not so now.
+    /// Time since which all nodes run and are connected, without any lasting fault; nil if that is not so now. An old
+    /// copy counts as a fault for as long as it ignores the leader.
     var calmSince: UInt64? {
         update()
         return calmStart
@@ -54,7 +56,7 @@ final class Weather {
         let latest = max(now + simulation.plan.latency.upperBound, delayEnd)
         let isCalm =
             count == disturbances && nemesis.isIdle && simulation.plan.spares == 0 && !simulation.hasSlowLinks
-            && simulation.machines.allSatisfy { $0.isUp && !$0.isPaused }
+            && simulation.machines.allSatisfy { $0.isUp && !$0.isPaused && $0.node?.replica.isOldCopy == false }
             && simulation.pairs.allSatisfy { $0.connection != nil && $0.lastArrival.allSatisfy { $0 <= latest } }
         disturbances = count
         calmStart = isCalm ? calmStart ?? now : nil
