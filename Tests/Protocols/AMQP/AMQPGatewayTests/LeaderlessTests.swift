@@ -70,6 +70,24 @@ struct LeaderlessTests {
         #expect(try cluster.connect().drain() == ["first", "last"])
     }
 
+    /// The second publish waits for the declaration, so a closing connection could not store it.
+    @Test(arguments: [0, 1_500, 7_000], [false, true])
+    func aPublishBetweenADeclarationAndACloseKeepsTheConnection(after delay: Int, publishesFirst: Bool) throws {
+        let shipper = try cluster.connect(to: follower, declaring: "q")
+        try shipper.call(.publish("before"))
+        cluster.setLinks(of: follower, up: false)
+        if publishesFirst { shipper.send(.publish("first")) }
+        cluster.nodes.run(milliseconds: delay)
+        shipper.send(
+            .methods(.queueDeclare(name: "other", options: [.durable, .noWait])), .publish("last"),
+            .methods(.channelClose(CloseReply())))
+        cluster.nodes.run(milliseconds: 9_000 - delay)
+        cluster.setLinks(of: follower, up: true)
+        cluster.nodes.run(milliseconds: 2_000)
+        #expect(try closeCode(of: shipper) == nil)
+        #expect(try cluster.connect().drain() == (publishesFirst ? ["before", "first", "last"] : ["before", "last"]))
+    }
+
     @Test func aConsumersFirstPublishIsStoredAlthoughItsConnectionIsClosing() throws {
         let worker = try cluster.connect(to: follower, declaring: "q", "jobs")
         try worker.call(.consume("jobs"))

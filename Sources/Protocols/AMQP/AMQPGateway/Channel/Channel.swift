@@ -40,8 +40,8 @@ final class Channel {
     var awaitsOutcomes = false
     /// Whether the channel still stores publishes while its connection closes.
     var isDraining = false
-    /// Whether the client has sent `channel.close`, even if that method still waits.
-    var isCloseRequested = false
+    /// Whether the client has sent `channel.close`, and at most publishes and acks wait before it.
+    var isCloseNext = false
     var takesDeliveries = true
     /// Last queue declared on this channel. An empty queue name in a method refers to this queue.
     var lastQueue: ByteString?

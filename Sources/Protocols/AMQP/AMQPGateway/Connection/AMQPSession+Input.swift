@@ -125,7 +125,9 @@ extension AMQPSession {
             if frame.channel == 0 { return }
             throw AMQPError(.unexpectedFrame, "heartbeat on channel \(frame.channel)")
         }
-        if frame.isChannelClose { channels[frame.channel]?.isCloseRequested = true }
+        if frame.isChannelClose, let channel = channels[frame.channel], !channel.isWaiting {
+            channel.isCloseNext = !inputState.channelsWithDeferredMethods.contains(frame.channel)
+        }
         if inputState.isBlocked, !mayPassBlock(frame) { return inputState.deferFrame(frame.detached()) }
         guard frame.channel != 0, phase == .open else { return try handleOnConnection(frame) }
         if recentChannel?.number != frame.channel { recentChannel = channels[frame.channel] }

@@ -148,10 +148,10 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     }
 
     /// Whether a channel has published without confirms, or has no confirms, transactions or consumers yet. A channel
-    /// that the client is closing does not count: its publishes are kept anyway.
+    /// whose next method is `channel.close` does not count: the drain stores its publishes.
     private var mayPublishUnconfirmed: Bool {
         channels.values.contains {
-            !$0.isCloseRequested && ($0.queues.isUnconfirmed || $0.isUnconfirmed && $0.consumerBytes == 0)
+            !$0.isCloseNext && ($0.queues.isUnconfirmed || $0.isUnconfirmed && $0.consumerBytes == 0)
         }
     }
 

@@ -39,6 +39,8 @@ struct InputState {
     private(set) var deferredBytes = 0
     /// Number of publishes, acks, nacks and rejects in `deferred`, by channel. No ack of that channel may pass them.
     private(set) var orderedCounts: [UInt16: Int] = [:]
+    /// Channels that have deferred another method than those since `deferred` was last empty.
+    private(set) var channelsWithDeferredMethods: Set<UInt16> = []
 
     /// Whether no channel may go on.
     var isWaiting: Bool { (awaitedResults > 0 || awaitsCommit) && !isBlocked }
@@ -79,7 +81,11 @@ struct InputState {
     mutating func deferFrame(_ frame: AMQPFrame) {
         deferred.append(frame)
         deferredBytes += frame.payload.count + Self.frameCost
-        if frame.isPublish || frame.isSettlement { orderedCounts[frame.channel, default: 0] += 1 }
+        if frame.isPublish || frame.isSettlement {
+            orderedCounts[frame.channel, default: 0] += 1
+        } else if frame.kind == .method {
+            channelsWithDeferredMethods.insert(frame.channel)
+        }
     }
 
     mutating func takeDeferred() -> AMQPFrame? {
@@ -88,6 +94,7 @@ struct InputState {
         if frame.isPublish || frame.isSettlement, let count = orderedCounts[frame.channel] {
             orderedCounts[frame.channel] = count > 1 ? count - 1 : nil
         }
+        if deferredBytes == 0 { channelsWithDeferredMethods = [] }
         return frame
     }
 
