@@ -349,7 +349,8 @@ package final class KafkaSession: ClientSession {
     }
 
     package func sendReady() {
-        guard !responses.isEmpty else { return }
+        // `WriteTracker` calls this without going through the link.
+        guard !responses.isEmpty, !link.isVerifyingRefusal else { return }
         // A failed send may close the link, which calls this function again.
         var output = spareOutput.take() ?? OutputBuffer()
         responses.takeSendable(into: &output, mayAcknowledge)

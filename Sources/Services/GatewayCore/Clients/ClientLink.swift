@@ -55,7 +55,7 @@ package final class ClientLink {
     /// Whether the connection was told to close. Frames that it still delivers are dropped.
     private var isClosing = false
     /// Whether responses and further requests wait for the `RefusalVerifier`.
-    private(set) var isVerifyingRefusal = false
+    package private(set) var isVerifyingRefusal = false
     /// Whether the first held frame waits for the `RefusalVerifier`, rather than for something else.
     private var holdsForRefusal = false
     private var isDirty = false

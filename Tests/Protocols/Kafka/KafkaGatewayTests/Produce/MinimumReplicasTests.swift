@@ -78,6 +78,30 @@ struct MinimumReplicasTests {
         #expect(try client.receive(ProduceResponse.self).partitions[0].baseOffset == 0)
     }
 
+    /// In one turn, the leader learns of the third copy, is cut off, denies a request and runs its timers.
+    @Test func anAcknowledgementTakesNoUnverifiedDenialAlong() throws {
+        let cluster = try TestCluster.ready(nodes: 3, clients: { $0.access.isEnforced = true })
+        let leader = try cluster.elect()
+        let hub = cluster.gateways[leader].hub
+        let rule = AclRule(principal: .user("ann"), host: "*", operation: .all, isDenial: false)
+        let binding = AclBinding(resource: AclResource(type: .topic, name: "t"), rule: rule)
+        hub.submit([.access(.add([binding]))], for: hub.authorizer.nodePermissions) { _ in }
+        cluster.run(milliseconds: 200)
+        let client = try cluster.connect(user: "ann")
+        try client.create("t", configs: [.init(name: "min.insync.replicas", value: "3")])
+        try client.send(.one(.batch(["a"]), to: "t"))
+        settle(cluster, withoutDiskOf: (leader + 1) % 3)
+        let slow = cluster.cluster.members[(leader + 1) % 3]
+        while slow.queue.runNext() { slow.endTurn() }
+        while cluster.cluster.network.deliverNext() {}
+        cluster.isolate(leader)
+        try client.send(.one(.batch(["a"]), to: "secret"))
+        try #require(client.connection.isSilent)
+        cluster.stall(milliseconds: 100)
+        cluster.run(milliseconds: 5_000)
+        #expect(client.connection.frameCount == 0 && client.connection.closeReason != nil)
+    }
+
     @Test func recordsAreRefusedWhileANodeIsCutOff() throws {
         let (cluster, leader, client) = try begin()
         cluster.isolate((leader + 1) % 3)
