@@ -148,10 +148,11 @@ package final class AdminAPI: AdminHandler {
         if !isSent { readHere() }
     }
 
-    /// Reads this node's state. If that lacks a name, the node catches up with the leader and reads again.
+    /// Reads this node's state. If that lacks a name, the node catches up with the leader and reads again. An unknown
+    /// queue can also cause a 403, because a virtual host permission covers only the topics of queues.
     private func readCatchingUp(_ read: @escaping (@escaping Responder) -> Void, _ respond: @escaping Responder) {
         read { [self] response in
-            guard response.status == 404 else { return respond(response) }
+            guard response.status == 404 || response.status == 403 else { return respond(response) }
             hub.proxy.catchUp(deadline: hub.now + Self.readTimeout) { [self] error in
                 error == nil ? read(respond) : respond(AdminError.noLeader(localID).response)
             }

@@ -1,14 +1,17 @@
 """A node without a leader looks like a node that is down, except on its admin port."""
 
 import socket
+from contextlib import closing
+from http.client import HTTPConnection
 
 import pytest
 
 from holdfast_cluster.certificates import SASL, SASL_SSL, SSL, secure_options
+from holdfast_cluster.keys import admin_token
 from holdfast_cluster.link_cuts import allow_cuts, directions, set_cuts
 from holdfast_cluster.testing.api_client import Api
-from holdfast_cluster.testing.clusters import leader_and_followers, metric
-from holdfast_cluster.testing.commands import run
+from holdfast_cluster.testing.clusters import leader_and_followers, metric, wait_applied
+from holdfast_cluster.testing.commands import run, tool
 from holdfast_cluster.waiting import wait_until
 from holdfast_cluster.wire import Connection
 
@@ -73,6 +76,26 @@ def test_a_node_that_is_cut_off_does_not_refuse_the_session_of_a_new_user(new_cl
     set_cuts(cluster, set())
     cluster.wait_ready(SECONDS)
     assert session("/access")["user"] == "ann"
+
+
+@pytest.mark.slow
+def test_a_node_that_is_behind_does_not_refuse_a_search_in_a_new_queue(new_cluster):
+    cluster = new_cluster(
+        prepare=allow_cuts, serve_options=("--authorization", "true", "--super-users", "User:ANONYMOUS")
+    )
+    leader, node, _ = leader_and_followers(cluster)
+    tool(cluster, "user", "set", "ann", stdin="secret\n")
+    administrator = Api(leader, admin_token(cluster))
+    administrator("/permission/set", name="ann", configure="", write="", read="^new")
+    wait_applied(cluster)
+    headers = {"Authorization": "Bearer " + Api(node, login="ann:secret")("/login")["session"]}
+    wait_applied(cluster)
+    set_cuts(cluster, directions(node, cluster.nodes))
+    administrator("/queue/declare", name="new")
+    with closing(HTTPConnection(node.host, node.admin_port, timeout=SECONDS)) as search:
+        search.request("GET", "/api/v1/messages?topic=new", headers=headers)
+        set_cuts(cluster, set())
+        assert search.getresponse().status in (200, 503)
 
 
 @pytest.mark.slow(seconds=20)
