@@ -41,7 +41,7 @@ extension BrokerError: CustomStringConvertible {
         case .invalidProducerEpoch(let current): "a newer epoch of this producer exists: \(current)"
         case .outOfOrderSequence(let expected):
             expected.map { "earlier records are missing: sequence \($0) is expected" }
-                ?? "earlier records are missing: this producer is not known here"
+                ?? "earlier records are missing: this leader has stored no batch of this producer"
         case .duplicateSequence: "these records are already stored, but their offsets are no longer known"
         case .offsetOutOfRange(let start, let end): "the partition has offsets \(start) to \(end)"
         case .unknownGroup: "there is no such group"

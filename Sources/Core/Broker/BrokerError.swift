@@ -45,7 +45,8 @@ package enum BrokerError: Error, Equatable, Sendable {
     case transactionTooLarge
     /// The batch does not have the newest epoch of its producer, which is `current`.
     case invalidProducerEpoch(current: Int16)
-    /// Earlier records are missing. `expected` is the next sequence; nil if the partition does not know the producer.
+    /// Earlier records are missing. `expected` is the next sequence. It is nil if the missing records may have gone to
+    /// another node: the partition does not know the producer, or only from an earlier leader.
     case outOfOrderSequence(expected: Int32?)
     /// The records are already stored. Their offset is no longer known, because at least five later batches followed.
     case duplicateSequence

@@ -29,6 +29,9 @@ extension Admission {
                     outcomeOfOldDuplicate(
                         header, stored: stored, pendingIndex: pendingIndex,
                         broker.directory.topics[slot].partitions[partition]))
+            // The missing batch may have gone to the previous leader, and the client is about to send it here.
+            case .refused(.outOfOrderSequence) where pendingState == nil && known.lastIndex <= inheritedIndex:
+                return .decided(.rejected(.outOfOrderSequence(expected: nil)))
             case .refused(let error): return .decided(.rejected(error))
             }
         }

@@ -37,6 +37,8 @@ package struct Admission: Sendable {
     var lastSealed: UInt64
     var transactions = PendingTransactions()
     package var ids = PendingIDs()
+    /// Log index that was applied at the beginning of the term. All batches of earlier leaders are at or before it.
+    let inheritedIndex: UInt64
     /// Value of `DedupWindows.clock` at the beginning of the term; -1 if there was no id yet.
     let inheritedIDClock: Int64
     /// Value of `DedupWindows.nextSerials` at the beginning of the term.
@@ -54,6 +56,7 @@ package struct Admission: Sendable {
         leaderEpoch = LeaderEpochs.epoch(of: term)
         clock = broker.clock
         lastSealed = broker.appliedIndex
+        inheritedIndex = broker.appliedIndex
         inheritedIDClock = broker.state.dedup.stamp == nil ? -1 : broker.state.dedup.clock
         inheritedSerials = broker.state.dedup.nextSerials
     }

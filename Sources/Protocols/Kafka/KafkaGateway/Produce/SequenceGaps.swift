@@ -13,6 +13,9 @@ import HoldfastKafkaWire
 /// 2. The cause of the error goes away. B and C arrive, and A is missing before them.
 /// 3. If B got the error "out of order", the client would begin a new epoch and send all unacknowledged batches again.
 ///    Batches that are stored would then be stored twice. So B and C get a retriable error as well.
+///
+/// After a failover, A may have been refused by the previous leader, on another connection. The broker reports this
+/// possibility as `unknownProducerId`, and B gets a retriable error then, too.
 struct SequenceGaps {
     struct Key: Hashable {
         let producer: Int64

@@ -117,6 +117,28 @@ struct ProduceTests {
         #expect(try other.fetch("t", from: 0).values() == ["0", "1", "2"])
     }
 
+    /// As above, but the partition knows the producer. librdkafka answers "out of order" with a new epoch for all its
+    /// partitions, and so stores the batches again that the old leader had committed but not acknowledged.
+    @Test func aBatchThatOvertakesAnotherInAFailoverIsRetried() throws {
+        let cluster = try TestCluster.ready(nodes: 3)
+        let old = try cluster.elect()
+        let client = try cluster.connect()
+        try client.create("t")
+        let id = try producer(client)
+        let send = { (client: TestClient, sequence: Int32) in
+            try client.produce(.batch(["\(sequence)"], producer: id, epoch: 0, sequence: sequence), to: "t").errorCode
+        }
+        #expect(try send(client, 0) == .none)
+        cluster.isolate(old)
+        cluster.run(milliseconds: 3_000)
+        let other = try cluster.connect()
+        #expect(try send(other, 2) == .notLeaderOrFollower)
+        #expect(try send(other, 2) == .outOfOrderSequenceNumber, "a gap that stays is reported")
+        #expect(try [send(other, 1), send(other, 2)] == [.none, .none])
+        #expect(try send(other, 4) == .outOfOrderSequenceNumber, "the producer has arrived at this leader")
+        #expect(try other.fetch("t", from: 0).values() == ["0", "1", "2"])
+    }
+
     /// The requests are those of Kafka's Java client. After the refusal, it begins a new epoch and gives the sequence 0
     /// to the second batch, which is under way. The third batch then has the sequence that the second one had.
     @Test(arguments: [false, true]) func renumberedBatchesKeepTheirOrder(isForgotten: Bool) throws {
