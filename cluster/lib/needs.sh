@@ -418,7 +418,7 @@ test_packages() {
     printf '%s\n' python3-venv kcat gcc shellcheck openssl curl git procps
     [ "$1" != fast ] || return 0
     printf '%s\n' librdkafka-dev binutils groff-base chromium-headless-shell zsh fish default-jdk-headless \
-        librabbitmq-client-java
+        librabbitmq-client-java php-cli php-amqp php-symfony-amqp-messenger php-symfony-event-dispatcher
     [ "$(id -u)" -ne 0 ] || printf '%s\n' "${fault_packages[@]}"
     [ "$1" != all ] || printf '%s\n' adduser qemu-user libc6-dev-arm64-cross libgcc-12-dev-arm64-cross
 }

@@ -8,9 +8,15 @@
 groups:
   - name: holdfast-alarms
     rules:
-      # The range bridges the scrapes between which an alarm moves to a new leader.
+      # The range bridges the scrapes between which an alarm moves to a new leader. A node without a leader cannot tell
+      # an outage from its own isolation. While another node leads, that leader's warning about it is enough.
       - alert: HoldfastAlarm
-        expr: max by (job, code, level) (max_over_time(holdfast_alarm{job=~"holdfast.*"}[30s])) > 0
+        expr: >-
+          max by (job, code, level) (max_over_time(holdfast_alarm{job=~"holdfast.*"}[30s])) > 0
+          unless (
+          max by (job, code, level) (holdfast_alarm{code="no-leader"})
+          and on (job) holdfast_role{role="leader"} == 1
+          )
         for: 1m
         labels: {severity: '{{ if eq $labels.level "red" }}critical{{ else }}warning{{ end }}'}
         annotations:
@@ -102,7 +108,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of node {{ $labels.instance }} will be low on space within a day"
-          description: "Shorten the retention of the largest topics, or enlarge the disk."
+          description: "Enlarge the disk, or shorten the retention of large topics, which discards unread records, too."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastDamagedEntries
@@ -134,7 +140,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
-          description: "'holdfast group status' shows its members. Start more of them, or delete an unused group."
+          description: "'holdfast group status' shows its members. Start more. Deleting the group discards its backlog."
           runbook: "Operations/Troubleshooting.md#other-alerts"
 
       - alert: HoldfastQueueWithoutConsumer

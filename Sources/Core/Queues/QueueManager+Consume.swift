@@ -129,6 +129,9 @@ extension QueueManager {
 
     package func settle(_ receipt: Receipt, _ disposition: Disposition) { dispatcher.settle(receipt, disposition) }
 
+    /// Records that the client has published a message just before it rejects this one.
+    package func onRepublished(_ receipt: Receipt) { registry.loaded[receipt.queue]?.alarm.onRepublished() }
+
     /// Like `settle` for each receipt, but faster: neighbours in a queue are acknowledged together. `payer` is
     /// charged for the dead letters.
     package func settle(_ receipts: [Receipt], _ disposition: Disposition, payer: ByteString? = nil) {

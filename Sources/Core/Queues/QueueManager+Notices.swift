@@ -4,15 +4,20 @@ import HoldfastNode
 import HoldfastRecords
 
 extension QueueManager {
-    /// At most `limit` notices of each kind, without the muted ones. `dropAge` leaves out older drops.
-    package func notices(limit: Int, dropAge: Duration? = nil) -> [QueueNotice] {
+    /// At most `limit` notices of each kind, without the muted ones.
+    package func notices(limit: Int) -> [QueueNotice] {
         func reported(_ queues: [LeaderQueue], as notice: (QueueName, Int64) -> QueueNotice) -> [QueueNotice] {
             let shown = context.settings.reportsQueueNotices ? queues.filter { !context.broker.isMuted($0.name) } : []
             return shown.prefix(limit).map { notice($0.name, $0.messages.ready.count) }
         }
-        return monitor.noticeTracker.notices(limit: limit, dropAge: dropAge, context)
+        return monitor.noticeTracker.notices(limit: limit, context)
             + reported(monitor.sampler.growingQueues, as: QueueNotice.growingQueue)
             + reported(monitor.sampler.outgrownQueues, as: QueueNotice.slowConsumers)
+    }
+
+    /// Exchanges that have lost messages within `age`, or within five minutes. `isCut` says that there may be more.
+    package func unroutableDrops(within age: Duration? = nil) -> (drops: [UnroutableDrops], isCut: Bool) {
+        (monitor.unroutable.recent(within: age, context), monitor.unroutable.isFull)
     }
 
     /// Names of the limits by which a queue drops messages, from its arguments or its policy. Streams and temporary
@@ -21,10 +26,13 @@ extension QueueManager {
         guard isOpen, let queue = registry.queue(named: name) else { return [] }
         registry.updatePolicy(of: queue)
         let settings = queue.settings
-        if settings.isStream || queue.owner != nil || queue.declaration.isAutoDelete { return [] }
-        var limits = settings.unusedLifetime == nil ? [] : ["expires"]
+        if settings.isStream || context.broker.queue(ofTopic: UInt32(queue.id))?.isTemporary != false { return [] }
+        let messageLifetime = settings.messageLifetime ?? .max
+        // A delay queue is declared for each message, and is empty before it expires.
+        var limits = settings.unusedLifetime.map { $0 <= messageLifetime } == true ? ["expires"] : []
         if mayKeepDeadLetters(of: name, settings) { return limits }
-        if settings.messageLifetime != nil { limits.append("message-ttl") }
+        // A lifetime as long as a topic's default retention is no greater risk than that.
+        if messageLifetime < TopicSettings.defaultRetentionMilliseconds { limits.append("message-ttl") }
         if settings.overflow == .dropHead, settings.maximumLength != nil { limits.append("max-length") }
         if settings.overflow == .dropHead, settings.maximumBytes != nil { limits.append("max-length-bytes") }
         return limits

@@ -102,8 +102,13 @@ extension QueueManager {
         return false
     }
 
-    /// Counts a published message that was dropped, because it reached no queue and no client.
-    package func countDrop(_ reason: DropReason, at exchange: QueueName) { log.countDrop(reason, at: exchange) }
+    /// Counts a published message that was dropped, because it reached no queue and did not return to its publisher.
+    package func countUnroutable(_ dropped: Publication, in host: ByteString, from client: UnroutableDrops.Publisher) {
+        log.countUnroutable(dropped.message, at: QueueName(host: host, name: dropped.exchange), from: client)
+    }
+
+    /// Counts a direct reply whose receiver is gone.
+    package func countLostReply(in host: ByteString) { log.countDrop(.replyLost, at: QueueName(host: host, name: "")) }
 
     /// Counts a client's write for which a queue has no room.
     func countRefusal(by queue: LeaderQueue) { log.count(in: queue) { $0.refused += 1 } }

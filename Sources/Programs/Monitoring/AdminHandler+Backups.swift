@@ -36,12 +36,13 @@ extension AdminHandler {
                 code: .restoreUnfinished, subject: .init(kind: .topic, name: $0),
                 text: "The restore of '\($0)' has not finished.",
                 advice: "If 'holdfast restore-topic' has exited, run it again. "
-                    + "To abandon the restore, post the name to /api/v1/restore/end.")
+                    + "To abandon the restore and keep a partial copy, post the name to /api/v1/restore/end.")
         }
         guard broker.backups.expiryHold != nil else { return unfinished }
         let held = Alarm(
             code: .expiryHeld, text: "The queues and messages of the restored backup are not expiring.",
-            advice: "When the consumers have read what they need, run 'holdfast queue resume-expiry'.")
+            advice:
+                "When the consumers have caught up, run 'holdfast queue resume-expiry', which drops what is overdue.")
         return [held] + unfinished
     }
 

@@ -38,7 +38,7 @@ extension AdminHandler {
     var bucketAlarms: [Alarm] {
         if lacksBucket {
             let text = "Node \(localID) has no bucket, so the cluster's backup stops while it is the leader."
-            let advice = "Set its object-store. To disable the backup, set it to off on all nodes."
+            let advice = "Set its object-store. To end the backup, and risk losing data, set it to off on all nodes."
             return [Alarm(code: .bucketFails, node: localID, text: text, advice: advice)]
         }
         guard let error = replica.continuousBackup?.lastingFailure else { return [] }

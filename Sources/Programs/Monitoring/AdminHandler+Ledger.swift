@@ -39,6 +39,10 @@ extension AdminHandler {
     /// Name of the disk in the list of limits. It is no `Resource`, because its size is not fixed.
     private static var diskLimit: String { "disk" }
 
+    private static var removalAdvice: String {
+        "Remove what is unused; deleting a topic or queue discards its messages."
+    }
+
     private var hasDiskAlarm: Bool { replica.isLeader && replica.diskQuotas.isQuotaUsedUp }
 
     /// Whether a user has reached its quota of a table. Message ids and half messages have alarms of their own.
@@ -53,20 +57,20 @@ extension AdminHandler {
         let disk = Alarm(
             code: .quotaUsedUp, node: localID,
             text: "A user has used up most of its disk quota. At the quota, its large topics will refuse messages.",
-            advice: "'holdfast limits' shows the user. Consume or delete its messages, or enlarge the disks.")
+            advice: "'holdfast limits' shows the user. Consume its messages, or enlarge the disks.")
         let tables = Resource.allCases.filter(hasAlarm).map { resource in
             let definition = resource.definition
             let place = definition.scope == .node ? " on node \(localID)" : ""
             return Alarm(
                 code: .quotaUsedUp, node: localID,
                 text: "A user has used up most of its quota for '\(definition.name)'\(place).",
-                advice: "'holdfast limits' shows the user. Remove what is not needed, or fix that user's clients.")
+                advice: "'holdfast limits' shows the user. Fix that user's clients. \(Self.removalAdvice)")
         }
         let counts = replica.broker.boundedCounts.filter { replica.isLeader && $0.isNearlyFull }.map {
             Alarm(
                 code: .quotaUsedUp, node: localID,
                 text: "The cluster has used 90% of the limit '\($0.name)', which is \($0.limit).",
-                advice: "Remove what is not needed, or fix the clients that keep creating more.")
+                advice: "Fix the clients that keep creating more. \(Self.removalAdvice)")
         }
         return tables + counts + (hasDiskAlarm ? [disk] : [])
     }

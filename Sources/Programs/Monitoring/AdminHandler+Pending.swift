@@ -36,7 +36,7 @@ extension AdminHandler {
                 "\(counts.parked == 1 ? "1 half message is" : "\(counts.parked) half messages are") parked "
                     + "because no producer committed or rolled back in time.",
                 "Run 'holdfast half list --parked'. Look each transaction up in the producer's database, and run "
-                    + "'holdfast half commit' or 'holdfast half rollback'.")
+                    + "'holdfast half commit', or 'holdfast half rollback' to discard the message.")
         }
         // From half of the limit on, one owner may have used up its quota.
         if counts.open >= replica.ledger.limits[.halfMessages] / 2 {

@@ -87,7 +87,7 @@ extension AdminHandler {
                 code: .spreadTopicConflict, level: .red, subject: .init(kind: .topic, name: name),
                 text: "RocketMQ sends to topic '\(name)' are being refused. It was found in \(other), too, "
                     + "but FIFO and deduplication require the topic to be in a single shard.",
-                advice: "Delete the topic in all shards but one once its messages there have been consumed. "
+                advice: "Drain the topic and delete it in all shards but one, which discards any unread messages. "
                     + "Or turn off FIFO and deduplication in each shard.\(caveat ?? "")")
         }
     }

@@ -70,6 +70,9 @@ package struct EventLogger {
             logger.warning(
                 "messages reached no queue and were dropped",
                 ["exchange": name, "vhost": host, "count": event.count])
+        case .noListener:
+            logger.info(
+                "replies or broadcasts had no listener", ["exchange": name, "vhost": host, "count": event.count])
         case .dropped(let reason):
             // Purges and deletions are routine in many applications, so they are not logged as warnings.
             logger.log(
@@ -136,6 +139,9 @@ package struct EventLogger {
         case .rewritten(let bytes): logger.info("records moved out of old segments", ["bytes": bytes])
         case .replacementRefused(let keys):
             logger.info("records were changed while they were being moved", ["partitions": keys.count])
+        case .transactionsTimedOut(let first, let count):
+            logger.warning(
+                "aborting transactions that have timed out", ["first": first.clipped(to: 255).escaped, "count": count])
         case .backup(let event): log(event)
         }
     }

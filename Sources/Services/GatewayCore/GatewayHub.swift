@@ -218,7 +218,7 @@ package final class GatewayHub {
     package func close(_ link: ClientLink) {
         link.end()
         links.removeValue(forKey: ObjectIdentifier(link))
-        for client in link.riskyClients { recentRisks.add(client, now: now) }
+        for client in link.riskyClients { recentRisks.add(client, broker, now: now) }
         forwarder.drop(requestsOf: link)
         waiting.remove(link)
         awaitingLogin.remove(link.number)

@@ -61,12 +61,16 @@ struct Leader {
     mutating func propose(_ command: Command) -> UInt64 { append(command.encode()) }
 
     /// Proposes the end of an open transaction.
-    mutating func end(_ name: ByteString, commits: Bool, next: TransactionEnd.Next = .keep) throws {
+    mutating func end(
+        _ name: ByteString, commits: Bool, next: TransactionEnd.Next = .keep,
+        by initiator: TransactionEnd.Initiator = .producer
+    ) throws {
         seal()
         guard let open = broker.transaction(named: name), open.isOngoing, !admission.isEnding(open.producer.id) else {
             throw TestError("\(name) is not open")
         }
-        let end = TransactionEnd(name: name, producer: open.producer, commits: commits, next: next)
+        let end = TransactionEnd(
+            name: name, producer: open.producer, commits: commits, next: next, initiator: initiator)
         _ = append(.joined(admission.endTransaction(end, index: nextIndex, broker: broker, now: clock)))
     }
 

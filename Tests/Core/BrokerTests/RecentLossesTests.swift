@@ -38,6 +38,20 @@ struct RecentLossesTests {
         #expect(verdicts == [[false], [true]])
     }
 
+    @Test func offsetsThatExpireBeforeUnreadRecordsAreALoss() throws {
+        var leader = Leader()
+        let key = PartitionKey(topic: try leader.createTopic("t"), partition: 0)
+        _ = leader.admit(batch("b", count: 12), key)
+        try leader.confirmTime()
+        for (group, offset) in [("behind", 5), ("done", 12)] as [(ByteString, Int64)] {
+            try leader.run(.offsets(.commit(group: group, offsets: [CommittedOffset(key: key, offset: offset)])))
+        }
+        leader.clock += 10_000
+        try leader.run(.offsets(.expire(before: leader.clock)))
+        let entries = leader.broker.losses.recent.entries
+        #expect(entries.map(\.subject) == [.group("behind")] && entries.map(\.lost) == [7])
+    }
+
     @Test func harmlessLossesDoNotHideANotableOne() {
         var losses = RecentLosses()
         add(lost: 10, of: 10, to: &losses, at: 0)

@@ -36,6 +36,38 @@ struct TransactionTests {
         batch(tag, producer: producer, sequence: sequence, isTransactional: true)
     }
 
+    @Test(arguments: [
+        (TransactionEnd.Initiator.timeout, true, false, [RecentLosses.Kind.timedOut]),
+        (.administrator, true, false, [.aborted]), (.producer, true, false, []), (.timeout, false, false, []),
+        (.timeout, true, true, []),
+    ])
+    func anImposedAbortOfRecordsIsALossUnlessTheirInputIsReadAgain(
+        initiator: TransactionEnd.Initiator, hasRecords: Bool, hasGroup: Bool, expected: [RecentLosses.Kind]
+    ) throws {
+        var (leader, topic, producer) = try begin()
+        let group: ByteString? = hasGroup ? "g" : nil
+        try leader.run(.transactions(.add(name: "x", producer: producer, partitions: [key(topic)], group: group)))
+        if hasRecords { _ = leader.admit(transactional("a", producer, 0), key(topic)) }
+        try leader.end("x", commits: false, next: .bump, by: initiator)
+        try leader.apply()
+        try leader.reload()
+        #expect(leader.broker.losses.recent.entries(of: .transaction("x", topic: topic)).map(\.kind) == expected)
+    }
+
+    @Test func aTransactionIsActiveAsLongAsItWrites() throws {
+        var (leader, topic, producer) = try begin()
+        try leader.run(add([key(topic)], producer))
+        leader.clock += 5_000
+        var verdicts: [Bool] = []
+        for writes in [false, true] {
+            if writes { _ = leader.admit(transactional("a", producer, 0), key(topic)) }
+            try leader.confirmTime()
+            let open = try #require(leader.broker.transaction(named: "x"))
+            verdicts.append(leader.broker.isActive(open, since: leader.clock - 1_000))
+        }
+        #expect(verdicts == [false, true])
+    }
+
     @Test func oneEntryWritesMarkersAndCommitsOffsets() throws {
         var (leader, topic, producer) = try begin()
         let keys = [key(topic, 0), key(topic, 1)]

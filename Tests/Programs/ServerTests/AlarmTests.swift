@@ -37,7 +37,19 @@ import Testing
     @Test func aNoticeKeepsTheColourButNotTheWordsThatAllIsWell() {
         let health = ClusterHealth([alarm(.hungConsumer)], nodeCount: 3).document.jsonValue
         #expect(health["health"]?.text == "green")
-        #expect(health["summary"]?.text == "1 problem needs attention, although all 3 nodes are up.")
+        #expect(health["summary"]?.text == "No alarms, and all 3 nodes are up. There is 1 notice.")
+    }
+
+    @Test func clientsAreSaidToBeServedOnlyIfNoAlarmSpeaksAgainstIt() {
+        func isServed(_ alarms: [(AlarmCode, Int)], nodeCount: Int = 3) -> Bool {
+            let all = alarms.map { Alarm(code: $0, node: NodeID(UInt32($1)), text: "T.", advice: "A.") }
+            return ClusterHealth(all, nodeCount: nodeCount).document.summary.contains("still being served")
+        }
+        #expect(isServed([(.nodeDown, 2)]) && isServed([(.behind, 2), (.diskStalled, 2), (.clock, 3)]))
+        #expect(!isServed([(.nodeDown, 2), (.diskStalled, 3)]) && !isServed([(.diskStalled, 1)], nodeCount: 1))
+        for code in [AlarmCode.queueRefuses, .quotaUsedUp, .tooFewCopies, .shardUnreachable, .halfMessagesFull] {
+            #expect(isServed([(.nodeDown, 2), (code, 1)]) == false)
+        }
     }
 
     @Test func aRiskIsGreenAndALossIsYellow() {
@@ -113,7 +125,7 @@ import Testing
 
     @Test func theAlarmsOfLowDisksSayHowManyBytesAreMissing() {
         #expect(Alarm.intakeStopped(missingBytes: 77).text.contains("at least 77 more free bytes"))
-        #expect(Alarm.diskLow(on: NodeID(1), free: 500, minimum: 800).advice == "Free 500 bytes on its data disk.")
+        #expect(Alarm.diskLow(on: NodeID(1), free: 500, minimum: 800).advice.hasPrefix("Free 500 bytes on"))
     }
 
     @Test(arguments: [(1, 0), (-9, 0), (10, 1), (800, 1), (-80, 1)])

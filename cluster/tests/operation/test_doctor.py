@@ -18,7 +18,7 @@ from holdfast_cluster.browser import chromium
 from holdfast_cluster.keys import admin_token
 from holdfast_cluster.testing.api_client import Api
 from holdfast_cluster.testing.clusters import delete_checked, follower, kafka_ports, metric, start_cluster
-from holdfast_cluster.testing.commands import allow, holdfast, tool
+from holdfast_cluster.testing.commands import allow, holdfast, run, tool
 from holdfast_cluster.testing.rocketmq_clients import NEW
 from holdfast_cluster.testing.web_ui_tab import Tab
 from holdfast_cluster.waiting import wait_until
@@ -257,6 +257,98 @@ def test_a_client_of_an_unsupported_amqp_feature_is_named(cluster, api):
     with connect(api.node, "random") as client, pytest.raises(pika.exceptions.ChannelClosedByBroker):
         client.channel().exchange_declare("random", "x-local-random")
     assert ("refused", "random") in doctor(cluster, api.node)
+
+
+def alarms(api, code):
+    return [one for one in api("/overview")["alarms"] if one["code"] == code]
+
+
+def findings(api, name, **parameters):
+    """The findings about one name, by their code."""
+    found = api("/doctor", **parameters)["findings"]
+    return {one["code"]: one for one in found if one["subject"] and one["subject"]["name"] == name}
+
+
+def test_the_alarm_about_unroutable_messages_names_key_and_publisher(api):
+    with connect(api.node, "checkout") as client:
+        client.channel().basic_publish("amq.direct", "ordre.paid", b"x")
+    (alarm,) = wait_until(lambda: alarms(api, "unroutable"), SECONDS, "the alarm")
+    assert "'ordre.paid' from client 'checkout'" in alarm["text"]
+    assert findings(api, "amq.direct")["unroutable"]["text"] == alarm["text"]
+
+
+def test_a_finding_is_accepted_by_its_name(cluster, api):
+    """One connection has all the risks, so the accepted ones must not hide the last."""
+    with connect(api.node, "collector") as client:
+        channel = client.channel()
+        for name in ("metrics.cpu", "metrics.disk", "payments"):
+            channel.queue_declare(name, durable=True)
+            channel.basic_publish("", name, b"x")
+        wait_until(lambda: findings(api, "payments"), SECONDS, "the finding")
+        found = doctor(cluster, api.node, "--ignore", "no-confirms:metrics.*", "--ignore", "no-backup")
+    assert [name for _, name in found if name in ("metrics.cpu", "metrics.disk", "payments", None)] == ["payments"]
+    assert "no finding has the code 'autoack'" in run("doctor", "--admin", api.node.admin, "--ignore", "autoack")[2]
+
+
+@pytest.mark.parametrize("by_operator", [False, True])
+def test_an_imposed_abort_is_a_finding(cluster, api, topic, by_operator):
+    name = topic(1)
+    settings = {"transactional.id": name, "transaction.timeout.ms": 60_000 if by_operator else 2000, "log_level": 0}
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, **settings})
+    producer.init_transactions(SECONDS)
+    producer.begin_transaction()
+    producer.produce(name, b"invoice")
+    assert producer.flush(SECONDS) == 0
+    if by_operator:
+        (row,) = [one for one in api("/transactions")["transactions"] if one["name"] == name]
+        api("/transaction/abort", name=name, number=row["number"])
+    finding = wait_until(lambda: findings(api, name).get("transaction-aborted"), SECONDS, "the finding")
+    assert f"in topic '{name}'" in finding["text"] and ("operator" in finding["text"]) == by_operator
+    assert any(name in one["text"] for one in alarms(api, "transaction-timed-out")) != by_operator
+
+
+def test_only_an_idle_transaction_raises_an_alarm(new_cluster):
+    cluster = new_cluster(nodes=1, serve_options=("--transaction-alarm-ms", "4000"))
+    api, producers = Api(cluster.node(1)), {}
+    create(cluster, "invoices")
+    for name in ("busy", "idle"):
+        settings = {"bootstrap.servers": cluster.bootstrap, "transactional.id": name, "transaction.timeout.ms": 900_000}
+        producers[name] = Producer(settings)
+        producers[name].init_transactions(SECONDS)
+        producers[name].begin_transaction()
+        producers[name].produce("invoices", b"x")
+        assert producers[name].flush(SECONDS) == 0
+
+    def write_and_look():
+        producers["busy"].produce("invoices", b"x")
+        assert producers["busy"].flush(SECONDS) == 0
+        return alarms(api, "transaction-blocks-readers")
+
+    (alarm,) = wait_until(write_and_look, SECONDS, "an alarm")
+    assert alarm["subject"]["name"] == "idle" and set(findings(api, "idle")) == {"held-back"}
+
+
+def test_members_with_different_tags_are_an_alarm_and_stay_a_finding(cluster, api, topic):
+    name = topic(2)
+    with ExitStack() as stack:
+        for node, tags in zip(cluster.nodes, ("paid", "shipped")):
+            stack.enter_context(remoting.Connection(node.rocketmq_port)).heartbeat(None, name, name, tags).ok()
+        (alarm,) = wait_until(lambda: alarms(api, "group-conflict"), SECONDS, "the alarm")
+    assert all(word in alarm["text"] for word in (name, "'paid'", "'shipped'"))
+    wait_until(lambda: not alarms(api, "group-conflict"), SECONDS, "the end of the alarm")
+    assert "has ended" in findings(api, name)["group-conflict"]["text"]
+
+
+def test_dead_letters_that_the_broker_has_moved_are_a_finding(api):
+    with connect(api.node, "worker") as client:
+        channel = client.channel()
+        channel.confirm_delivery()
+        channel.queue_declare("poisoned", durable=True, arguments={"x-queue-type": "quorum", "x-delivery-limit": 0})
+        channel.basic_publish("", "poisoned", b"x")
+        channel.basic_reject(channel.basic_get("poisoned")[0].delivery_tag, requeue=True)
+        wait_until(lambda: "dead-letters" in findings(api, "dlq.poisoned"), SECONDS, "the finding")
+        channel.queue_purge("dlq.poisoned")
+    assert {code: one["lost"] for code, one in findings(api, "dlq.poisoned").items()} == {"purged": 1}
 
 
 def test_a_discarded_publish_is_a_loss_and_an_alarm(api):

@@ -197,6 +197,17 @@ def test_any_alarm_of_any_node_fires_an_alert(job, counts, firing, prometheus, s
     assert_firing(firing, values, 5, prometheus, scratch)
 
 
+@pytest.mark.parametrize("leads, firing", [(1, []), (0, ["Alarm"])])
+@pytest.mark.slow
+def test_a_node_without_a_leader_pages_only_if_no_other_leads(leads, firing, prometheus, scratch):
+    values = {
+        "holdfast_alarm{job='holdfast',instance='1',code='no-leader',level='red'}": 1,
+        "holdfast_role{job='holdfast',instance='2',role='leader'}": leads,
+        "holdfast_role{job='holdfast.other',instance='9',role='leader'}": 1,
+    }
+    assert_firing(firing, values, 5, prometheus, scratch)
+
+
 def test_each_alarm_and_each_alert_has_its_section_in_the_handbook(cluster):
     page = (REPOSITORY / "Sources" / "Handbook" / "Operations" / "Troubleshooting.md").read_text()
     sections = sorted(re.findall(r"^### `(.*)`$", page, re.MULTILINE))

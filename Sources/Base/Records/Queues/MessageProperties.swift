@@ -50,6 +50,11 @@ package struct MessageProperties: Equatable, Sendable {
         bytes.count >= 2 && bytes.uint16(at: 0) & (0x2000 | 0x0200 | 0x0100 | 0x0010) == 0
     }
 
+    /// Whether encoded properties have `replyTo`.
+    package static func haveReplyTo(_ bytes: ByteSlice) -> Bool {
+        bytes.count >= 2 && bytes.uint16(at: 0) & 0x0200 != 0
+    }
+
     package func encode() -> ByteSlice {
         var writer = ByteWriter()
         var flags: UInt16 = 0

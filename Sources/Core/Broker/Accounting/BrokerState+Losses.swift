@@ -56,21 +56,27 @@ extension BrokerState {
 
     /// Does nothing if the queue is gone: its deletion has counted all messages.
     private mutating func add(_ new: QueueLosses, failed: Int64, toQueue number: UInt32) {
-        guard let slot = directory.slot(number), let declaration = directory.topics[slot].queue?.declaration else {
-            return
-        }
+        guard let slot = directory.slot(number), directory.topics[slot].queue != nil else { return }
         directory.add(new, toQueueAt: slot)
         losses.queues.add(new)
-        let name = MutedName(declaration.name.name, isExchange: false)
-        if virtualHosts[declaration.name.host]?.isMuted(name) == true { return }
+        guard new.refused > 0 || failed > 0 || !new.dropped.isEmpty, let queue = directory.topics[slot].queue,
+            !isMuted(queue)
+        else { return }
         losses.recent.add(lost: new.refused, .refused, of: .queue(number), now: clock)
         losses.recent.add(lost: failed, .failed, of: .queue(number), now: clock)
-        // Messages of a temporary queue are meant to be lost when nobody reads them.
-        if declaration.isAutoDelete || directory.topics[slot].queue?.session != nil { return }
+        if queue.isTemporary { return }
         let undeliverable = new.dropped.count(for: [.noRoute, .targetFull, .cycle])
         losses.recent.add(lost: undeliverable, .undeliverable, of: .queue(number), now: clock)
-        let dropped = new.dropped.count(for: [.rejected, .expired, .maximumLength])
+        let dropped = new.dropped.count(for: [.rejected, .expired, .maximumLength]) - new.intended
         losses.recent.add(lost: dropped, .dropped, of: .queue(number), now: clock)
+        if undeliverable > 0 || dropped > 0 { directory.setDropTime(clock, ofQueueAt: slot) }
+        if queue.marks.contains(.isStream) { return }
+        losses.recent.add(lost: new.dropped[.purged] ?? 0, .purged, of: .queue(number), now: clock)
+    }
+
+    private func isMuted(_ queue: QueueState) -> Bool {
+        let name = queue.declaration.name
+        return virtualHosts[name.host]?.isMuted(MutedName(name.name, isExchange: false)) == true
     }
 
     /// Number of unsettled messages whose deletion counts as a drop; 0 for an ordinary topic. A forwarder deletes the
@@ -85,14 +91,15 @@ extension BrokerState {
 
     /// Counts the messages of a queue that is about to be deleted, and those that wait for room in it.
     mutating func countDeletion(ofQueue number: UInt32) {
-        if directory.slot(number).flatMap({ directory.topics[$0].queue })?.marks.contains(.isInternal) != false {
-            return
-        }
-        losses.queues.drop(messageCount(ofQueue: number), .deleted)
-        if let list = directory.pendingLists.list(of: number) {
-            losses.queues.drop(messageCount(ofQueue: list), .deleted)
-        }
+        guard let queue = directory.slot(number).flatMap({ directory.topics[$0].queue }),
+            !queue.marks.contains(.isInternal)
+        else { return }
+        let count = messageCount(ofQueue: number) + (directory.pendingLists.list(of: number).map(messageCount) ?? 0)
+        losses.queues.drop(count, .deleted)
         losses.recent.remove(.queue(number))
+        if count == 0 || queue.isTemporary || queue.marks.contains(.isStream) || isMuted(queue) { return }
+        let kind: RecentLosses.Kind = queue.marks.contains(.hasExpired) ? .queueExpired : .deleted
+        losses.recent.add(lost: count, kind, of: .deletedQueue(queue.declaration.name), now: clock)
     }
 
     /// Deletes the first records of a partition, and counts what its queue or its groups lose.
@@ -175,6 +182,16 @@ extension BrokerState {
         }
     }
 
+    /// Notes a group whose `expired` offsets are before unread records. Its next consumer may start at the end.
+    mutating func countExpiry(of expired: [CommittedOffset], in group: ByteString) {
+        let unread = expired.reduce(Int64.zero) { sum, offset in
+            guard let partition = partition(offset.key) else { return sum }
+            let rest = min(max(offset.finishedEnd, partition.logStartOffset), partition.endOffset)..<partition.endOffset
+            return sum.saturatingAdding(Int64(rest.count - partition.transactions.lastMarkers.clamped(to: rest).count))
+        }
+        losses.recent.add(lost: unread, .offsetsExpired, of: .group(group), now: clock)
+    }
+
     private mutating func onMissed(_ count: Int64, by group: ByteString) {
         losses.missed = losses.missed.saturatingAdding(count)
         losses.recent.add(lost: count, .missed, of: .group(group), now: clock)
@@ -222,5 +239,23 @@ extension BrokerState {
         }
         losses.recent.add(finished: passed, of: .group(group), now: clock)
         if hasPassedRetries { losses.recent.countLostAsFinished(of: .group(group)) }
+    }
+}
+
+/// Losses of transactions.
+extension BrokerState {
+    /// Notes an abort that the producer has not asked for. Call it before the markers are appended.
+    ///
+    /// Two kinds of producers lose nothing by it. One that commits offsets in its transactions reads its input again,
+    /// and a forwarder keeps its records until their commit.
+    mutating func countAbort(of transaction: Transaction, by initiator: TransactionEnd.Initiator) {
+        guard initiator != .producer, !transaction.hasUsedOffsets,
+            !transaction.name.hasPrefix(TopicName.forwarderPrefix),
+            let written = transaction.partitions.first(where: {
+                directory.hasOpenRecords(of: transaction.producer.id, in: $0)
+            })
+        else { return }
+        let subject = RecentLosses.Subject.transaction(transaction.name, topic: written.topic)
+        losses.recent.add(lost: 1, initiator == .timeout ? .timedOut : .aborted, of: subject, now: clock)
     }
 }

@@ -12,10 +12,16 @@ package struct QueueLosses: Equatable, Sendable {
     package var passedOn: Int64 = 0
     /// Messages that went to consumers with auto-ack. The broker cannot know whether they were processed.
     package var autoAcked: Int64 = 0
+    /// Part of `dropped` that the application has intended: requests whose callers have stopped waiting, and messages
+    /// that a consumer has rejected after publishing a copy.
+    package var intended: Int64 = 0
 
     package init() {}
 
-    package var isEmpty: Bool { dead == 0 && refused == 0 && passedOn == 0 && autoAcked == 0 && dropped.isEmpty }
+    package var isEmpty: Bool {
+        dead == 0 && refused == 0 && passedOn == 0 && autoAcked == 0 && intended == 0 && dropped.isEmpty
+    }
+
     package var droppedCount: Int64 { dropped.count(for: DropReason.allCases) }
 
     package mutating func drop(_ count: Int64, _ reason: DropReason) {
@@ -27,6 +33,7 @@ package struct QueueLosses: Equatable, Sendable {
         refused = refused.saturatingAdding(other.refused)
         passedOn = passedOn.saturatingAdding(other.passedOn)
         autoAcked = autoAcked.saturatingAdding(other.autoAcked)
+        intended = intended.saturatingAdding(other.intended)
         if other.dropped.isEmpty { return }
         for reason in DropReason.allCases { drop(other.dropped[reason] ?? 0, reason) }
     }
@@ -43,7 +50,7 @@ extension QueueLosses: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.write(!isEmpty)
         if isEmpty { return }
-        writer.write(dead, refused, passedOn, autoAcked)
+        writer.write(dead, refused, passedOn, autoAcked, intended)
         for reason in DropReason.allCases { writer.int64(dropped[reason] ?? 0) }
     }
 
@@ -53,6 +60,7 @@ extension QueueLosses: BinaryCodable {
         refused = try reader.nonNegative()
         passedOn = try reader.nonNegative()
         autoAcked = try reader.nonNegative()
+        intended = try reader.nonNegative()
         for reason in DropReason.allCases { drop(try reader.nonNegative(), reason) }
         if isEmpty { throw .badValue("losses of a queue", 0) }
     }

@@ -1,11 +1,14 @@
 import HoldfastBytes
 
-/// The queues and groups that have lost messages most recently. Alarms come from this short list, so a new leader
-/// raises them without a scan.
+/// The queues, groups and transactions that have lost messages most recently. Alarms come from this short list, so a
+/// new leader raises them without a scan.
 package struct RecentLosses: Equatable, Sendable {
     package enum Subject: Comparable, Sendable {
         case queue(UInt32)
         case group(ByteString)
+        case deletedQueue(QueueName)
+        /// A transactional id, and the first topic in which its transaction had records.
+        case transaction(ByteString, topic: UInt32)
     }
 
     package enum Kind: UInt8, CaseIterable, Sendable, BinaryCodable {
@@ -21,6 +24,14 @@ package struct RecentLosses: Equatable, Sendable {
         case skipped
         /// A compaction has removed records that a group had not read, and that Kafka would still have kept.
         case compacted
+        /// A client has purged or deleted a queue that had messages.
+        case purged, deleted
+        /// The leader has deleted a queue that had messages, because of `x-expires`.
+        case queueExpired
+        /// The offsets of an idle group have expired while it had unread records.
+        case offsetsExpired
+        /// A transaction was aborted by its timeout, or by an operator. These two count transactions, not messages.
+        case timedOut, aborted
 
         /// Whether a few such losses are normal, so that only their share of all messages matters.
         fileprivate var isOrdinary: Bool { self == .dropped || self == .failed }
@@ -35,8 +46,9 @@ package struct RecentLosses: Equatable, Sendable {
         package let kind: Kind
         /// Time of the last loss by the log's clock, in milliseconds since 1970.
         package fileprivate(set) var lastAt: Int64
-        /// Lost messages. This number and `finished` are halved regularly, so that recent messages weigh most.
-        fileprivate var lost: Int64 = 0
+        /// Lost messages. For an ordinary kind, this number and `finished` are halved regularly, so that recent
+        /// messages weigh most.
+        package fileprivate(set) var lost: Int64 = 0
         /// Messages that were finished in any way since the first loss.
         fileprivate var finished: Int64 = 0
         fileprivate var halvedAt: Int64
@@ -50,7 +62,7 @@ package struct RecentLosses: Equatable, Sendable {
             var periods = (now &- halvedAt) / Self.halfLife.wholeMilliseconds
             if periods != 0 { halvedAt = now }
             // Small numbers stay. Otherwise a slow queue would never reach the minimum.
-            while periods > 0, max(lost, finished) >= 4 * Self.minimumCount {
+            while kind.isOrdinary, periods > 0, max(lost, finished) >= 4 * Self.minimumCount {
                 lost /= 2
                 finished /= 2
                 periods -= 1
@@ -114,15 +126,22 @@ package struct RecentLosses: Equatable, Sendable {
 extension RecentLosses.Entry: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch subject {
-        case .queue(let number): writer.write(true, number)
-        case .group(let name): writer.write(false, name)
+        case .group(let name): writer.write(0 as UInt8, name)
+        case .queue(let number): writer.write(1 as UInt8, number)
+        case .deletedQueue(let name): writer.write(2 as UInt8, name)
+        case .transaction(let name, let topic): writer.write(3 as UInt8, name, topic)
         }
         writer.write(kind, lastAt, lost, finished, halvedAt)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
-        let isQueue: Bool = try reader.read()
-        subject = isQueue ? .queue(try reader.read()) : .group(try reader.read())
+        switch try reader.uint8() {
+        case 0: subject = .group(try reader.read())
+        case 1: subject = .queue(try reader.read())
+        case 2: subject = .deletedQueue(try reader.read())
+        case 3: subject = .transaction(try reader.read(), topic: try reader.read())
+        case let other: throw .badValue("subject of a loss", Int64(other))
+        }
         kind = try reader.read()
         lastAt = try reader.read()
         lost = try reader.nonNegative()

@@ -48,7 +48,7 @@ struct ExchangeTypeArguments: Equatable, Sendable {
 
 extension ExchangeDeclaration {
     /// Rule by which the exchange chooses bindings.
-    var routingType: ExchangeType { typeArguments?.routingType ?? type }
+    package var routingType: ExchangeType { typeArguments?.routingType ?? type }
 
     /// Reason why this exchange cannot use a binding; nil if it can.
     package func invalidArgument(of binding: Binding) -> InvalidArgumentError? {

@@ -121,8 +121,9 @@ extension BrokerState {
             if !keys.isEmpty { removeOffsets(keys, at: slot) }
         }
         for slot in slots.indices(below: offsets.elements.count).reversed() where isUnused(offsets[slot], since: time) {
-            let expired = offsets[slot].offsets.filter { isExpired($0, before: time) }.map(\.key)
-            removeOffsets(expired, at: slot, isExpiry: true)
+            let expired = offsets[slot].offsets.filter { isExpired($0, before: time) }
+            countExpiry(of: expired, in: offsets[slot].name)
+            removeOffsets(expired.map(\.key), at: slot, isExpiry: true)
             if offsets[slot].offsets.isEmpty { offsets.remove(slot) }
         }
         for slot in slots.indices(below: groups.elements.count).reversed()

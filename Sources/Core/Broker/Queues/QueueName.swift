@@ -71,3 +71,17 @@ extension ByteReader {
 }
 
 extension FieldTable: BinaryCodable {}
+
+extension QueueName {
+    /// Prefix of the names that the broker generates for a client. Nobody types such a name.
+    package static let generatedPrefix: ByteString = "amq.gen-"
+
+    /// A hash of an exchange's name and a routing key. It is the same in every process.
+    package func digest(withKey key: ByteString) -> UInt64 {
+        var writer = ByteWriter(capacity: 128)
+        writer.write(self, key)
+        var digest = StateDigest()
+        digest.add(writer.finish())
+        return digest.value
+    }
+}

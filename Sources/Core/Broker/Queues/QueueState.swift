@@ -69,6 +69,8 @@ package struct QueueState: Equatable, Sendable {
         package static let endsRedeclaration = Marks(rawValue: 128)
         /// Flag of a `QueueUpdate` that stores a part of an AMQP transaction in the queue. No queue has it.
         package static let storesAMQPTransaction = Marks(rawValue: 256)
+        /// The leader is about to delete the queue, because it was unused for `x-expires`.
+        package static let hasExpired = Marks(rawValue: 512)
     }
 
     package let declaration: QueueDeclaration
@@ -90,6 +92,8 @@ package struct QueueState: Equatable, Sendable {
     /// transaction. No marker shows these, and a recovery from damage must know them.
     package internal(set) var transactionPartsEnd: Int64 = 0
     package internal(set) var losses = QueueLosses()
+    /// Time of the last drop that was neither a purge nor intended, in milliseconds since 1970; nil if there was none.
+    package internal(set) var droppedAt: Int64?
     /// Nil until a policy changes the time to live, or a new leader pauses it.
     package internal(set) var timing: QueueTiming?
     /// Value of `VirtualHostTable.policiesChangedAt` at the last append, and the first offset stored with that value.
@@ -98,6 +102,12 @@ package struct QueueState: Equatable, Sendable {
     struct PolicyStart: Equatable, Sendable {
         var version: UInt64 = 0
         var offset: Int64 = 0
+    }
+
+    /// Whether the queue is meant to end with its clients, and so promises nothing about its messages.
+    package var isTemporary: Bool {
+        session != nil || declaration.isAutoDelete
+            || !declaration.isDurable && declaration.argumentBytes > 0 && declaration.arguments["x-expires"] != nil
     }
 
     /// Number of spans in the sets of offsets.
@@ -174,6 +184,7 @@ extension QueueState: BinaryCodable {
         writer.write(restored == RestoredMessages() ? nil : restored)
         settled.encodeSpans(into: &writer)
         writer.write(transactions, timing, policyStart.version, policyStart.offset, losses, transactionPartsEnd)
+        writer.write(droppedAt)
     }
 
     package init(from reader: inout ByteReader) throws(DecodeError) {
@@ -190,5 +201,6 @@ extension QueueState: BinaryCodable {
         policyStart = PolicyStart(version: try reader.read(), offset: try reader.nonNegative())
         losses = try reader.read()
         transactionPartsEnd = try reader.nonNegative()
+        droppedAt = try reader.read()
     }
 }

@@ -120,6 +120,8 @@ extension TopicDirectory {
 
     mutating func add(_ losses: QueueLosses, toQueueAt slot: Int) { topics[slot].queue?.losses.add(losses) }
 
+    mutating func setDropTime(_ time: Int64, ofQueueAt slot: Int) { topics[slot].queue?.droppedAt = time }
+
     /// Does nothing for an ordinary topic.
     mutating func setRestored(_ restored: RestoredMessages, ofQueue number: UInt32) {
         if let slot = slot(number) { topics[slot].queue?.restored = restored }

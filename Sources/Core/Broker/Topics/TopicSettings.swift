@@ -9,8 +9,10 @@ package struct TopicSettings: Hashable, Sendable {
     package private(set) var maximumMessageBytes = 1_048_588
     package private(set) var usesLogAppendTime = false
     package private(set) var timestampLimits = TimestampLimits()
+    package static let defaultRetentionMilliseconds: Int64 = 604_800_000
+
     /// `retention.ms`; -1 for no limit.
-    package private(set) var retentionMilliseconds: Int64 = 604_800_000
+    package private(set) var retentionMilliseconds = defaultRetentionMilliseconds
     /// `retention.bytes`; -1 for no limit.
     package private(set) var retentionBytes: Int64 = -1
     /// True if retention spares the records that a group has not read (`holdfast.retention.keep.unread`).

@@ -56,3 +56,13 @@ extension Broker {
         state.transactions.unstable[name] ?? Tally()
     }
 }
+
+extension Broker {
+    /// Whether the transaction's producer has used it since `time`, in milliseconds since 1970.
+    package func isActive(_ transaction: Transaction, since time: Int64) -> Bool {
+        transaction.updatedAt >= time
+            || transaction.partitions.contains {
+                partition($0)?.producers.state(of: transaction.producer.id)?.lastTimestamp ?? .min >= time
+            }
+    }
+}

@@ -108,6 +108,7 @@ extension BrokerState {
                 $0.commitIndex = appliedIndex
             }
         }
+        countAbort(of: transactions[slot], by: end.initiator)
         for marker in end.table.items {
             changes.insert(marker.key)
             let stable = directory.stableOffset(ofQueueBefore: marker)

@@ -13,18 +13,32 @@ package struct TransactionEnd: Equatable, Sendable {
         case initialize(timeoutMilliseconds: Int32, expected: ProducerIdentity?)
     }
 
+    /// Origin of the decision. A new instance of the producer counts as the producer.
+    package enum Initiator: UInt8, Sendable, BinaryCodable {
+        case producer, timeout, administrator
+    }
+
     package let name: ByteString
     package let producer: ProducerIdentity
     package let commits: Bool
     package let next: Next
+    package let initiator: Initiator
     /// One row for each marker. `Admission.endTransaction` adds these rows.
     package internal(set) var table = ProduceTable(items: [])
 
-    package init(name: ByteString, producer: ProducerIdentity, commits: Bool, next: Next) {
+    package init(
+        name: ByteString, producer: ProducerIdentity, commits: Bool, next: Next, initiator: Initiator = .producer
+    ) {
         self.name = name
         self.producer = producer
         self.commits = commits
         self.next = next
+        self.initiator = initiator
+    }
+
+    /// An abort against the producer's will. The new epoch fences its late batches and its commit.
+    package init(aborting open: Transaction, by initiator: Initiator) {
+        self.init(name: open.name, producer: open.producer, commits: false, next: .bump, initiator: initiator)
     }
 
     /// Epoch that follows the producer's. It stays the same if none is left.
@@ -33,7 +47,7 @@ package struct TransactionEnd: Equatable, Sendable {
     /// Encodes everything before the first marker.
     func encode() -> ByteSlice {
         var tail = ByteWriter(capacity: 64)
-        tail.write(name, producer, commits, next)
+        tail.write(name, producer, commits, next, initiator)
         return table.encode(.transactionEnd, tail: tail.finish())
     }
 
@@ -45,6 +59,7 @@ package struct TransactionEnd: Equatable, Sendable {
         producer = try reader.read()
         commits = try reader.read()
         next = try reader.read()
+        initiator = try reader.read()
         try reader.requireEnd()
         self.table = table
     }

@@ -1,4 +1,5 @@
 import HoldfastBroker
+import HoldfastBytes
 
 /// Events of the broker's background work that the server logs for the operator, besides each `ReplicaEvent`.
 package enum BrokerEvent {
@@ -8,6 +9,8 @@ package enum BrokerEvent {
     case rewritten(bytes: Int)
     /// Batches of these partitions were not moved or compacted, because they were deleted or replaced meanwhile.
     case replacementRefused([PartitionKey])
+    /// This leader is aborting `count` transactions because of their timeouts. `first` is the id of one of them.
+    case transactionsTimedOut(first: ByteString, count: Int)
     case backup(BackupEvent)
 }
 

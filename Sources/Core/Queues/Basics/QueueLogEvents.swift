@@ -26,6 +26,8 @@ package enum UnroutedReason: String, Sendable {
 package struct QueueLogEvent: Sendable {
     package enum Kind: Equatable, Sendable {
         case dropped(DropReason)
+        /// Replies or broadcasts have reached no queue, because their listeners are gone.
+        case noListener
         /// The messages have gone to the queue with this name, usually `dlq.<queue>`.
         case diverted(to: ByteString, UnroutedReason)
         case alarm(QueueAlarm)

@@ -32,6 +32,9 @@ package protocol ProtocolProperties {
     var recordKey: ByteSlice? { get }
     var headers: FieldTable? { get }
     var routing: RoutingProperties { get }
+    /// Whether the publisher has asked for the message to be kept on disk.
+    var isPersistent: Bool { get }
+    var expectsReply: Bool { get }
     /// Additional routing keys, such as those of AMQP's header `CC`; nil if the publisher gave none.
     var extraRoutingKeys: [ByteString]? { get }
 

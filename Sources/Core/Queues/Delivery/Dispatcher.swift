@@ -371,6 +371,12 @@ final class Dispatcher {
         queue.messages.take(summary)
         queue.assigned.offsets.remove(stored.offset)
         deadLetters.add(summary, of: queue, reason)
+        // A request with an expiration of its own has outlived its caller's timeout, so the caller knows the outcome.
+        if reason == .expired, stored.lifetime != nil, queue.settings.deadLetterExchange == nil,
+            context.properties(of: stored.message)?.expectsReply == true
+        {
+            log.count(in: queue) { $0.intended += 1 }
+        }
         deadLetters.moveBacklogs(of: queue)
     }
 

@@ -195,7 +195,21 @@ final class QueueLog: CommitWaiter {
         pending.count(in: queue) { $0.drop(count, reason) }
     }
 
-    /// Counts a message that has reached no queue.
+    /// Counts a message that has reached no queue. `message` is nil if it was not read, and `publisher` is nil if the
+    /// message was delayed.
+    func countUnroutable(_ message: QueueMessage?, at exchange: QueueName, from publisher: UnroutableDrops.Publisher?) {
+        guard context.isOpen else { return }
+        monitor.onUnroutable(message, at: exchange, from: publisher)
+        pending.countDropOutsideQueues(.unroutable)
+    }
+
+    /// Prepares the deletion of a queue, which the caller proposes next.
+    func onDeleting(_ queue: LeaderQueue, hasExpired: Bool) {
+        monitor.onDeleting(queue)
+        if hasExpired { pending.add(.hasExpired, to: queue) }
+    }
+
+    /// Counts a message that was dropped outside of any queue, for another reason than its route.
     func countDrop(_ reason: DropReason, at exchange: QueueName) {
         guard context.isOpen else { return }
         monitor.onDropped(reason, at: exchange)

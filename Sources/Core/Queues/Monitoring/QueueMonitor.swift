@@ -1,6 +1,7 @@
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastNode
+import HoldfastRecords
 
 /// The monitor's state for one queue.
 struct AlarmState {
@@ -12,6 +13,17 @@ struct AlarmState {
     var hold = HoldState()
     /// Whether the `QueueSampler` has the queue.
     var isSampled = false
+    /// Number of further rejections that count as intended.
+    private var intendedRejections = 0
+
+    /// Records a rejection that directly follows a publish of its connection. Symfony Messenger retries in this way.
+    /// It also rejects the last attempt, after storing it where the broker may not see it, so one more is intended.
+    mutating func onRepublished() { intendedRejections = min(intendedRejections + 2, 100) }
+
+    mutating func takeIntendedRejection() -> Bool {
+        defer { intendedRejections = max(intendedRejections - 1, 0) }
+        return intendedRejections > 0
+    }
 
     mutating func onFailing(_ offset: Int64) { failingOffset = failingOffset ?? offset }
 
@@ -30,6 +42,7 @@ final class QueueMonitor {
     private(set) var alarmed: [QueueID: LeaderQueue] = [:]
     private var events = QueueLogEvents()
     private(set) var noticeTracker = NoticeTracker()
+    private(set) var unroutable = UnroutableTracker()
     private(set) var sampler = QueueSampler()
     private var nextSample = Instant.zero
 
@@ -49,8 +62,18 @@ final class QueueMonitor {
 
     func onDropped(_ reason: DropReason, at exchange: QueueName) {
         events.add(.dropped(reason), of: exchange, count: 1)
-        if reason == .unroutable { noticeTracker.onUnroutable(at: exchange, context) }
     }
+
+    /// Reports a message that has reached no queue. `message` is nil if it was not read.
+    func onUnroutable(_ message: QueueMessage?, at exchange: QueueName, from publisher: UnroutableDrops.Publisher?) {
+        if let message, !unroutable.isLoss(message, at: exchange, context) {
+            return events.add(.noListener, of: exchange, count: 1)
+        }
+        onDropped(.unroutable, at: exchange)
+        unroutable.addLoss(at: exchange, key: message?.routingKey, publisher: publisher, context)
+    }
+
+    func onDeleting(_ queue: LeaderQueue) { unroutable.onDeleting(queue, context) }
 
     func onDiverted(from queue: LeaderQueue, to fallback: LeaderQueue, _ reason: UnroutedReason) {
         events.add(.diverted(to: fallback.name.name, reason), of: queue.name, count: 1)
@@ -88,12 +111,14 @@ final class QueueMonitor {
         guard now >= nextSample else { return }
         nextSample = now + QueueSampler.interval
         sampler.sample(time: context.agreedMilliseconds)
-        noticeTracker.prune(now: now)
+        noticeTracker.prune()
+        unroutable.prune(now: now)
     }
 
     func close() {
         alarmed = [:]
         noticeTracker = NoticeTracker()
+        unroutable = UnroutableTracker()
         sampler = QueueSampler()
     }
 }

@@ -6,8 +6,6 @@ import HoldfastNode
 package enum QueueNotice: Equatable, Sendable {
     /// A consumer has held a message of the queue for this time, without acknowledging it.
     case hungConsumer(QueueName, Duration)
-    /// The exchange has dropped this many messages lately, because no queue was bound to their keys.
-    case unroutable(QueueName, count: Int)
     /// The queue gets messages, but nobody has taken any for a while. This many are ready.
     case growingQueue(QueueName, count: Int64)
     /// The queue gets messages faster than its consumers take them. This many are ready.
@@ -23,17 +21,10 @@ struct HoldState {
     fileprivate var isListed = false
 }
 
-/// Detects hung consumers and unroutable publishes.
+/// Detects hung consumers.
 struct NoticeTracker {
-    /// Time without an unroutable publish after which an exchange is forgotten.
-    private static let quietTime = Duration.seconds(300)
-    private static let maximumExchanges = 100
-    /// Exchanges to which each Celery worker broadcasts, whether or not anybody listens. Their drops are only counted.
-    private static let broadcasts: Set<ByteString> = ["celeryev", "celery.pidbox"]
-
     /// Queues that have had unacked messages since the last `prune`.
     private var holding: [LeaderQueue] = []
-    private var unroutable: [QueueName: (count: Int, lastAt: Instant)] = [:]
 
     mutating func onServed(_ queue: LeaderQueue, _ context: QueueContext) {
         guard queue.unacked.count > 0 else {
@@ -48,40 +39,24 @@ struct NoticeTracker {
         queue.alarm.hold = HoldState(progress: progress, since: context.now, isListed: true)
     }
 
-    mutating func onUnroutable(at exchange: QueueName, _ context: QueueContext) {
-        let count = unroutable[exchange]?.count
-        guard count != nil || unroutable.count < Self.maximumExchanges, !Self.broadcasts.contains(exchange.name),
-            !context.broker.isMuted(exchange, isExchange: true)
-        else { return }
-        unroutable[exchange] = ((count ?? 0) + 1, context.now)
-    }
-
-    mutating func prune(now: Instant) {
+    mutating func prune() {
         holding.removeAll { queue in
             queue.alarm.hold.isListed = !queue.isDeleted && queue.alarm.hold.progress != nil
             return !queue.alarm.hold.isListed
         }
-        for name in unroutable.keys.sorted() where now - (unroutable[name]?.lastAt ?? now) >= Self.quietTime {
-            unroutable[name] = nil
-        }
     }
 
-    /// At most `limit` notices of each kind, without the muted ones.
-    func notices(limit: Int, dropAge: Duration?, _ context: QueueContext) -> [QueueNotice] {
+    /// At most `limit` notices, without the muted ones.
+    func notices(limit: Int, _ context: QueueContext) -> [QueueNotice] {
         let now = context.now
-        let broker = context.broker
         let patience = context.settings.hungConsumerTime
         var found: [QueueNotice] = []
         for queue in holding where found.count < limit && now - queue.alarm.hold.since >= patience {
-            guard queue.alarm.hold.progress != nil, !queue.isDeleted, !broker.isMuted(queue.name) else { continue }
+            guard queue.alarm.hold.progress != nil, !queue.isDeleted, !context.broker.isMuted(queue.name) else {
+                continue
+            }
             found.append(.hungConsumer(queue.name, now - queue.alarm.hold.since))
         }
-        let age = dropAge ?? Self.quietTime
-        let recent = unroutable.keys.sorted().filter { now - (unroutable[$0]?.lastAt ?? now) < age }
-        let exchanges = recent.filter {
-            ($0.name.isEmpty || broker.routing[$0] != nil) && context.replica.hasVirtualHost($0.host)
-                && !broker.isMuted($0, isExchange: true)
-        }
-        return found + exchanges.prefix(limit).map { .unroutable($0, count: unroutable[$0]?.count ?? 0) }
+        return found
     }
 }

@@ -32,7 +32,7 @@ final class DelayedExchanges {
     /// may declare the exchange again.
     func dropIfOrphaned(_ message: PendingMessage, of queue: InternalQueue) {
         guard let name = message.envelope.exchange, context.broker.routing[name] == nil else { return }
-        log.countDrop(.unroutable, at: name)
+        log.countUnroutable(nil, at: name, from: nil)
         mover.settle(message, of: queue)
     }
 
@@ -139,7 +139,7 @@ final class DelayedExchanges {
         }
         publication.queues.removeAll(where: isGone)
         guard !publication.queues.isEmpty else {
-            log.countDrop(.unroutable, at: name)
+            log.countUnroutable(message, at: name, from: nil)
             return nil
         }
         let copies = Int(history.copies)

@@ -70,7 +70,7 @@ final class MessageRouter {
         if exchange.isInternal { throw .internalExchange(name) }
         if context.broker.isImporting(exchange: name) { throw .exchangeInImport }
         return targets(
-            of: exchange, keys: given.allKeys, properties: properties(of: given.message), host: host,
+            of: exchange, keys: given.allKeys, properties: context.properties(of: given.message), host: host,
             isAllowed: isAllowed)
     }
 
@@ -87,15 +87,6 @@ final class MessageRouter {
     }
 
     /// Decodes the properties for an exchange that needs them; nil for invalid ones, which no gateway accepts.
-    private func properties(of message: QueueMessage) -> (any ProtocolProperties)? {
-        let format = context.environment.format
-        guard case .success(let properties) = Result(catching: { try format.init(message.properties) }) else {
-            return nil
-        }
-        context.charge(Steps.coding(properties.attributes, bytes: message.properties.count))
-        return properties
-    }
-
     /// Encodes the `MessageHistory` that is needed if the message becomes a dead letter. Returns nil if none is needed.
     private func history(
         of given: RoutableMessage, by publisher: (any Publisher)?, host: ByteString, for targets: [QueueID]
@@ -179,5 +170,17 @@ final class MessageRouter {
 
     func isBeingDeleted(_ id: QueueID) -> Bool {
         !registry.router.deleting.isEmpty && registry.router.deleting.contains(id)
+    }
+}
+
+extension QueueContext {
+    /// Decodes a message's properties, and charges the work. Returns nil if they are invalid.
+    func properties(of message: QueueMessage) -> (any ProtocolProperties)? {
+        let format = environment.format
+        guard case .success(let properties) = Result(catching: { try format.init(message.properties) }) else {
+            return nil
+        }
+        charge(Steps.coding(properties.attributes, bytes: message.properties.count))
+        return properties
     }
 }

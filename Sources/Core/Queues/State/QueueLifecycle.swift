@@ -114,9 +114,11 @@ final class QueueLifecycle {
 
     /// `absentSince` is the last sign of life of an absent session whose end causes the deletion.
     func delete(
-        _ queue: LeaderQueue, for cascades: [Cascade], absentSince: Instant? = nil, _ reply: @escaping QueueReply<Void>
+        _ queue: LeaderQueue, for cascades: [Cascade], absentSince: Instant? = nil, hasExpired: Bool = false,
+        _ reply: @escaping QueueReply<Void>
     ) {
         cascades.begin()
+        log.onDeleting(queue, hasExpired: hasExpired)
         // Stop routing to the queue now. Otherwise a later publish would be confirmed, and then vanish with the queue.
         registry.router.deleting.insert(queue.id)
         let sources = context.broker.routing.bindings.autoDeleteSources(of: .queue(queue.id), near: queue.name)
@@ -157,7 +159,9 @@ final class QueueLifecycle {
         guard scheduler.mayPropose(for: queue) else { return swap(&cascades, &queue.waiters.cascades) }
         scheduler.beginOwnCommand()
         let absentSince = isAbandoned ? queue.absentSince : nil
-        delete(queue, for: cascades, absentSince: absentSince) { [scheduler] _ in scheduler.endOwnCommand() }
+        delete(queue, for: cascades, absentSince: absentSince, hasExpired: !isAbandoned) { [scheduler] _ in
+            scheduler.endOwnCommand()
+        }
     }
 
     /// Whether the queue ends with its last consumer.

@@ -63,7 +63,7 @@ package final class ConnectionResource: AdminHandler {
         let gateway = hub.gateways.first { $0.protocolID == links[0].protocolID }
         var received = 0
         var sent = 0
-        let risks = Set(links.flatMap { $0.summary.risks.map(\.kind) })
+        let risks = Set(links.flatMap(\.summary.risks).filter { !$0.targetsTemporaryQueue(in: broker) }.map(\.kind))
         for link in links {
             received += link.summary.receivedBytes
             sent += link.summary.sentBytes

@@ -5,23 +5,24 @@ extension Command {
     static let doctor = Command(
         "doctor", "find risks of message loss and suggest fixes",
         flags: [
-            Flag(
-                "ignore", "CODE", "ignore findings with this code, as printed after RISK or LOSS", need: .repeated),
+            Flag("ignore", "CODE[:NAME]", "accept the findings with this code, or those about NAME", need: .repeated),
             .json,
         ] + Flag.cluster,
         details: """
-            The exit code is 0 if all nodes responded and there are no findings, and 1 otherwise. A client remains
-            listed for ten minutes after it disconnects.
+            The exit code is 0 if the report is complete and has no findings, and 1 otherwise. Losses and disconnected
+            clients remain listed for ten minutes.
+
+            CODE is printed after RISK or LOSS. NAME is the finding's queue, exchange, topic, group or transactional id,
+            or else its client. In both, * stands for any text.
             """,
-        examples: ["holdfast doctor", "holdfast doctor --ignore no-backup"]
+        examples: ["holdfast doctor", "holdfast doctor --ignore no-backup --ignore 'auto-ack:metrics.*'"]
     ) { arguments throws(CommandError) in
         var admin = try QueueAdmin(arguments)
-        var report = try admin.get("/doctor")
-        let ignored = arguments.all("ignore")
-        let findings = report.findings.filter { !ignored.contains($0.code) }
+        let report = try admin.get("/doctor", [("ignore", arguments.all("ignore").joined(separator: "\n"))])
+        let findings = report.findings
         let missing = report.missing
         for node in missing { Console.error("node \(node) did not respond, so its clients were not checked") }
-        if report.cut { Console.error("there are more findings than the list can show") }
+        if report.cut { Console.error("the report is incomplete, because one kind of finding is too frequent") }
         let sections = report.places.map { place in
             let own = findings.filter { $0.place == place.name }.map(lines(ofFinding:)).joined()
             return "\(place.cell(\.name))\n\(own.isEmpty ? "  Nothing found.\n" : own)"
@@ -29,9 +30,8 @@ extension Command {
         }
         let total =
             "\(NumberText.count(Int64(findings.count), "finding")) (handbook: Concepts/WhereMessagesGetLost.md)\n"
-        report.findings = findings
         _ = try admin.print(report.selecting([\.findings, \.missing, \.cut, \.places]), or: sections.joined() + total)
-        return findings.isEmpty && missing.isEmpty ? 0 : 1
+        return findings.isEmpty && missing.isEmpty && !report.cut ? 0 : 1
     }
 
     private static func lines(ofFinding finding: Report<FindingFields>) -> String {

@@ -36,7 +36,7 @@ extension AdminHandler {
 
     /// Whether a loss is notable and recent, and its queue is not muted. Each drop by a queue's limit is notable.
     func raisesAlarm(_ loss: RecentLosses.Entry) -> Bool {
-        guard isWithinAlarmTime(loss.lastAt) else { return false }
+        guard isWithinAlarmTime(loss.lastAt), loss.kind.description.alarm != nil else { return false }
         switch loss.subject {
         case .queue(let number):
             guard let queue = broker.queue(ofTopic: number), !broker.isMuted(queue.declaration.name) else {
@@ -44,6 +44,8 @@ extension AdminHandler {
             }
             let drops = queue.losses.dropped
             return loss.isNotable || loss.kind == .dropped && (drops[.expired] != nil || drops[.maximumLength] != nil)
+        case .deletedQueue(let name): return !broker.isMuted(name)
+        case .transaction(_, let topic): return broker.hasTopic(topic)
         case .group where !loss.isNotable: return false
         case .group(let name) where loss.kind == .skipped: return !broker.record(ofGroup: name).skips.isEmpty
         case .group(let name): return broker.subscriptions.has(group: name) || broker.group(named: name) != nil
@@ -61,25 +63,39 @@ extension AdminHandler {
         }
     }
 
-    private func alarm(for loss: RecentLosses.Entry, note: String) -> Alarm? {
+    /// The subject of a loss, and a sentence about it; nil if its queue or topic is gone.
+    func describe(_ loss: RecentLosses.Entry, showsTopic: (ByteString) -> Bool = { _ in true })
+        -> (subject: Alarm.Subject, text: String)?
+    {
         let subject: Alarm.Subject
-        let title: String
-        let command: String
+        var place = ""
         switch loss.subject {
         case .queue(let number):
             guard let name = broker.queue(ofTopic: number)?.declaration.name else { return nil }
-            subject = Alarm.Subject(kind: .queue, name: name.name, host: name.host)
-            title = "Queue '\(name.name.escaped)'" + (name.host == "/" ? "" : " in vhost '\(name.host.escaped)'")
-            command = "'holdfast queue describe' shows its message counts. If this is intended, mute the queue."
-        case .group(let name):
-            subject = Alarm.Subject(kind: .group, name: name.abbreviated)
-            title = "Group '\(name.abbreviated.escaped)'"
-            command =
-                (loss.kind == .skipped ? rereadAdvice(for: name) : "")
-                + "'holdfast group status' shows its message counts."
+            subject = Alarm.Subject(queue: name)
+        case .deletedQueue(let name): subject = Alarm.Subject(queue: name)
+        case .group(let name): subject = Alarm.Subject(kind: .group, name: name)
+        case .transaction(let name, let number):
+            guard let topic = broker.name(ofTopic: number) else { return nil }
+            subject = Alarm.Subject(kind: .transaction, name: name)
+            if showsTopic(topic) { place = " in topic '\(topic)'" }
         }
-        let (code, problem, advice) = loss.kind.description
-        return Alarm(code: code, subject: subject, text: "\(title) \(problem).\(note)", advice: "\(advice) \(command)")
+        return (subject, "\(subject.title)\(place) \(loss.kind.description.problem).")
+    }
+
+    private func alarm(for loss: RecentLosses.Entry, note: String) -> Alarm? {
+        guard let (subject, text) = describe(loss), let code = loss.kind.description.alarm else { return nil }
+        var advice = loss.kind.description.advice
+        switch loss.subject {
+        case .queue:
+            advice += " 'holdfast queue describe' shows its message counts. If this is intended, mute the queue."
+        case .group(let name):
+            advice += " \(loss.kind == .skipped ? rereadAdvice(for: name) : "")"
+            advice += "'holdfast group status' shows its message counts."
+        case .deletedQueue, .transaction: break
+        }
+        let shown = Alarm.Subject(kind: subject.kind, name: subject.name.abbreviated, host: subject.host)
+        return Alarm(code: code, subject: shown, text: text + note, advice: advice)
     }
 
     /// Sentences with the commands that let a group read its skipped records; empty if those are deleted.
@@ -119,41 +135,72 @@ extension ByteString {
 }
 
 extension RecentLosses.Kind {
-    /// Parts of the alarm. `problem` completes a sentence that begins with the queue or the group.
-    var description: (code: AlarmCode, problem: String, advice: String) {
+    private static let abortAdvice =
+        "Check that its producer has sent the records again. Flink does not if a "
+        + "checkpoint covers them: copy them from 'holdfast consume --uncommitted'."
+
+    /// The alarm and the finding that report this kind. `problem` completes a sentence that begins with the subject.
+    /// A command raises no alarm, because whoever gave it knows its effect.
+    var description: (alarm: AlarmCode?, finding: Finding.Code?, problem: String, advice: String) {
         switch self {
         case .refused:
-            (.queueRefuses, "has refused publishes because it is full", "Consume from it, or raise its limit.")
+            (.queueRefuses, nil, "has refused publishes because it is full", "Consume from it, or raise its limit.")
         case .missed:
             (
-                .groupMessagesDeleted, "has missed messages that retention, a limit or an operator deleted",
-                "Speed up its consumers, raise the retention, or delete an unused group."
+                .groupMessagesDeleted, .missed, "has missed messages that retention, a limit or an operator deleted",
+                "Speed up its consumers, or raise the retention. Deleting an unused group discards its backlog."
             )
         case .skipped:
             (
-                .groupSkipped, "has skipped records because a consumer started at the end of a partition",
+                .groupSkipped, .skipped, "has skipped records because a consumer started at the end of a partition",
                 "Set auto.offset.reset=earliest."
+            )
+        case .offsetsExpired:
+            (
+                nil, .offsetsExpired, "was idle for so long that its offsets have expired, with records still unread",
+                "Start its next consumer with auto.offset.reset=earliest, or it skips those records."
             )
         case .compacted:
             (
-                .compactedEarly,
+                .compactedEarly, .compacted,
                 "has missed older values of keys, because disk space was short and they were compacted",
                 "Speed up its consumers, enlarge the disks, or set min.compaction.lag.ms."
             )
+        // `Doctor` finds these three by the state of each queue and topic.
         case .undeliverable:
             (
-                .queueDrops, "has dropped dead letters that had nowhere to go",
+                .queueDrops, nil, "has dropped dead letters that had nowhere to go",
                 "Bind a queue with room to its dead-letter exchange."
             )
         case .dropped:
             (
-                .queueDrops, "is dropping messages: they expire, exceed its length limit or are rejected",
+                .queueDrops, nil, "is dropping messages: they expire, exceed its length limit or are rejected",
                 "Start or fix its consumers, or give it a dead-letter exchange."
             )
         case .failed:
             (
-                .mostMessagesFail, "is dead-lettering most of its messages",
+                .mostMessagesFail, nil, "is dead-lettering most of its messages",
                 "Fix its consumers, and then redrive the dead letters."
+            )
+        case .queueExpired:
+            (
+                .queueDrops, .queueDrops, "was deleted with its messages, because it was unused for x-expires",
+                "Remove x-expires, or keep a consumer running."
+            )
+        case .purged: (nil, .purged, "was purged", "If an application does that when it starts, remove the call.")
+        case .deleted:
+            (nil, .purged, "was deleted with its messages", "The flag if-empty prevents such a loss.")
+        case .timedOut:
+            (
+                .transactionTimedOut, .transactionAborted,
+                "has timed out and was aborted, so consumers of committed records will never get its records",
+                Self.abortAdvice + " Set transaction.timeout.ms above the producer's longest downtime."
+            )
+        case .aborted:
+            (
+                nil, .transactionAborted,
+                "was aborted by an operator, so consumers of committed records will never get its records",
+                Self.abortAdvice
             )
         }
     }

@@ -93,7 +93,7 @@ extension AdminHandler {
             alarms.append(
                 Alarm(
                     code: .spoolRefused, text: "The cluster has refused \(count) records of this spool.",
-                    advice: "Read them in the topic \(topic), then delete that topic."))
+                    advice: "Read them in the topic \(topic). Then delete that topic, which discards their only copy."))
         }
         return alarms
     }
@@ -128,6 +128,7 @@ extension AdminHandler {
         guard storing < voters else { return [] }
         let cause = reachableVoters < voters ? "too few nodes are reachable" : "too few nodes are keeping up"
         let remedy = reachableVoters < voters ? "Start the missing nodes" : "Check the disks and the network"
+        let risk = "so that fewer disks protect new messages from loss."
         let isUnmet = { [replica] in replica.membership.copiesBeyondMajority($0) > storing }
         var alarms: [Alarm] = []
         let count = broker.topicCount(whereMinimumCopies: isUnmet)
@@ -136,20 +137,20 @@ extension AdminHandler {
             alarms.append(
                 Alarm(
                     code: .tooFewCopies, level: .red, text: "\(topics) acks=all, because \(cause).",
-                    advice: "\(remedy), or lower min.insync.replicas of these topics."))
+                    advice: "\(remedy), or lower min.insync.replicas of these topics, \(risk)"))
         }
         if let queues = blockedQueues(isUnmet: isUnmet) {
             alarms.append(
                 Alarm(
                     code: .tooFewCopies, level: .red,
                     text: "\(queues) are refusing confirmed publishes, because \(cause).",
-                    advice: "\(remedy), or lower that setting."))
+                    advice: "\(remedy), or lower that setting, \(risk)"))
         }
         if alarms.isEmpty, isUnmet(broker.configs.minimumInsyncReplicas) {
             alarms.append(
                 Alarm(
                     code: .tooFewCopies, text: "New topics and queues would refuse writes, because \(cause).",
-                    advice: "\(remedy), or lower the cluster's min.insync.replicas."))
+                    advice: "\(remedy), or lower the cluster's min.insync.replicas, \(risk)"))
         }
         return alarms
     }
@@ -175,11 +176,13 @@ extension PossibleLoss {
             : "run 'holdfast cluster accept-loss'."
         if absent.isEmpty { return "To continue without the lost records, " + remedy }
         if absent == excluded {
-            return "That cannot be undone, but 'holdfast recover --salvage' reads their logs. To continue, " + remedy
+            return "That cannot be undone, but 'holdfast recover --salvage' reads their logs. "
+                + "To continue, at the risk of losing acknowledged messages, " + remedy
         }
         let outsiders = absent.filter { !leftOut.contains($0) }
         let removal = outsiders.isEmpty ? "" : "If you have removed \(outsiders.nodeNames), correct the setting peers. "
-        return removal + "Start the missing nodes with their data. Only if that is gone for good, " + remedy
+        return removal + "Start the missing nodes with their data. "
+            + "Only if that is gone for good, and at the risk of losing acknowledged messages, " + remedy
     }
 }
 
@@ -195,7 +198,8 @@ extension Alarm {
     package static func diskLow(on node: NodeID, free: Int, minimum: Int) -> Alarm {
         Alarm(
             code: .diskLow, node: node, text: "Node \(node) is low on disk space.",
-            advice: "Free \(max(minimum &+ minimum / 4 &- free, 1)) bytes on its data disk.")
+            advice: "Free \(max(minimum &+ minimum / 4 &- free, 1)) bytes on its data disk. "
+                + "Deleting files in its data directory loses messages.")
     }
 
     package static func intakeStopped(missingBytes: Int) -> Alarm {
@@ -203,7 +207,7 @@ extension Alarm {
         return Alarm(
             code: .intakeStopped, level: .red,
             text: "Messages are being refused because disks are low on space." + (missingBytes > 0 ? stall : ""),
-            advice: "Free disk space, shorten the retention of large topics, or delete topics. "
+            advice: "Enlarge the disks, or shorten the retention of large topics, which discards unread records, too. "
                 + "If a topic is keeping old records for a group, the alarm group-holds-records names both.")
     }
 

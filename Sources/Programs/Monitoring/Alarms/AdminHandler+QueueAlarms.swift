@@ -1,3 +1,4 @@
+import HoldfastAdminCore
 import HoldfastBroker
 import HoldfastBytes
 import HoldfastConfiguration
@@ -27,9 +28,15 @@ extension AdminHandler {
         return alarms + [rest]
     }
 
-    /// At most five notices of each kind, and five alarms about unroutable messages.
+    /// Alarms of at most five exchanges.
+    var unroutableAlarms: [Alarm] {
+        let drops = replica.leader?.queues?.unroutableDrops(within: context.configuration.lossAlarmTime).drops
+        return (drops ?? []).prefix(5).map(Alarm.init)
+    }
+
+    /// At most five notices of each kind.
     var queueNotices: [Alarm] {
-        let notices = replica.leader?.queues?.notices(limit: 5, dropAge: context.configuration.lossAlarmTime)
+        let notices = replica.leader?.queues?.notices(limit: 5)
         return (notices ?? []).map { notice in
             switch notice {
             case .hungConsumer(let queue, let time):
@@ -38,13 +45,6 @@ extension AdminHandler {
                     text: "A consumer of queue \(queue.quotedWithHost) has held a message for "
                         + "\(time.wholeSeconds) s without an ack.",
                     advice: "To requeue it, close the consumer's connection. 'holdfast channel list' shows it.")
-            case .unroutable(let exchange, let count):
-                return Alarm(
-                    code: .unroutable, subject: .init(exchange: exchange),
-                    text: "\(count == 1 ? "1 message was" : "\(count) messages were") dropped, because exchange "
-                        + "\(exchange.quotedWithHost) has no queue for the routing key.",
-                    advice: "Correct the publisher's routing key, or bind a queue. "
-                        + "If the drops are intended, mute the exchange.")
             case .slowConsumers(let queue, let count):
                 return Alarm(
                     code: .queueGrows, subject: .init(queue: queue),
@@ -59,6 +59,33 @@ extension AdminHandler {
                     advice: "Start a consumer. If the queue is meant to collect messages, mute it.")
             }
         }
+    }
+}
+
+extension Alarm {
+    init(_ drops: UnroutableDrops) {
+        let subject = Subject(exchange: drops.exchange)
+        let examples = drops.examples.reversed().map { key, publisher in
+            let client = publisher.map { Self.client(named: $0.name, user: $0.user, host: $0.host) }
+            return "'\(key.escaped)' " + (client.map { "from \($0)" } ?? "of a delayed message")
+        }
+        let cause =
+            examples.isEmpty
+            ? "it was deleted while they were delayed"
+            : "no queue matches the routing key\(examples.count == 1 ? "" : "s") \(examples.joined(separator: ", "))"
+        let remedy = drops.exchange.name.isEmpty ? "declare the queue" : "bind a queue"
+        self.init(
+            code: .unroutable, subject: subject,
+            text: "The \(subject.label) has dropped \(drops.count == 1 ? "1 message" : "\(drops.count) messages"), "
+                + "because \(cause).",
+            advice: "Correct the routing key, or \(remedy). With the mandatory flag, the publisher gets such messages "
+                + "back. If they may be lost, mute the exchange.")
+    }
+
+    /// A client for a sentence, such as "client 'billing' (shop at 10.0.0.7)".
+    static func client(named name: ByteString, user: ByteString, host: ByteString) -> String {
+        (name.isEmpty ? "an unnamed client" : "client '\(name.abbreviated.escaped)'")
+            + " (\(user.abbreviated.escaped) at \(host.escaped))"
     }
 }
 

@@ -53,6 +53,14 @@ package struct Alarm {
     }
 }
 
+extension Alarm {
+    /// The text, without the names of other resources if the caller may not see all of them.
+    static func text(_ text: String, code: AlarmCode?, subject: Subject?, for caller: AdminCaller) -> String {
+        guard caller.isLimited, code?.namesOtherResources == true else { return text }
+        return "The \(subject?.label ?? "cluster") had this alarm. Only a super user can see its details."
+    }
+}
+
 extension Alarm: JSONConvertible {
     package var jsonValue: JSONValue { report.jsonValue }
 
@@ -91,6 +99,9 @@ extension Alarm.Subject {
         (kind == .exchange && name.isEmpty ? "default exchange" : "\(kind.rawValue) '\(name.abbreviated.escaped)'")
             + (queueName.host == "/" ? "" : " in vhost '\(queueName.host.escaped)'")
     }
+
+    /// `label` for the start of a sentence.
+    var title: String { label.prefix(1).uppercased() + label.dropFirst() }
 
     func isVisible(to caller: AdminCaller) -> Bool {
         switch kind {

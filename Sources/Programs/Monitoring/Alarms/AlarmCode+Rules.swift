@@ -15,12 +15,48 @@ extension AlarmCode {
     /// not change the cluster's colour, and an operator can mute it for a queue.
     var isNotice: Bool { Self.notices.contains(self) }
 
+    /// Effect of a condition on clients.
+    enum Effect {
+        /// Clients are served.
+        case none
+        /// The other nodes serve them, as long as only one node is affected.
+        case impairsNode
+        /// Some requests may be refused, or may wait.
+        case refusesClients
+        /// Acknowledged messages do not reach their consumers until somebody acts. `Doctor` lists these, too.
+        case holdsMessages
+    }
+
+    var effect: Effect {
+        switch self {
+        case .nodeDown, .nodeEmpty, .nodeCutOff, .otherCluster, .notReady, .rejoining, .leftOut, .behind, .diskLow,
+            .diskStalled, .damaged, .filesDeleted, .jobFails:
+            .impairsNode
+        case .noLeader, .possibleLoss, .tooFewCopies, .intakeStopped, .commitsStalled, .quotaUsedUp, .queueRefuses,
+            .certificateInvalid, .shardUnreachable, .shardMisconfigured, .spreadTopicConflict, .spoolFull, .spoolWaits,
+            .halfMessagesFull, .messagesDiscarded, .statesDiffer:
+            .refusesClients
+        case .remoteSegmentReadsFail, .remoteSegmentMissing, .spoolRefused, .halfMessagesParked, .pendingMessageRefused,
+            .delayedMessageWaits, .deadLettersWait, .messagesWaitForRoom, .moreQueues, .groupAtLimit,
+            .groupDeadLettersBlocked, .retriesUnread, .transactionBlocksReaders:
+            .holdsMessages
+        case .linkBroken, .duplicateNode, .clock, .clocksDisagree, .eventLoopBusy, .volatileData, .dedupWindowShortened,
+            .producersForgotten, .certificateExpires, .reloadFailed, .backupOverdue, .backupBehind, .backupBroken,
+            .bucketFails, .restoreUnfinished, .expiryHeld, .remoteSegmentWritesFail, .messageKeepsFailing,
+            .hungConsumer, .unroutable, .queueGrows, .groupFallsBehind, .queueDrops, .groupMessagesDeleted,
+            .groupSkipped, .compactedEarly, .groupConflict, .mostMessagesFail, .retentionNearsGroup, .groupHoldsRecords,
+            .transactionTimedOut:
+            .none
+        }
+    }
+
     /// Whether the alarm's text may name a topic, queue, exchange or group that is not its subject.
     var namesOtherResources: Bool {
         switch self {
         case .retentionNearsGroup, .groupHoldsRecords, .transactionBlocksReaders: true
         case .groupAtLimit, .groupDeadLettersBlocked, .deadLettersWait: true
         case .pendingMessageRefused, .delayedMessageWaits, .tooFewCopies: true
+        case .unroutable, .groupConflict, .transactionTimedOut: true
         default: false
         }
     }
@@ -34,7 +70,7 @@ extension AlarmCode {
         case .messageKeepsFailing, .deadLettersWait, .messagesWaitForRoom, .moreQueues: .seconds(25)
         case .groupAtLimit, .groupDeadLettersBlocked, .groupFallsBehind: .seconds(25)
         case .pendingMessageRefused, .delayedMessageWaits, .unroutable: .seconds(25)
-        case .tooFewCopies: .seconds(5)
+        case .tooFewCopies, .groupConflict: .seconds(5)
         default: .zero
         }
     }

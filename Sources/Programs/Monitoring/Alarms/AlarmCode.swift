@@ -88,10 +88,12 @@ package enum AlarmCode: String, CaseIterable {
     case groupMessagesDeleted = "group-messages-deleted"
     case groupSkipped = "group-skipped"
     case compactedEarly = "compacted-early"
+    case groupConflict = "group-conflict"
     case mostMessagesFail = "most-messages-fail"
 
     // Retention and transactions
     case retentionNearsGroup = "retention-nears-group"
     case groupHoldsRecords = "group-holds-records"
     case transactionBlocksReaders = "transaction-blocks-readers"
+    case transactionTimedOut = "transaction-timed-out"
 }

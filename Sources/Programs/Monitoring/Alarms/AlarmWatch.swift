@@ -6,6 +6,7 @@ import HoldfastGatewayCore
 import HoldfastListeners
 import HoldfastNode
 import HoldfastOperations
+import HoldfastQueues
 import HoldfastReports
 import HoldfastSystemIO
 
@@ -24,6 +25,8 @@ package final class AlarmWatch: AdminHandler {
     private(set) var retryWatch: RetryWatch?
     private(set) var loopLoad = LoopLoad()
     private(set) var discards = DiscardWatch()
+    /// Delayed and half messages that this node has dropped, because their topic was deleted.
+    private(set) var orphans = RecentTotal()
     package private(set) var events = RecentEvents()
     private var inheritance = InheritedAlarms()
     /// Whether the last list that this node has handed over had an alarm.
@@ -93,6 +96,7 @@ package final class AlarmWatch: AdminHandler {
         discards.sample(
             unconfirmed: counts.discardedUnconfirmed, acksZero: counts.discardedAcksZero,
             oneway: counts.discardedOneway, now: hub.now)
+        orphans.sample(hub.pendingCounts.events.dropped, now: hub.now)
         let ofCluster = replica.isLeader ? alarmsOfCluster() : []
         if replica.isLeader { handOver(ofCluster) } else { groupNotices = [] }
         checkContacts()

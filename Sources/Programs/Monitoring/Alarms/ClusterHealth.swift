@@ -27,9 +27,7 @@ package struct ClusterHealth {
     }
 
     private var summary: String {
-        if let first = alarms.first {
-            return first.text + (first.level == .red ? "" : " Clients are still being served.")
-        }
+        if let first = alarms.first { return first.text + (areClientsServed ? " Clients are still being served." : "") }
         if let spool {
             let count = spool.backlog?.records ?? 0
             return "This is a spool, and it is delivering to its cluster. \(count) records are waiting on this "
@@ -37,7 +35,13 @@ package struct ClusterHealth {
         }
         let nodes = nodeCount == 1 ? "the only node is up" : "all \(nodeCount) nodes are up"
         if notices.isEmpty { return "The cluster is healthy: \(nodes)." }
-        return (notices.count == 1 ? "1 problem needs" : "\(notices.count) problems need")
-            + " attention, although \(nodes)."
+        return "No alarms, and \(nodes). There \(notices.count == 1 ? "is 1 notice" : "are \(notices.count) notices")."
+    }
+
+    /// Whether the alarms rule out that writes are refused or messages are held back.
+    private var areClientsServed: Bool {
+        let impaired = Set(alarms.filter { $0.code.effect == .impairsNode }.map(\.node))
+        return impaired.count <= (nodeCount < 3 ? 0 : 1)
+            && alarms.allSatisfy { $0.level == .yellow && [.none, .impairsNode].contains($0.code.effect) }
     }
 }

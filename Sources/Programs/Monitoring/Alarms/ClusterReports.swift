@@ -77,7 +77,7 @@ package struct ClusterReports {
         if 2 * count <= members.count {
             text = "Node \(collector) has no leader, so it refuses clients."
             advice =
-                "It can reach \(count) of \(members.count) nodes. The others may have a leader, so ask them, too. "
+                "It can reach \(count) of \(members.count) nodes. Check the others, which may still have a leader. "
                 + "Start the missing nodes. If they are running, check the network. Do not restart this node."
         }
         if members.contains(where: \.isEmpty) { advice = adviceForEmptyNodes }
@@ -94,7 +94,7 @@ package struct ClusterReports {
             return Alarm(
                 code: .otherCluster, node: id, text: "Node \(id) has the data of another cluster with the same id.",
                 advice:
-                    "It may be left over from an earlier restore. Stop it, empty its directory, and restore it again.")
+                    "It may be left over from an earlier restore. Stop it, move its data aside, and restore it again.")
         }
         if member.isEmpty {
             let text = "Node \(id) is running without its data."

@@ -9,23 +9,37 @@ struct DiscardWatch {
         (name: "oneway sends", fix: "Use synchronous sends."),
     ]
 
-    /// Total of each kind, and the time of its last increase.
-    private var totals = kinds.map { _ in (count: UInt64.zero, at: Instant.zero) }
+    private var totals = kinds.map { _ in RecentTotal() }
 
     mutating func sample(unconfirmed: UInt64, acksZero: UInt64, oneway: UInt64, now: Instant) {
-        for (index, count) in [unconfirmed, acksZero, oneway].enumerated() where count > totals[index].count {
-            totals[index] = (count, now)
-        }
+        for (index, count) in [unconfirmed, acksZero, oneway].enumerated() { totals[index].sample(count, now: now) }
     }
 
     /// One alarm for each kind that has increased within `time`, with its total.
     func recent(on node: NodeID, within time: Duration, now: Instant) -> [(alarm: Alarm, count: Int64)] {
-        zip(Self.kinds, totals).filter { $1.count > 0 && now - $1.at < time }.map { kind, total in
+        zip(Self.kinds, totals).compactMap { kind, total in
+            guard let count = total.total(ifIncreasedWithin: time, now: now) else { return nil }
             let alarm = Alarm(
                 code: .messagesDiscarded, node: node,
-                text: "Node \(node) has discarded \(kind.name): at least \(total.count) since it started.",
+                text: "Node \(node) has discarded \(kind.name): at least \(count) since it started.",
                 advice: "\(kind.fix) 'holdfast connection list' shows the clients that send this way.")
-            return (alarm, Int64(clamping: total.count))
+            return (alarm, count)
         }
+    }
+}
+
+/// A counter, and the time of its last increase.
+struct RecentTotal {
+    private var count = UInt64.zero
+    private var increasedAt = Instant.zero
+
+    mutating func sample(_ new: UInt64, now: Instant) {
+        guard new > count else { return }
+        count = new
+        increasedAt = now
+    }
+
+    func total(ifIncreasedWithin time: Duration, now: Instant) -> Int64? {
+        count > 0 && now - increasedAt < time ? Int64(clamping: count) : nil
     }
 }

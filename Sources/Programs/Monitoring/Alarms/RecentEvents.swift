@@ -58,9 +58,8 @@ package struct RecentEvents {
     package static func redact(_ event: Report<EventFields>, for caller: AdminCaller) -> Report<EventFields>? {
         let subject = event.subject.flatMap(Alarm.Subject.init(decoding:))
         if subject?.isVisible(to: caller) == false { return nil }
-        guard caller.isLimited, AlarmCode(rawValue: event.code)?.namesOtherResources == true else { return event }
         var redacted = event
-        redacted.text = "The \(subject?.label ?? "cluster") had this alarm. Only a super user can see its details."
+        redacted.text = Alarm.text(event.text, code: AlarmCode(rawValue: event.code), subject: subject, for: caller)
         return redacted
     }
 

@@ -102,7 +102,7 @@ extension AdminHandler {
                 code: .retentionNearsGroup, subject: .init(kind: .group, name: finding.group),
                 text: finding.forecast + rest,
                 advice: "Start its consumers, raise the topic's retention, or set \(ConfigCatalog.keepUnreadName)=true "
-                    + "with 'holdfast topic configure'. Delete the group if nobody needs it.")
+                    + "with 'holdfast topic configure'. Deleting the group discards its backlog.")
         }
         let disks =
             replica.diskSpace.areWritesBlocked

@@ -51,17 +51,26 @@ extension AdminHandler {
         .milliseconds(max(hub.agreedMilliseconds - max(transaction.startedAt, 0), 0))
     }
 
+    /// Alarms about old transactions that are idle or near their timeout. A busy one may just be long: Flink commits at
+    /// each checkpoint.
     var transactionAlarms: [Alarm] {
-        (context.transactionWatch?.oldest ?? []).compactMap { open in
-            guard age(of: open) >= context.configuration.transactionAlarm, let readers = readers(blockedBy: open) else {
-                return nil
-            }
+        let limit = context.configuration.transactionAlarm
+        return (context.transactionWatch?.oldest ?? []).compactMap { open in
+            let age = age(of: open)
+            let timeout = Duration.milliseconds(open.timeoutMilliseconds)
+            guard age >= limit, let readers = readers(blockedBy: open) else { return nil }
+            let isBusy = broker.isActive(open, since: hub.agreedMilliseconds - limit.wholeMilliseconds)
+            guard !isBusy || age >= timeout / 4 * 3 else { return nil }
+            let advice =
+                isBusy
+                ? "Let its producer commit sooner, or raise transaction.timeout.ms: the timeout discards its records."
+                : "Find its producer with 'holdfast transaction list', and let it finish. Restarting the producer, or "
+                    + "'holdfast transaction abort', discards the records, and Flink loses those of a checkpoint."
             return Alarm(
                 code: .transactionBlocksReaders, subject: .init(kind: .transaction, name: open.name),
-                text: "Transaction '\(open.name)' of \(open.owner) has been open for \(age(of: open).roughly). "
-                    + "It is blocking \(readers).",
-                advice: "Fix or restart its producer. Or run 'holdfast transaction list', and end it with "
-                    + "'holdfast transaction abort'.")
+                text: "Transaction '\(open.name)' of \(open.owner) has been open for \(age.roughly), and times out "
+                    + "after \(timeout.roughly). It is blocking \(readers).",
+                advice: advice)
         }
     }
 

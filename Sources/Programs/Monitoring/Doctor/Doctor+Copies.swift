@@ -13,7 +13,7 @@ extension Doctor {
             guard minimum > voters else { return [] }
             let copies = voters == 1 ? "1 copy" : "\(voters) copies"
             let text = "\(setting) is \(minimum), but messages are acknowledged with \(copies), one on each voter."
-            let fix = "Add voters with 'holdfast cluster add', or lower the setting."
+            let fix = "Add voters with 'holdfast cluster add', or lower the setting to match."
             return [Finding(code: .cappedCopies, subject: subject, text: text, fix: fix)]
         }
         var general = finding("The cluster's min.insync.replicas", usual, nil)

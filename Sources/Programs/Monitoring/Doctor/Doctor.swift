@@ -19,26 +19,30 @@ package final class Doctor: AdminHandler {
     package func examine(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
         let caller = parameters.caller
         let nodes = nodes
-        var list = FindingList()
-        let add = { [self] (finding: Finding) in
-            if finding.subject?.isVisible(to: caller) ?? true { list.add(completed(finding)) }
-        }
+        var list = FindingList(accepted: try AcceptedFindings(&parameters))
+        let query: Document = ["ignore": list.accepted.text]
         try readQueues(parameters, respond) { [self] manager in
-            context.forwarder.gather(Self.nodePath, [:], from: nodes, timeout: .seconds(3), as: ListFields.self) {
+            context.forwarder.gather(Self.nodePath, query, from: nodes, timeout: .seconds(3), as: ListFields.self) {
                 [self] reports in
                 let missing = zip(nodes, reports).filter { $0.1 == nil }.map(\.0)
                 let reported = reports.flatMap { $0?.findings ?? [] }
+                let unroutable = manager.unroutableDrops()
                 list.isCut = reports.contains { $0?.cut == true }
+                if unroutable.isCut { list.cut(.unroutable) }
+                for code in codesWithUnlistedLosses { list.cut(code) }
                 // Each step of the scan looks at one item, because the sequences are lazy.
                 let steps: [AnySequence<[Finding]>] = [
-                    AnySequence([clusterFindings, exchangeFindings(manager), retentionFindings(for: caller)]),
+                    AnySequence([clusterFindings, retentionFindings(for: caller)]),
+                    AnySequence([heldBack(by: context.alarms.alarmsOfCluster(), for: caller)]),
                     cappedCopyFindings(manager),
+                    AnySequence(unroutable.drops.lazy.map { [Finding(.unroutable, Alarm($0), lost: $0.count)] }),
+                    AnySequence(groupConflicts.lazy.map { [Finding(.groupConflict, Alarm($0))] }),
                     AnySequence(reported.lazy.map { Finding(decoding: $0).map { [$0] } ?? [] }),
                     AnySequence(broker.losses.recent.entries.lazy.map { self.findings(of: $0, for: caller) }),
                     AnySequence(Array(broker.topicNumbers).lazy.map { self.findings(ofTopic: $0, manager) }),
                 ]
-                scans.run(steps.joined()) { found in
-                    found.forEach(add)
+                scans.run(steps.joined()) { [self] found in
+                    for one in found where one.subject?.isVisible(to: caller) ?? true { list.add(completed(one)) }
                 } then: { [self] in
                     guard manager.isOpen else { return respond(AdminError.notReady.response) }
                     let places = Finding.Place.allCases.map {
@@ -53,16 +57,40 @@ package final class Doctor: AdminHandler {
 
     /// Responds to the leader with the findings about this node and its clients.
     package func report(_ parameters: inout Parameters, _ respond: @escaping Responder) throws(AdminError) {
-        var list = FindingList()
-        for alarm in context.alarms.volatileDataAlarms { list.add(Finding(.volatileData, alarm)) }
-        for (alarm, count) in context.alarms.discards.recent(on: localID, within: RecentRisks.lifetime, now: hub.now) {
-            list.add(Finding(.discarded, alarm, lost: count))
-        }
+        var list = FindingList(accepted: try AcceptedFindings(&parameters))
+        for finding in nodeFindings(for: parameters.caller) { list.add(finding) }
+        if hub.recentRisks.isCut(now: hub.now) { list.cut(.acksZero, .noConfirms, .oneway, .autoAck) }
         let open = hub.clients { !$0.summary.risks.isEmpty }.lazy.flatMap { $0.riskyClients }
-        scans.run([AnySequence(open), AnySequence(hub.recentRisks.clients(now: hub.now))].joined()) {
-            list.add(Finding($0))
+        scans.run([AnySequence(open), AnySequence(hub.recentRisks.clients(now: hub.now))].joined()) { [self] in
+            if !$0.risk.isHarmless(in: broker) { list.add(Finding($0)) }
         } then: { [self] in
             send(list: [\.cut: list.isCut, \.findings: list.all], respond)
+        }
+    }
+
+    private func nodeFindings(for caller: AdminCaller) -> [Finding] {
+        let watch = context.alarms
+        var found = watch.volatileDataAlarms.map { Finding(.volatileData, $0) } + heldBack(by: nodeAlarms, for: caller)
+        for (alarm, count) in watch.discards.recent(on: localID, within: RecentRisks.lifetime, now: hub.now) {
+            found.append(Finding(.discarded, alarm, lost: count))
+        }
+        if let count = watch.orphans.total(ifIncreasedWithin: RecentRisks.lifetime, now: hub.now) {
+            let text = "Node \(localID) has dropped delayed or half messages, because their topic was deleted."
+            let fix = "Deleting a topic discards its pending messages, too, so wait until 'holdfast status' shows none."
+            found.append(Finding(code: .purged, text: text, fix: fix, lost: count))
+        }
+        if case let count = hub.pendingCounts.events.unreadable, count > 0 {
+            let text = "Node \(localID) has passed over \(count) delayed or half messages that it cannot decode."
+            let fix = "They stay in the log. Run the same version on all nodes, and report this as a bug."
+            found.append(Finding(code: .heldBack, text: text, fix: fix))
+        }
+        return found
+    }
+
+    private func heldBack(by alarms: [Alarm], for caller: AdminCaller) -> [Finding] {
+        alarms.filter { $0.code.effect == .holdsMessages }.map {
+            let text = Alarm.text($0.text, code: $0.code, subject: $0.subject, for: caller)
+            return Finding(code: .heldBack, subject: $0.subject, text: text, fix: $0.advice)
         }
     }
 
@@ -91,17 +119,6 @@ package final class Doctor: AdminHandler {
         return found
     }
 
-    private func exchangeFindings(_ manager: QueueManager) -> [Finding] {
-        manager.notices(limit: FindingList.maximumPerCode).compactMap { notice in
-            guard case .unroutable(let name, let count) = notice else { return nil }
-            let subject = Alarm.Subject(exchange: name)
-            let remedy = name.name.isEmpty ? "Declare the queue first" : "Bind a queue, set an alternate-exchange"
-            return Finding(
-                code: .unroutable, subject: subject, text: "The \(subject.label) drops messages that reach no queue.",
-                fix: "\(remedy), or publish with the mandatory flag.", lost: Int64(count))
-        }
-    }
-
     private func retentionFindings(for caller: AdminCaller) -> [Finding] {
         (context.retentionWatch?.report.endangered ?? []).filter { caller.sees(.topic, $0.topic) }.map {
             Finding(
@@ -111,51 +128,76 @@ package final class Doctor: AdminHandler {
     }
 
     private func findings(of loss: RecentLosses.Entry, for caller: AdminCaller) -> [Finding] {
-        guard case .group(let name) = loss.subject else { return [] }
-        let subject = Alarm.Subject(kind: .group, name: name)
-        let parts = loss.kind.description
-        let text = "The \(subject.label) \(parts.problem)."
-        if loss.kind == .compacted, isRecent(loss) {
-            return [Finding(code: .compacted, subject: subject, text: text, fix: parts.advice)]
-        }
-        guard [.missed, .skipped].contains(loss.kind) else { return [] }
-        let shown = positions(ofGroup: name).filter { caller.sees(.topic, broker.name(ofTopic: $0.key.topic) ?? "") }
-        let lost = shown.reduce(Int64.zero) { $0 &+ (loss.kind == .missed ? $1.missed : $1.note?.skipped ?? 0) }
-        let advice = loss.kind == .skipped ? rereadAdvice(for: name) { caller.sees(.topic, $0) } : ""
+        let seesTopic = { caller.sees(.topic, $0) }
+        guard let code = loss.kind.description.finding, let (subject, text) = describe(loss, showsTopic: seesTopic),
+            subject.kind != .queue || !broker.isMuted(subject.queueName)
+        else { return [] }
+        var finding = Finding(code: code, subject: subject, text: text, fix: loss.kind.description.advice)
+        if subject.kind == .queue { finding.lost = loss.lost }
+        guard code == .missed || code == .skipped else { return isRecent(loss.lastAt) ? [finding] : [] }
+        let shown = positions(ofGroup: subject.name).filter { seesTopic(broker.name(ofTopic: $0.key.topic) ?? "") }
+        let lost = shown.reduce(Int64.zero) { $0 &+ (code == .missed ? $1.missed : $1.note?.skipped ?? 0) }
+        let advice = code == .skipped ? rereadAdvice(for: subject.name, where: seesTopic) : ""
         // Skipped records stay a finding for as long as the group can still read them.
-        guard lost > 0, isRecent(loss) || !advice.isEmpty else { return [] }
-        return [
-            Finding(
-                code: loss.kind == .missed ? .missed : .skipped, subject: subject,
-                text: text, fix: advice + parts.advice, lost: lost)
-        ]
+        guard lost > 0, isRecent(loss.lastAt) || !advice.isEmpty else { return [] }
+        return [Finding(code: code, subject: subject, text: text, fix: advice + finding.fix, lost: lost)]
     }
 
-    private func isRecent(_ loss: RecentLosses.Entry) -> Bool {
-        loss.lastAt > hub.agreedMilliseconds - RecentRisks.lifetime.wholeMilliseconds
+    /// Codes whose part of `RecentLosses` is full of recent entries, so that it may have evicted others.
+    private var codesWithUnlistedLosses: [Finding.Code] {
+        let recent = broker.losses.recent.entries.filter { isRecent($0.lastAt) }
+        return RecentLosses.Kind.allCases.filter { kind in recent.count { $0.kind == kind } >= RecentLosses.maximumCount
+        }
+        .compactMap(\.description.finding)
+    }
+
+    private func isRecent(_ time: Int64?) -> Bool {
+        time ?? .min > hub.agreedMilliseconds - RecentRisks.lifetime.wholeMilliseconds
     }
 
     private func findings(ofTopic number: UInt32, _ manager: QueueManager) -> [Finding] {
-        if let queue = broker.queue(ofTopic: number) { return findings(of: queue, number, manager) }
-        guard let name = broker.name(ofTopic: number), broker.settings(ofTopic: number).usesAsyncFlush else {
-            return []
+        if let queue = broker.queue(ofTopic: number) {
+            let name = queue.declaration.name
+            if broker.isMuted(name) || name.belongsToForwarder { return [] }
+            let isFallback = broker.isFallbackQueue(name, queue.declaration.arguments)
+            let held = isFallback ? deadLetters(in: number, of: .init(queue: name), redrivenBy: "queue") : []
+            return held + drops(of: queue, manager)
         }
-        let subject = Alarm.Subject(kind: .topic, name: name)
-        let text = "The \(subject.label) acknowledges records before they are on disk."
-        return [Finding(code: .asyncFlush, subject: subject, text: text, fix: "Set holdfast.flush=sync.")]
+        guard let name = broker.name(ofTopic: number) else { return [] }
+        var found =
+            Subscription.group(ofDeadLetterTopic: name).map {
+                deadLetters(in: number, of: .init(kind: .group, name: $0), redrivenBy: "group")
+            } ?? []
+        if broker.settings(ofTopic: number).usesAsyncFlush {
+            let subject = Alarm.Subject(kind: .topic, name: name)
+            let text = "The \(subject.label) acknowledges records before they are on disk."
+            found.append(Finding(code: .asyncFlush, subject: subject, text: text, fix: "Set holdfast.flush=sync."))
+        }
+        return found
     }
 
-    private func findings(of queue: QueueState, _ number: UInt32, _ manager: QueueManager) -> [Finding] {
-        let name = queue.declaration.name
-        if broker.isMuted(name) || name.belongsToForwarder { return [] }
-        let limits = manager.droppingLimits(of: name)
-        let hasDropped = broker.losses.recent.entries(of: .queue(number)).contains {
-            [.dropped, .undeliverable].contains($0.kind) && isRecent($0)
-        }
-        guard hasDropped || !limits.isEmpty else { return [] }
-        let subject = Alarm.Subject(queue: name)
+    /// Reports dead letters in a queue or topic that the broker has created, and that the user may not know of.
+    private func deadLetters(in topic: UInt32, of subject: Alarm.Subject, redrivenBy noun: String) -> [Finding] {
+        let count = broker.size(ofTopic: topic).records
+        guard count > 0 else { return [] }
+        let letters = count == 1 ? "1 dead letter" : "\(count) dead letters"
+        return [
+            Finding(
+                code: .deadLetters, subject: subject,
+                text: "The \(subject.label) has \(letters), which no consumer "
+                    + "has processed.", fix: "Fix the cause, and run 'holdfast \(noun) redrive'.")
+        ]
+    }
+
+    private func drops(of queue: QueueState, _ manager: QueueManager) -> [Finding] {
+        let limits = manager.droppingLimits(of: queue.declaration.name)
+        guard isRecent(queue.droppedAt) || !limits.isEmpty else { return [] }
+        let subject = Alarm.Subject(queue: queue.declaration.name)
+        let reasons = DropReason.allCases.filter { $0 != .purged && queue.losses.dropped[$0] != nil }.map(\.rawValue)
         let cause =
-            limits.isEmpty ? "has dropped messages" : "drops messages because of \(limits.joined(separator: " and "))"
+            limits.isEmpty
+            ? "has dropped messages (\(reasons.joined(separator: ", ")))"
+            : "drops messages because of \(limits.joined(separator: " and "))"
         let remedy =
             limits == ["expires"]
             ? "Remove expires."
@@ -164,8 +206,8 @@ package final class Doctor: AdminHandler {
             Finding(
                 code: .queueDrops, subject: subject,
                 text: "The \(subject.label) \(cause), and no dead-letter queue gets them.",
-                fix: remedy + " If this is intended, mute the queue.",
-                lost: queue.losses.droppedCount - (queue.losses.dropped[.purged] ?? 0))
+                fix: remedy + " If its messages may be lost, mute the queue.",
+                lost: queue.losses.droppedCount - (queue.losses.dropped[.purged] ?? 0) - queue.losses.intended)
         ]
     }
 }

@@ -18,7 +18,7 @@ package struct Finding: JSONConvertible {
         var blindSpot: String {
             switch self {
             case .producer:
-                "Whether producers check each result, and retry after an error. "
+                "Whether producers check each result, retry after an error, and use unique ids for deduplication. "
                     + "The oneway sends of RocketMQ's C++ and Python clients look like ordinary sends."
             case .sync: "Whether the disks keep synced data through a power failure."
             case .disk: "Whether the nodes share a disk, a host or a power supply."
@@ -38,6 +38,7 @@ package struct Finding: JSONConvertible {
         case tooManyItems = "too-many-items"
         case internalTopic = "internal-topic"
         case refused, discarded, unroutable
+        case transactionAborted = "transaction-aborted"
         case asyncFlush = "async-flush"
         case volatileData = "volatile-data"
         case leaderAcks = "leader-acks"
@@ -45,19 +46,25 @@ package struct Finding: JSONConvertible {
         case cappedCopies = "capped-copies"
         case queueDrops = "queue-drops"
         case nearRetention = "near-retention"
-        case missed, compacted
+        case missed, compacted, purged
+        case offsetsExpired = "offsets-expired"
         case autoAck = "auto-ack"
         case lateAcks = "late-acks"
         case skipped
+        case groupConflict = "group-conflict"
+        case deadLetters = "dead-letters"
+        case heldBack = "held-back"
         case noBackup = "no-backup"
 
         var place: Place {
             switch self {
             case .acksZero, .noConfirms, .oneway, .refusedVersion, .refused, .discarded, .unroutable: .producer
+            case .transactionAborted: .producer
             case .asyncFlush, .volatileData: .sync
             case .leaderAcks, .tooFewNodes, .cappedCopies: .disk
-            case .queueDrops, .nearRetention, .missed, .compacted: .retention
+            case .queueDrops, .nearRetention, .missed, .compacted, .purged, .offsetsExpired: .retention
             case .tooManyItems, .internalTopic, .autoAck, .lateAcks, .skipped: .consumer
+            case .groupConflict, .deadLetters, .heldBack: .consumer
             case .noBackup: .cluster
             }
         }
@@ -106,10 +113,10 @@ extension Finding {
             case nil: nil
             }
         let (code, behaviour, fix) = client.risk.kind.description
-        let title = client.name.isEmpty ? "An unnamed client" : "Client '\(client.name.escaped)'"
+        let sender = Alarm.client(named: client.name, user: client.user, host: client.host)
         let target = subject.map { " \(code == .autoAck ? "from" : "to") \($0.label)" } ?? ""
         let detail = client.risk.reason.map { ": \($0.escaped)" } ?? target
-        let text = "\(title) (\(client.user.abbreviated.escaped) at \(client.host.escaped)) \(behaviour)\(detail)."
+        let text = "\(sender.prefix(1).uppercased() + sender.dropFirst()) \(behaviour)\(detail)."
         self.init(code: code, subject: subject, client: client.name, text: text, fix: fix)
     }
 }
@@ -148,26 +155,6 @@ extension ClientRisk.Kind {
                 "For __consumer_offsets, set offsets-topic=true on each node. Otherwise use Kafka's admin requests."
             )
         case .autoAck: (.autoAck, "consumes with auto-ack", "Turn off auto-ack (no-ack), and ack after processing.")
-        }
-    }
-}
-
-/// Findings without duplicates. Each code has a limit of its own, so that a frequent risk hides no other.
-struct FindingList {
-    static let maximumPerCode = 100
-
-    private var byCode: [Finding.Code: [Finding]] = [:]
-    /// Whether findings were left out.
-    var isCut = false
-
-    var all: [Finding] { Finding.Code.allCases.flatMap { (byCode[$0] ?? []).sorted { $0.text < $1.text } } }
-
-    mutating func add(_ finding: Finding) {
-        if byCode[finding.code]?.contains(where: { $0.text == finding.text }) == true { return }
-        if byCode[finding.code]?.count == Self.maximumPerCode {
-            isCut = true
-        } else {
-            byCode[finding.code, default: []].append(finding)
         }
     }
 }

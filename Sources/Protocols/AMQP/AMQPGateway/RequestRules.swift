@@ -61,7 +61,7 @@ package struct RequestRules {
         _ given: ByteString, options: QueueOptions, arguments: FieldTable
     ) throws(AMQPError) -> QueueDeclaration {
         if given.hasPrefix("amq.") { throw .reservedName(given) }
-        let name = named(given.isEmpty ? gateway.newName("amq.gen-") : given)
+        let name = named(given.isEmpty ? gateway.newName("\(QueueName.generatedPrefix)") : given)
         return QueueDeclaration(
             name: name, isDurable: options.contains(.durable), isAutoDelete: options.contains(.autoDelete),
             arguments: try checked(arguments, of: .queue(name)), owner: permissions.client.user)

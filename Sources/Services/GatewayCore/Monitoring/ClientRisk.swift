@@ -16,10 +16,23 @@ package struct ClientRisk: Hashable {
     }
 
     package let kind: Kind
-    /// Queue of a consumer, or the first destination of a producer; nil if it is unknown.
+    /// Queue of a consumer, or destination of a producer; nil if it is unknown, or stands for many.
     package let target: Target?
     /// Reason for the first refusal; nil for the other kinds.
     package let reason: ByteString?
+
+    /// Whether the target is a queue that is temporary or gone.
+    package func targetsTemporaryQueue(in broker: Broker) -> Bool {
+        guard case .queue(let name) = target else { return false }
+        return broker.number(ofQueue: name).flatMap(broker.queue(ofTopic:))?.isTemporary ?? true
+    }
+
+    /// Whether the target leads only to temporary queues, which promise nothing. The answer can change: this node may
+    /// not know a new queue or binding yet. So harmless risks are recorded, too, and judged when they are reported.
+    package func isHarmless(in broker: Broker) -> Bool {
+        guard case .exchange(let name) = target else { return targetsTemporaryQueue(in: broker) }
+        return broker.audience(of: name).audience != .lasting
+    }
 }
 
 /// One risk of all connections that have the same client name, user and host.
@@ -37,17 +50,27 @@ package struct RecentRisks {
 
     /// Entries, oldest first.
     private var entries: [(client: RiskyClient, closedAt: Instant)] = []
+    private var evictedAt: Instant?
 
     package func clients(now: Instant) -> [RiskyClient] {
         entries.filter { now - $0.closedAt < Self.lifetime }.map(\.client)
     }
 
-    /// Adds a client. In a full list it replaces an entry of its own user and host, so that it cannot hide others.
-    mutating func add(_ client: RiskyClient, now: Instant) {
+    /// Whether a risk that matters was evicted within `lifetime`.
+    package func isCut(now: Instant) -> Bool { evictedAt.map { now - $0 < Self.lifetime } ?? false }
+
+    /// Adds a client. In a full list it replaces an entry about a temporary queue. Without one, it replaces an entry of
+    /// its own user and host, so that it cannot hide others.
+    mutating func add(_ client: RiskyClient, _ broker: Broker, now: Instant) {
         entries.removeAll { $0.client == client || now - $0.closedAt >= Self.lifetime }
         if entries.count == Self.maximumCount {
-            entries.remove(
-                at: entries.firstIndex { $0.client.user == client.user && $0.client.host == client.host } ?? 0)
+            let harmless = entries.firstIndex { $0.client.risk.targetsTemporaryQueue(in: broker) }
+            if harmless == nil {
+                if client.risk.targetsTemporaryQueue(in: broker) { return }
+                evictedAt = now
+            }
+            let own = entries.firstIndex { $0.client.user == client.user && $0.client.host == client.host }
+            entries.remove(at: harmless ?? own ?? 0)
         }
         entries.append((client, now))
     }
@@ -61,14 +84,30 @@ extension ClientLink {
         summary.risks.map { RiskyClient(risk: $0, name: summary.name ?? "", user: client.user, host: client.host) }
     }
 
-    /// Records a risk. Only a producer's first destination is kept, so that its later messages cost almost nothing.
+    /// Whether a queue exists and is exclusive. The answer only decides about a risk, and never reaches the client.
+    package func isExclusive(_ queue: QueueName) -> Bool {
+        hub.broker.number(ofQueue: queue).flatMap(hub.broker.queue(ofTopic:))?.session != nil
+    }
+
+    /// Records a risk, once for each target. In a full list, a risk without a target stands for all further ones.
     package func note(
         _ kind: ClientRisk.Kind, at target: @autoclosure () -> ClientRisk.Target? = nil, reason: String? = nil
     ) {
-        let isKnown = summary.risks.contains { $0.kind == kind }
-        if mustLogIn || isKnown && (kind != .autoAck || summary.risks.count >= Self.maximumRisks) { return }
-        let risk = ClientRisk(
-            kind: kind, target: target(), reason: reason.map { ByteString($0).clipped(to: Self.maximumReasonBytes) })
-        if !summary.risks.contains(risk) { summary.risks.append(risk) }
+        if mustLogIn || summary.risks.contains(where: { $0.kind == kind && $0.target == nil }) { return }
+        let target = target()
+        if summary.risks.contains(where: { $0.kind == kind && $0.target == target }) { return }
+        add(ClientRisk(kind: kind, target: target, reason: reason.map { Self.clipped($0) }))
+    }
+
+    private static func clipped(_ reason: String) -> ByteString { ByteString(reason).clipped(to: maximumReasonBytes) }
+
+    private func add(_ risk: ClientRisk) {
+        guard risk.target != nil, summary.risks.count >= Self.maximumRisks else { return summary.risks.append(risk) }
+        if let harmless = summary.risks.firstIndex(where: { $0.targetsTemporaryQueue(in: hub.broker) }) {
+            summary.risks.remove(at: harmless)
+            summary.risks.append(risk)
+        } else if !risk.isHarmless(in: hub.broker) {
+            summary.risks.append(ClientRisk(kind: risk.kind, target: nil, reason: nil))
+        }
     }
 }

@@ -27,6 +27,8 @@ package protocol GatewayReporting: AnyObject {
     func report(ofGroup name: ByteString) -> GroupReport?
     /// Members of such a group, sorted by id. Only the leader has any.
     func members(ofGroup name: ByteString) -> [MemberReport]
+    /// Current and recent conflicts in such groups, in any order. Only the leader knows any.
+    var groupConflicts: [GroupConflict] { get }
 }
 
 extension GatewayReporting {
@@ -41,6 +43,7 @@ extension GatewayReporting {
     package var groupsWithUnloggedMembers: [ByteString] { [] }
     package func report(ofGroup name: ByteString) -> GroupReport? { nil }
     package func members(ofGroup name: ByteString) -> [MemberReport] { [] }
+    package var groupConflicts: [GroupConflict] { [] }
 }
 
 /// Metrics of a gateway's sockets, which only the server can measure.

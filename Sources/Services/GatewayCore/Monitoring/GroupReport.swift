@@ -36,3 +36,32 @@ package struct MemberReport: Sendable {
         self.subscriptions = subscriptions
     }
 }
+
+/// A disagreement between the members of a group. Their clients accept it, but the group can miss messages.
+package struct GroupConflict: Equatable, Sendable {
+    package enum Kind: Sendable, CaseIterable {
+        /// Members filter one topic differently.
+        case filters
+        /// Members subscribe to different topics.
+        case topics
+        /// Two clients have the same id.
+        case clientID
+        /// The group has members of two protocols.
+        case protocols
+    }
+
+    package let group: ByteString
+    package let kind: Kind
+    /// The members and their difference. It completes a sentence that begins with the group's name.
+    package var detail: String
+    package let since: Instant
+    /// Time at which the members agreed again; nil while the conflict lasts.
+    package var endedAt: Instant?
+
+    package init(group: ByteString, kind: Kind, detail: String, since: Instant) {
+        self.group = group
+        self.kind = kind
+        self.detail = detail
+        self.since = since
+    }
+}

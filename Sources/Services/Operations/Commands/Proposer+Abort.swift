@@ -45,7 +45,6 @@ extension Proposer {
         guard transaction.isOngoing, replica.leader?.isEndingTransaction(of: transaction.producer.id) != true else {
             throw .refused(.invalidTransactionState)
         }
-        let end = TransactionEnd(name: transaction.name, producer: transaction.producer, commits: false, next: .bump)
-        return .transactions(.end(end))
+        return .transactions(.end(TransactionEnd(aborting: transaction, by: .administrator)))
     }
 }

@@ -91,6 +91,7 @@ final class LeaderChannel {
     /// Gives a delivery its tag, and keeps its receipt until it is settled.
     func record(_ delivery: Delivery, for consumer: LeaderConsumer?) -> ChannelDelivery {
         lastTag &+= 1
+        session.hasJustPublished = false
         hold(Unacked(tag: lastTag, receipt: delivery.receipt, consumer: delivery.receipt.needsAck ? consumer : nil))
         return ChannelDelivery(channel: id, consumer: consumer?.description.id ?? 0, tag: lastTag, content: delivery)
     }
@@ -128,6 +129,9 @@ final class LeaderChannel {
         unacked.remove(tags) { delivery in
             release(delivery, disposition)
             receipts.append(delivery.receipt)
+        }
+        if exchange(&session.hasJustPublished, with: false), disposition == .reject, let first = receipts.first {
+            manager.onRepublished(first)
         }
         manager.settle(receipts, disposition, payer: disposition == .ack ? nil : session.publisher.currentPayer())
     }

@@ -78,6 +78,8 @@ final class LeaderSession {
     private var waitsCountUntil = Instant.zero
     /// Time at which the connection's end has arrived; nil while the connection is open.
     private(set) var closingSince: Instant?
+    /// Whether the connection has published a message since its last delivery or settlement.
+    var hasJustPublished = false
     /// Last operation that is carried out, if no report covers it yet.
     private var unreported: UInt64?
     private var outcomes: [OperationOutcome] = []
@@ -218,6 +220,7 @@ final class LeaderSession {
         manager.charge(items: 1)
         switch entry.operation {
         case .publish(var batch):
+            hasJustPublished = true
             defer { entry.operation = .publish(batch) }
             return take(&batch, from: &entry.number, on: channel(entry.channel), isStaged: false)
         case .stage(var batch):
@@ -427,8 +430,10 @@ final class LeaderSession {
     /// Counts a message that has reached no queue as dropped, unless its publisher gets it back.
     func countUnrouted(_ publication: Publication, _ options: PublishOptions) {
         guard !options.contains(.mandatory) else { return }
-        let exchange = QueueName(host: identity.host, name: publication.exchange)
-        manager.countDrop(options.contains(.reply) ? .replyLost : .unroutable, at: exchange)
+        if options.contains(.reply) { return manager.countLostReply(in: identity.host) }
+        let client = UnroutableDrops.Publisher(
+            name: identity.clientName, user: identity.client.user, host: identity.client.host)
+        manager.countUnroutable(publication, in: identity.host, from: client)
     }
 
     func chargeRoutes(_ bytes: Int) throws(QueueError) { try server.chargeRoutes(bytes, to: identity.client) }

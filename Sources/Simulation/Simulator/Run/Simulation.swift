@@ -309,6 +309,7 @@ package final class Simulation {
             case .rewritten: self.coverage[.segmentsRewritten] += 1
             case .replacementRefused: self.coverage[.replacementRefused] += 1
             case .backup: self.backup?.onEvent(event)
+            case .transactionsTimedOut: break
             }
             self.workload.queues?.countCoverage(of: event)
             self.logEvent("node \(machine.id)", "event", "\(event)")

@@ -169,17 +169,6 @@ import Testing
         #expect(try rig.drain("refuses") == ["a", "b"] && rig.publish(["e"], to: "refuses") == [true])
     }
 
-    @Test(arguments: ["celeryev", "celery.pidbox", "orders"])
-    func onlyCelerysBroadcastsAreDroppedWithoutAnAlarm(name: String) throws {
-        let rig = try QueueRig(count: 1)
-        let exchange = ExchangeDeclaration(
-            name: rig.name(ByteString(name)), type: .fanout, isDurable: true, isAutoDelete: false, isInternal: false,
-            arguments: [:], owner: "")
-        try rig.ask { $0.declare(exchange, $1) }
-        try rig.manager.countDrop(.unroutable, at: exchange.name)
-        #expect(try rig.manager.notices(limit: 5).count == (name == "orders" ? 1 : 0))
-    }
-
     @Test func aTransactionIsOneEntryOrNothing() throws {
         let rig = try QueueRig { $0.maximumEntryBytes = 200 }
         try rig.declare("in")

@@ -60,9 +60,40 @@ struct GroupTests {
         try cluster.connect().call(.join("b", filter: "y || x"))
         try cluster.connect().call(.join("c", filter: "q") { $0.model = .broadcasting })
         try cluster.connect().call(.join("d", filter: "z"))
-        cluster.settle()
+        cluster.run(milliseconds: 500)
         #expect(gateway.metrics.filterConflicts == 1 && warnings.count == 1)
-        #expect(Set(warnings.joined().split(separator: " ")).isSuperset(of: ["g", #""x||y""#, #""z""#]))
+        #expect(Set(warnings.joined().split(separator: " ")).isSuperset(of: ["g", "'x||y'", "'z'"]))
+    }
+
+    @Test func aConflictOfFiltersOutlastsItsMembersAndOneOfTopicsDoesNot() throws {
+        let cluster = try RocketMQCluster(count: 1)
+        let gateway = try #require(cluster.leader.rocketMQ)
+        let (a, b, c) = (try cluster.connect(), try cluster.connect(), try cluster.connect())
+        try a.call(.join("a"))
+        try b.call(.join("b") { $0.subscriptions.append(Subscription(topic: "%RETRY%g")) })
+        cluster.run(milliseconds: 500)
+        #expect(gateway.groupConflicts == [])
+        try b.call(.join("b", filter: "paid"))
+        try c.call(.join("c") { $0.subscriptions[0].topic = "u" })
+        cluster.run(milliseconds: 500)
+        #expect(gateway.groupConflicts.filter { $0.endedAt == nil }.map(\.kind) == [.filters, .topics])
+        for client in [b, c] { client.disconnect() }
+        cluster.run(milliseconds: 500)
+        #expect(gateway.groupConflicts.map(\.kind) == [.filters] && gateway.groupConflicts[0].endedAt != nil)
+    }
+
+    /// Both connections always send heartbeats. `pulls` lists those that pull, one for each round.
+    @Test(arguments: [([0, 1, 0, 1], true), ([0, 0, 0, 0], false), ([0, 1, 1, 0], false)])
+    func twoClientsWithOneIDAreToldFromOneWithTwoConnections(pulls: [Int], isConflict: Bool) throws {
+        let cluster = try RocketMQCluster()
+        let clients = [try cluster.connect(), try cluster.connect(to: cluster.leader)]
+        try clients[0].call(.send("m"))
+        for position in pulls {
+            try clients[position].call(.pull(from: 0))
+            for client in clients { try client.call(.join("same")) }
+            cluster.run(milliseconds: 300)
+        }
+        #expect(cluster.leader.rocketMQ?.groupConflicts.map(\.kind) == (isConflict ? [.clientID] : []))
     }
 
     @Test(.slow) func withoutALeaderNoResponseMisleadsAClient() throws {

@@ -78,8 +78,10 @@ final class LeaderTasks: CommitWaiter {
             propose([command], .clockCheck)
         }
         if replica.settings.appliesCleanupPolicies { propose(retention.commands(replica, schedule, now: now)) }
-        for end in timeouts.due(replica.broker, leader, now: now) {
-            _ = leader.endTransaction(end, waiter: self, ticket: Ticket.transactionEnd.rawValue)
+        let aborts = timeouts.due(replica.broker, leader, now: now)
+        for end in aborts { _ = leader.endTransaction(end, waiter: self, ticket: Ticket.transactionEnd.rawValue) }
+        if let first = aborts.first {
+            replica.context.report(.transactionsTimedOut(first: first.name, count: aborts.count))
         }
         propose(expiry.commands(replica, schedule, now: now))
         if let command = producerEviction.command(replica, now: now) { propose([command]) }

@@ -40,7 +40,7 @@ struct TransactionTimeouts {
             if watch.deadline <= now, !leader.isCongested {
                 watch.deadline = now + Self.retryDelay
                 if !leader.admission.isEnding(open.producer.id) {
-                    due.append(TransactionEnd(name: open.name, producer: open.producer, commits: false, next: .bump))
+                    due.append(TransactionEnd(aborting: open, by: .timeout))
                 }
             }
             watches[name] = watch

@@ -73,6 +73,7 @@ extension Channel {
         }
         if isPassive { return request(.inspectQueue(named(name))) { done(name, $0.messages, $0.consumers) } }
         let declaration = try session.rules.queue(name, options: options, arguments: arguments)
+        if options.contains(.exclusive) { session.lastExclusiveQueue = declaration.name.name }
         request(.declareQueue(declaration, isExclusive: options.contains(.exclusive))) {
             done(declaration.name.name, $0.messages, $0.consumers)
         }

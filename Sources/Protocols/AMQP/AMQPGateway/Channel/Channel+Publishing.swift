@@ -81,7 +81,7 @@ extension Channel {
         guard let head = dropIncoming(), let bytes = head.properties else { return }
         var routable = RoutableMessage(
             QueueMessage(exchange: head.exchange, routingKey: head.key, properties: bytes, body: body))
-        if isUnconfirmed, !Self.isReply(routable.message) {
+        if isUnconfirmed, !Self.isReply(routable.message), try !awaitsReply(bytes) {
             session.link.note(
                 .noConfirms, at: head.exchange.isEmpty ? .queue(named(head.key)) : .exchange(named(head.exchange)))
         }
@@ -91,6 +91,15 @@ extension Channel {
         do { routable.attributes = try MessageAttributes(bytes) } catch { throw Self.undecodable(error) }
         gateway.countPublished(routable.message)
         queues.publish(routable, beginPublish(isMandatory: head.isMandatory))
+    }
+
+    /// Whether a message is a request whose reply goes to an exclusive queue. Its caller notices a loss by a timeout.
+    private func awaitsReply(_ properties: ByteSlice) throws(AMQPError) -> Bool {
+        guard replyAddress != nil || session.lastExclusiveQueue != nil, MessageProperties.haveReplyTo(properties),
+            let name = try Self.decode(properties).replyTo
+        else { return false }
+        // This node may not have applied the latest declaration yet.
+        return name == Self.replyQueue || name == session.lastExclusiveQueue || session.link.isExclusive(named(name))
     }
 
     /// Counts a publish that waits for its outcome, and returns its options.

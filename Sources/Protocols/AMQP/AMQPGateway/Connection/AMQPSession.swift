@@ -52,6 +52,8 @@ final class AMQPSession: ClientSession, QueueSessionDelegate {
     var timeLeft: Int?
     /// `AMQPMethod.id` of the method that is being handled; 0 if none is.
     var currentMethod: UInt32 = 0
+    /// Name of the exclusive queue that the connection has declared last.
+    var lastExclusiveQueue: ByteString?
     /// Memory that counts against `AMQPSettings.maximumHeldBytesPerConnection`.
     var heldBytes = 0 {
         didSet {

@@ -12,7 +12,7 @@ extension KafkaSession {
     /// allow it, `acks=1` waits only for the leader's disk. With `acks=0` there is no response, but an error closes the
     /// connection.
     func produce(_ header: KafkaRequestHeader, _ request: ProduceRequest, frame: ByteSlice) {
-        if request.acks == 0 { link.note(.acksZero, at: request.firstTarget) }
+        if request.acks == 0 { note(.acksZero, forTopicsOf: request) }
         if let code = refusal(of: request) { return refuse(header, request, code) }
         var transaction: Transaction?
         if let name = request.transactionalId {
@@ -35,9 +35,7 @@ extension KafkaSession {
             if request.transactionalId != nil, result.hasError { return confirm(header, request, result.response) }
             return respond(header, result.response)
         }
-        if request.acks == 1, !task.write.isUpgraded {
-            link.note(.leaderAcks, at: request.topics.count == 1 ? request.firstTarget : nil)
-        }
+        if request.acks == 1, !task.write.isUpgraded { note(.leaderAcks, forTopicsOf: request) }
         responses.add(condition, result)
         writes.wait(for: condition)
     }
@@ -262,9 +260,11 @@ extension BrokerError {
     }
 }
 
-extension ProduceRequest {
-    fileprivate var firstTarget: ClientRisk.Target? {
-        topics.first.map { .topic($0.nameText.clipped(to: QueueName.maximumTopicLength)) }
+extension KafkaSession {
+    private func note(_ risk: ClientRisk.Kind, forTopicsOf request: ProduceRequest) {
+        for topic in request.topics {
+            link.note(risk, at: .topic(topic.nameText.clipped(to: QueueName.maximumTopicLength)))
+        }
     }
 }
 

@@ -58,6 +58,8 @@ final class ClientRegistry {
     private var unreported: Set<UInt64> = []
     /// Highest number that a report has named. The leader need not learn that a later session has gone.
     private var highestReported: UInt64 = 0
+    /// Numbers of the sessions for the next `ReportClientsCall.active`.
+    private var active: Set<UInt64> = []
     private var beginsFullReport = false
     private var isReporting = false
     /// Groups whose consumers are told to rebalance at the end of this turn.
@@ -116,6 +118,7 @@ final class ClientRegistry {
             }
         }
         try register(heartbeat, request)
+        if exchange(&request.session.pulling.hasPulledRecently, with: false) { active.insert(request.session.number) }
         for group in heartbeat.producerGroups.prefix(ProducerRegistry.maximumGroupsPerSession) {
             gateway.transactions.producers.add(request.session, to: group)
         }
@@ -222,6 +225,7 @@ final class ClientRegistry {
         session.registration = new
         guard old?.client != new?.client else { return }
         sessions[number] = new == nil ? nil : session
+        if new == nil { active.remove(number) }
         let before = old?.client.heartbeat
         let after = new?.client.heartbeat
         Self.move(number, in: &consumers, from: before?.consumers.map(\.group), to: after?.consumers.map(\.group))
@@ -240,7 +244,7 @@ final class ClientRegistry {
 
     /// Sends the next report, unless one is under way. Reports are never given up, so the leader misses no change.
     private func report() {
-        guard !isReporting, beginsFullReport || !unreported.isEmpty else { return }
+        guard !isReporting, beginsFullReport || !unreported.isEmpty || !active.isEmpty else { return }
         var call = ReportClientsCall(isFirst: beginsFullReport)
         var size = 0
         for number in unreported.sorted() where size < Self.reportBytes {
@@ -251,6 +255,7 @@ final class ClientRegistry {
             highestReported = max(highestReported, number)
         }
         call.isLast = unreported.isEmpty
+        call.active = exchange(&active, with: []).sorted()
         isReporting = true
         beginsFullReport = false
         let numbers = call.changes.map(\.number)

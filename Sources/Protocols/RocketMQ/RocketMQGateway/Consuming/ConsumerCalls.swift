@@ -38,17 +38,21 @@ struct ReportClientsCall: LeaderCall {
     var isLast = false
     /// Connections by their numbers on the node. `client` is nil if the connection has left all groups.
     var changes: [(number: UInt64, client: ClientDescription?)] = []
+    /// Connections that have sent a heartbeat, and have pulled since the one before.
+    var active: [UInt64] = []
 }
 
 extension ReportClientsCall {
     func encode(into writer: inout ByteWriter) {
         writer.write(isFirst, isLast, UInt32(changes.count))
         for change in changes { writer.write(change.number, change.client) }
+        writer.write(active)
     }
 
     init(from reader: inout ByteReader) throws(DecodeError) {
         self.init(isFirst: try reader.read(), isLast: try reader.read())
         for _ in 0..<(try reader.uint32()) { changes.append((try reader.read(), try reader.read())) }
+        active = try reader.read()
     }
 }
 

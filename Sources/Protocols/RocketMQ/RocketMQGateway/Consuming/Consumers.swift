@@ -43,12 +43,10 @@ final class Consumers {
         members = MemberDirectory(
             replica: hub.replica, clock: hub.node.clock, turns: hub.turns, authorizer: hub.authorizer, proxy: hub.proxy,
             settings
-        ) { [unowned gateway] conflict, text in
-            switch conflict {
-            case .filters: gateway.metrics.filterConflicts += 1
-            case .protocols: gateway.metrics.protocolConflicts += 1
-            }
-            gateway.consumers.warn(text)
+        ) { [unowned gateway] conflict in
+            if conflict.kind == .filters { gateway.metrics.filterConflicts += 1 }
+            if conflict.kind == .protocols { gateway.metrics.protocolConflicts += 1 }
+            gateway.consumers.warn("group \(conflict.group) \(conflict.detail); see 'holdfast doctor'")
         }
         locks = LockRequests(gateway, committer)
         lockKeeper = LockKeeper(

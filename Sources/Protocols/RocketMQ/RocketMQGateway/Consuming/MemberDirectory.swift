@@ -19,6 +19,7 @@ final class MemberDirectory {
         fileprivate(set) var consumer: Heartbeat.Consumer
         /// The node of each connection, in the order of their reports.
         fileprivate(set) var nodes: [NodeID] = []
+        fileprivate(set) var activity = ConnectionActivity()
     }
 
     private final class Report {
@@ -39,7 +40,8 @@ final class MemberDirectory {
     private let authorizer: Authorizer
     private let proxy: LeaderProxy
     private let settings: ConsumerSettings
-    private let warn: (GroupConflict, String) -> Void
+    private let warn: (GroupConflict) -> Void
+    private(set) var conflicts = ConflictWatch()
     private var reports: [NodeID: Report] = [:]
     /// Members of each group, sorted by id.
     private var groups: [ByteString: [Member]] = [:]
@@ -52,7 +54,7 @@ final class MemberDirectory {
 
     init(
         replica: Replica, clock: any Clock, turns: Turns, authorizer: Authorizer, proxy: LeaderProxy,
-        _ settings: ConsumerSettings, warn: @escaping (GroupConflict, String) -> Void
+        _ settings: ConsumerSettings, warn: @escaping (GroupConflict) -> Void
     ) {
         self.replica = replica
         self.clock = clock
@@ -122,6 +124,7 @@ final class MemberDirectory {
         // In a new session, a node may repeat a call from before its full report. Such a call is ignored.
         guard let report = reports[node], report.expiry == nil else { return }
         for (number, client) in call.changes { replace(number, in: report, by: client) }
+        for number in call.active { onActive(number, in: report) }
         guard call.isLast else { return }
         for number in report.stale.sorted() { replace(number, in: report, by: nil) }
         report.isComplete = true
@@ -148,9 +151,7 @@ final class MemberDirectory {
             members.insert(Member(id: id, client: client, consumer: consumer), at: position)
             changed.insert(consumer.group)
         }
-        if consumer.model == .clustering, isNew || members[position].consumer != consumer {
-            checkConflicts(of: consumer, id: id, with: members.first { $0.id != id })
-        }
+        conflicts.onChanged(consumer.group)
         members[position].client = client
         members[position].consumer = consumer
         members[position].nodes.append(node)
@@ -161,6 +162,8 @@ final class MemberDirectory {
         guard var members = groups.removeValue(forKey: group) else { return }
         let position = members.lowerBound { $0.id < id }
         if let index = members[position].nodes.firstIndex(of: node) { members[position].nodes.remove(at: index) }
+        members[position].activity = ConnectionActivity()
+        conflicts.onChanged(group)
         if members[position].nodes.isEmpty {
             members.remove(at: position)
             changed.insert(group)
@@ -168,25 +171,13 @@ final class MemberDirectory {
         if !members.isEmpty { groups[group] = members }
     }
 
-    /// Warns of a member that may make its group miss messages. Each member was compared when it came, so one other
-    /// member stands for all.
-    private func checkConflicts(of consumer: Heartbeat.Consumer, id: ByteString, with other: Member?) {
-        let group = consumer.group
-        if authorizer.nodePermissions.view.group(named: group)?.memberCount ?? 0 > 0 {
-            warn(.protocols, "group \(group) has Kafka and RocketMQ members; they overwrite each other's offsets")
-        }
-        guard let other else { return }
-        let filters = Dictionary(other.consumer.subscriptions.map { ($0.topic, $0) }) { first, _ in first }
-        for subscription in consumer.subscriptions {
-            guard let known = filters[subscription.topic], case let filter = known.expression,
-                filter != subscription.expression, known.parseFilter() != subscription.parseFilter()
-            else { continue }
-            let quote = { (text: ByteString) in text.clipped(to: 200).debugDescription }
-            return warn(
-                .filters,
-                "members of group \(group) have different filters for topic \(quote(subscription.topic)): "
-                    + "\(quote(filter)) (\(quote(other.id))) and \(quote(subscription.expression)) (\(quote(id))); "
-                    + "each skips messages that the other wants, so give them one filter or separate groups")
+    private func onActive(_ number: UInt64, in report: Report) {
+        guard let heartbeat = report.clients[number]?.heartbeat else { return }
+        for consumer in heartbeat.consumers {
+            let position = members(of: consumer.group).lowerBound { $0.id < heartbeat.clientID }
+            groups[consumer.group]?[position].activity.onActive(
+                .init(node: report.node, number: number), now: clock.now)
+            conflicts.onChanged(consumer.group)
         }
     }
 
@@ -204,6 +195,7 @@ final class MemberDirectory {
         reports = [:]
         groups = [:]
         changed = []
+        conflicts = ConflictWatch()
         if replica.isLeader { waitsUntil = clock.now + settings.reportWait }
     }
 
@@ -216,6 +208,10 @@ final class MemberDirectory {
             for number in report.clients.keys { replace(number, in: report, by: nil) }
             reports[node] = nil
         }
+        let begun = conflicts.check(now: now, members: members) {
+            authorizer.nodePermissions.view.group(named: $0)?.memberCount ?? 0 > 0
+        }
+        begun.forEach(warn)
     }
 
     func endTurn() {
@@ -228,12 +224,4 @@ final class MemberDirectory {
     }
 
     func abandon() { pending = [] }
-}
-
-/// A state of a consumer group that clients accept, but in which the group may miss messages.
-enum GroupConflict {
-    /// Members filter one topic by different tags.
-    case filters
-    /// The group has members of Kafka's protocol, too.
-    case protocols
 }

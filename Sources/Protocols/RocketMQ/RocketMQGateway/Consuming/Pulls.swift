@@ -15,6 +15,8 @@ struct PullState {
     fileprivate var weights = Tally<Principal>()
     /// Whether the connection has sent a pull.
     fileprivate(set) var hasPulled = false
+    /// Whether it has sent one since its last heartbeat.
+    var hasPulledRecently = false
 }
 
 /// Handles pulls (11, 361) from this node's own log.
@@ -60,6 +62,7 @@ final class Pulls {
         else { throw .unavailable("too many pulls are waiting on this node") }
         count(pull.weight, for: user, in: session)
         session.pulling.hasPulled = true
+        session.pulling.hasPulledRecently = true
         let wait = header.flags.contains(.suspends) ? min(header.suspendMilliseconds, Self.maximumWaitMilliseconds) : 0
         let deadline = gateway.hub.now + .milliseconds(wait)
         guard let readers else { return pull.start(deadline: deadline) }

@@ -11,6 +11,8 @@ extension RocketMQGateway {
 
     package var groupsWithUnloggedMembers: [ByteString] { consumers.members.groupNames }
 
+    package var groupConflicts: [GroupConflict] { consumers.members.conflicts.all }
+
     package func report(ofGroup name: ByteString) -> GroupReport? {
         guard GroupName.isValid(name) else { return nil }
         let view = hub.authorizer.nodePermissions.view

@@ -1,0 +1,127 @@
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastNode
+import HoldfastRecords
+
+/// Messages that one exchange has lost recently, because they reached no queue.
+package struct UnroutableDrops: Sendable {
+    /// The client that has published a message.
+    package struct Publisher: Equatable, Sendable {
+        /// Name that the client gives itself; empty if it gives none.
+        package let name: ByteString
+        package let user: ByteString
+        package let host: ByteString
+
+        package init(name: ByteString, user: ByteString, host: ByteString) {
+            self.name = name
+            self.user = user
+            self.host = host
+        }
+    }
+
+    fileprivate static let maximumExamples = 3
+
+    package let exchange: QueueName
+    package fileprivate(set) var count: Int64 = 0
+    /// The latest distinct routing keys, oldest first. `publisher` is nil for a delayed message.
+    package fileprivate(set) var examples: [(key: ByteString, publisher: Publisher?)] = []
+    /// Whether a message was delayed. It was confirmed long ago, so it counts even if its exchange is deleted.
+    package fileprivate(set) var includesDelayed = false
+    fileprivate var lastAt = Instant.zero
+}
+
+/// Decides which unroutable messages are losses, and remembers those. A message is no loss if it was meant only for
+/// clients that are listening at the moment: a reply to a caller that has gone, or a broadcast.
+struct UnroutableTracker {
+    /// Time without a loss after which an exchange is forgotten.
+    private static let quietTime = Duration.seconds(300)
+    private static let maximumExchanges = 1_000
+    /// Bounds of one generation of `departed`, and of the bindings that count for one queue.
+    private static let maximumDeparted = 65_536
+    private static let departedLifetime = Duration.minutes(60)
+    private static let maximumBindings = 16
+
+    private var drops: [QueueName: UnroutableDrops] = [:]
+    /// Digests of the exchanges and routing keys that led to temporary queues which are deleted now.
+    private var departed: (current: Set<UInt64>, previous: Set<UInt64>, since: Instant) = ([], [], .zero)
+    /// Result of the last `Broker.audience`, and the value of `RoutingTable.changedAt` for which it holds.
+    private var cached: (exchange: QueueName, changedAt: UInt64, audience: Audience)?
+
+    /// Whether further exchanges would go unnoticed.
+    var isFull: Bool { drops.count >= Self.maximumExchanges }
+
+    /// Call this before the queue's deletion is proposed.
+    mutating func onDeleting(_ queue: LeaderQueue, _ context: QueueContext) {
+        guard let isTemporary = context.broker.queue(ofTopic: UInt32(queue.id))?.isTemporary else { return }
+        let bindings = context.broker.routing.bindings.scan(to: .queue(queue.id), near: queue.name)
+        var digests = bindings.prefix(Self.maximumBindings).compactMap { row in
+            row.map { $0.exchange.digest(withKey: $0.binding.key) }
+        }
+        if !queue.name.name.hasPrefix(QueueName.generatedPrefix) {
+            digests.append(queue.name.sibling("").digest(withKey: queue.name.name))
+        }
+        context.charge(Steps.queue * digests.count)
+        guard isTemporary else {
+            departed.current.subtract(digests)
+            return departed.previous.subtract(digests)
+        }
+        if departed.current.count >= Self.maximumDeparted { departed = ([], departed.current, context.now) }
+        departed.current.formUnion(digests)
+    }
+
+    /// Whether a message that has reached no queue is a loss.
+    mutating func isLoss(_ message: QueueMessage, at exchange: QueueName, _ context: QueueContext) -> Bool {
+        let digest = exchange.digest(withKey: message.routingKey)
+        if departed.current.contains(digest) || departed.previous.contains(digest) { return false }
+        if exchange.name.isEmpty { return !message.routingKey.hasPrefix(QueueName.generatedPrefix) }
+        guard let type = context.broker.routing[exchange]?.routingType else { return true }
+        let audience = audience(of: exchange, context)
+        if audience == .lasting { return true }
+        if type == .fanout { return false }
+        // Topic and headers exchanges broadcast, too. The others address one queue, which may lack its binding.
+        if audience == .none, type != .topic, type != .headers { return true }
+        return context.properties(of: message)?.isPersistent ?? true
+    }
+
+    private mutating func audience(of exchange: QueueName, _ context: QueueContext) -> Audience {
+        let changedAt = context.broker.routing.changedAt
+        if let cached, cached.changedAt == changedAt, cached.exchange == exchange { return cached.audience }
+        let (audience, steps) = context.broker.audience(of: exchange)
+        context.charge(Steps.message * steps)
+        cached = (exchange, changedAt, audience)
+        return audience
+    }
+
+    /// Records a loss. `key` is nil if it is unknown, and `publisher` is nil for a delayed message.
+    mutating func addLoss(
+        at exchange: QueueName, key: ByteString?, publisher: UnroutableDrops.Publisher?, _ context: QueueContext
+    ) {
+        guard !isFull || drops[exchange] != nil, !context.broker.isMuted(exchange, isExchange: true) else { return }
+        var entry = drops.removeValue(forKey: exchange) ?? UnroutableDrops(exchange: exchange)
+        entry.count += 1
+        entry.lastAt = context.now
+        if publisher == nil { entry.includesDelayed = true }
+        if let key {
+            entry.examples.removeAll { $0.key == key }
+            if entry.examples.count == UnroutableDrops.maximumExamples { entry.examples.removeFirst() }
+            entry.examples.append((key, publisher))
+        }
+        drops[exchange] = entry
+    }
+
+    mutating func prune(now: Instant) {
+        drops = drops.filter { now - $0.value.lastAt < Self.quietTime }
+        if now - departed.since >= Self.departedLifetime { departed = ([], departed.current, now) }
+    }
+
+    /// Losses within `age`, sorted by exchange. Muted exchanges are left out.
+    func recent(within age: Duration?, _ context: QueueContext) -> [UnroutableDrops] {
+        let broker = context.broker
+        return drops.values.sorted { $0.exchange < $1.exchange }.filter { entry in
+            let name = entry.exchange
+            let exists = name.name.isEmpty || broker.routing[name] != nil
+            return context.now - entry.lastAt < age ?? Self.quietTime && (exists || entry.includesDelayed)
+                && context.replica.hasVirtualHost(name.host) && !broker.isMuted(name, isExchange: true)
+        }
+    }
+}

@@ -1,0 +1,159 @@
+import HoldfastAMQPGateway
+import HoldfastAMQPWire
+import HoldfastBroker
+import HoldfastBytes
+import HoldfastGatewayCore
+import HoldfastNode
+import HoldfastQueues
+import HoldfastRecords
+import HoldfastSimulator
+import HoldfastTestSupport
+import Testing
+
+/// Drops and risks that an operator must learn of, and those that a safe application causes all day.
+struct LossReportTests {
+    private let cluster: AMQPCluster
+    private let client: AMQPClient
+
+    init() throws {
+        cluster = try AMQPCluster()
+        client = try cluster.connect(declaring: "q")
+    }
+
+    private var broker: Broker { cluster.gateway.hub.broker }
+    private var manager: QueueManager { get throws { try #require(cluster.gateway.hub.replica.leader?.queues) } }
+    private var losses: [RecentLosses.Kind] { broker.losses.recent.entries.map(\.kind) }
+    private var lostKeys: [ByteString] {
+        get throws { try manager.unroutableDrops().drops.flatMap(\.examples).map(\.key) }
+    }
+
+    private func risks(of client: AMQPClient) -> [ClientRisk.Target?] {
+        (client.socket.link?.riskyClients ?? []).filter { !$0.risk.isHarmless(in: broker) }.map(\.risk.target)
+    }
+
+    private func name(_ name: ByteString) -> QueueName { QueueName(host: "/", name: name) }
+
+    // MARK: Unroutable messages
+
+    @Test(
+        arguments: [
+            ("fanout", Audience.none, true, false), ("topic", .none, false, false), ("topic", .none, true, true),
+            ("direct", .none, false, true), ("direct", .temporary, false, false), ("direct", .temporary, true, true),
+            ("topic", .lasting, false, true),
+        ] as [(ByteString, Audience, Bool, Bool)])
+    func onlyABroadcastMayReachNobody(type: ByteString, audience: Audience, isPersistent: Bool, isLoss: Bool) throws {
+        try client.declare("own", .exclusive)
+        try client.call(.methods(.exchangeDeclare(name: "e", type: type)))
+        if audience != .none {
+            try client.call(
+                .methods(.queueBind(queue: audience == .lasting ? "q" : "own", exchange: "e", key: "right")))
+        }
+        try client.call(.publish("m", to: "wrong", by: "e") { $0.deliveryMode = isPersistent ? 2 : 1 })
+        #expect(try lostKeys == (isLoss ? ["wrong"] : []))
+    }
+
+    @Test func aReplyToACallerThatHasGoneIsNoLoss() throws {
+        let caller = try cluster.connect()
+        try caller.declare("replies", .exclusive)
+        try caller.call(.methods(.queueBind(queue: "replies", exchange: "amq.direct", key: "caller")))
+        try client.call(.methods(.queueBind(queue: "q", exchange: "amq.direct", key: "q")))
+        caller.disconnect()
+        cluster.settle()
+        try client.call(.publish("m", to: "replies"), .publish("m", to: "amq.gen-unknown"))
+        try client.call(.publish("m", to: "caller", by: "amq.direct"))
+        #expect(try lostKeys == [] && broker.losses.queues.dropped[.unroutable] == 3)
+        // The same name, once it has belonged to a lasting queue.
+        try client.declare("replies", .durable)
+        try client.call(.methods(.queueDelete(name: "replies", ifUnused: false, ifEmpty: false)))
+        try client.call(.publish("m", to: "replies"), .publish("m", to: "typo"))
+        #expect(try lostKeys == ["replies", "typo"])
+    }
+
+    @Test func aDelayedMessageWhoseExchangeIsDeletedIsALoss() throws {
+        let arguments: FieldTable = ["x-delayed-type": .text("fanout")]
+        try client.call(.methods(.exchangeDeclare(name: "e", type: "x-delayed-message", arguments: arguments)))
+        try client.call(.methods(.queueBind(queue: "q", exchange: "e", key: "")))
+        try client.call(.publish("m", by: "e") { $0.headers = ["x-delay": .int32(1_000)] })
+        try client.call(.methods(.exchangeDelete(name: "e", ifUnused: false)))
+        cluster.nodes.run(milliseconds: 3_000)
+        #expect(try manager.unroutableDrops().drops.map(\.exchange.name) == ["e"])
+    }
+
+    // MARK: Drops from queues
+
+    @Test(arguments: [true, false]) func aRejectionIsALossUnlessACopyWasPublished(isRepublished: Bool) throws {
+        try client.call(.publish("a", "b", "c"))
+        try client.call(.methods(.get(queue: "q", noAck: false)))
+        if isRepublished { try client.call(.publish("a")) }
+        try client.call(.methods(.reject(tag: 1, requeue: false)))
+        try client.call(.methods(.get(queue: "q", noAck: false), .reject(tag: 2, requeue: false)))
+        cluster.nodes.run(milliseconds: 200)
+        #expect(losses == (isRepublished ? [] : [.dropped]))
+        try client.call(.methods(.get(queue: "q", noAck: false), .reject(tag: 3, requeue: false)))
+        cluster.nodes.run(milliseconds: 200)
+        #expect(losses == [.dropped])
+    }
+
+    @Test(arguments: [true, false]) func anExpiredMessageIsALossUnlessItIsARequest(isRequest: Bool) throws {
+        try client.call(.publish("m") { ($0.expiration, $0.replyTo) = ("10", isRequest ? "caller" : nil) })
+        cluster.nodes.run(milliseconds: 1_000)
+        #expect(broker.losses.queues.dropped[.expired] == 1 && losses == (isRequest ? [] : [.dropped]))
+    }
+
+    @Test(arguments: [true, false]) func aQueueThatExpiresWithMessagesIsALossIfItIsDurable(isDurable: Bool) throws {
+        try client.declare("idle", isDurable ? .durable : [], ["x-expires": .int32(500)])
+        #expect(try manager.droppingLimits(of: name("idle")) == (isDurable ? ["expires"] : []))
+        try client.call(.publish("m", to: "idle"))
+        cluster.nodes.run(milliseconds: 2_000)
+        #expect(broker.losses.queues.dropped[.deleted] == 1 && losses == (isDurable ? [.queueExpired] : []))
+    }
+
+    @Test func aPurgeAndADeletionAreRecorded() throws {
+        try client.call(.publish("a"), .methods(.queuePurge(name: "q")))
+        #expect(losses == [.purged])
+        try client.call(.publish("b"), .methods(.queueDelete(name: "q", ifUnused: false, ifEmpty: false)))
+        #expect(broker.losses.recent.entries.map(\.subject) == [.deletedQueue(name("q"))] && losses == [.deleted])
+    }
+
+    @Test func aDelayQueueAndALongLifetimeAreNoRisk() throws {
+        let delay: FieldTable = [
+            "x-message-ttl": .int32(1_000), "x-expires": .int32(11_000), "x-dead-letter-exchange": .text(""),
+            "x-dead-letter-routing-key": .text("q"),
+        ]
+        try client.declare("delay", .durable, delay)
+        try client.declare("week", .durable, ["x-message-ttl": .int32(604_800_000)])
+        try client.declare("day", .durable, ["x-message-ttl": .int32(86_400_000)])
+        let manager = try manager
+        #expect(["delay", "week", "day"].map { manager.droppingLimits(of: name($0)) } == [[], [], ["message-ttl"]])
+    }
+
+    // MARK: Risks of clients
+
+    @Test func temporaryQueuesHideNoRealRisk() throws {
+        for number in 0..<40 {
+            try client.declare("own-\(number)", .exclusive)
+            try client.call(.methods(.get(queue: "own-\(number)", noAck: true)), .publish("m", to: "own-\(number)"))
+            if number == 20 { try client.call(.methods(.get(queue: "q", noAck: true))) }
+        }
+        try client.call(.publish("m", by: "amq.fanout"))
+        #expect(risks(of: client) == [.queue(name("q"))])
+        try client.call(.methods(.queueBind(queue: "q", exchange: "amq.fanout", key: "")))
+        #expect(risks(of: client) == [.queue(name("q")), .exchange(name("amq.fanout"))])
+    }
+
+    @Test func destinationsBeyondTheLimitAreOneRiskWithoutAName() throws {
+        for number in 0..<20 {
+            try client.declare("q-\(number)", .durable)
+            try client.call(.publish("m", to: "q-\(number)"))
+        }
+        #expect(risks(of: client).count == 17 && risks(of: client).last == .some(nil))
+    }
+
+    @Test func aRequestNeedsNoConfirmIfItsCallerWaitsForTheReply() throws {
+        try client.declare("replies", .exclusive)
+        try client.call(.publish("m") { $0.replyTo = "replies" })
+        #expect(risks(of: client) == [])
+        try client.call(.publish("m") { $0.replyTo = "nobody" })
+        #expect(risks(of: client) == [.queue(name("q"))])
+    }
+}
