@@ -59,9 +59,22 @@ package enum OpenMode: Sendable {
     case createNew
 }
 
+/// Blocking reads of open files.
+package protocol FileReader: Sendable {
+    func size(_ file: DiskFile) throws(DiskError) -> UInt64
+    /// Reads `count` bytes, or fewer if the file ends earlier.
+    func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskError) -> ByteSlice
+    /// Announces a read, so that the disk can work on several at once. It is only a hint, and does not wait.
+    func prefetch(_ file: DiskFile, _ range: Range<UInt64>)
+}
+
+extension FileReader {
+    package func prefetch(_ file: DiskFile, _ range: Range<UInt64>) {}
+}
+
 /// Blocking calls for files below one root directory. The event loop must use `DiskQueue` instead. A write survives a
 /// crash of the machine only after `sync`. A new, renamed or removed file also needs `syncDirectory`.
-package protocol Disk: AnyObject, Sendable {
+package protocol Disk: AnyObject, FileReader {
     /// Id of the machine's current boot; never 0. A new id means that writes without a sync may have been lost.
     var cacheIdentity: UInt64 { get }
     /// Returns the entries of `directory`, sorted by name.
@@ -74,12 +87,9 @@ package protocol Disk: AnyObject, Sendable {
     /// Returns nil if the file must not be reused: it was removed, or a pending `sendfile` could still send its new
     /// contents to a client.
     func renumber(_ file: DiskFile) -> DiskFile?
-    func size(_ file: DiskFile) throws(DiskError) -> UInt64
     /// Time at which the file was created, in nanoseconds; 0 if the file system does not store it. A copy of the file
     /// has a different creation time, which reveals a restored backup.
     func creationTime(_ file: DiskFile) -> UInt64
-    /// Reads `count` bytes, or fewer if the file ends earlier.
-    func read(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskError) -> ByteSlice
     /// Returns a function that waits for the first `count` bytes of a file, or for all of a shorter one. The disk may
     /// read them before that function is called, so the file must not change meanwhile.
     func startRead(_ path: String, count: Int) -> () throws -> ByteSlice
@@ -163,10 +173,16 @@ package enum DiskCompletion: Sendable {
 package protocol DiskQueue: AnyObject {
     /// Runs `operations` after all earlier batches, then delivers `.finished`. Writes are durable only with a sync.
     func submit(_ operations: [DiskOperation], token: UInt64)
-    /// Reads on the reader thread. Reads may finish in any order.
+    /// Reads for replication or repair, on the reader thread. Reads may finish in any order.
     func read(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64)
     /// Runs a short blocking job on the reader thread, for example a search in an index file. Then delivers `.job`.
     func lookUp(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64)
+    /// Like `read`, for a client. Clients have their own threads, so that a replay delays no catch-up and no repair.
+    /// What is in the page cache does not wait for what is not.
+    func readRecords(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64)
+    /// Runs a job of several such reads, then delivers `.job`. The job may run twice: if a read would have to wait,
+    /// it fails, and the job is repeated on a thread that may wait.
+    func readRecords(_ job: @escaping @Sendable (any FileReader) -> Void, token: UInt64)
     /// Runs a long blocking job on a background thread, for example to write a snapshot. Then delivers `.job`.
     func run(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64)
     /// Runs a job that needs no disk, on a thread where it does not delay reads or writes. Then delivers `.job`.

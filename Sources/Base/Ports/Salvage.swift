@@ -18,7 +18,7 @@ package struct Salvage {
     fileprivate static func filler(_ count: Int) -> ByteSlice { ByteSlice([UInt8](repeating: filler, count: count)) }
 }
 
-extension Disk {
+extension FileReader {
     /// Like `read`, but continues after unreadable blocks (`EIO`), and returns filler bytes for them.
     package func salvage(_ file: DiskFile, offset: UInt64, count: Int) throws(DiskError) -> Salvage {
         do {
@@ -54,7 +54,9 @@ extension Disk {
         }
         return try read(file, block, attempts: attempts - 1)
     }
+}
 
+extension Disk {
     /// Overwrites the unreadable blocks that overlap `range`. Otherwise, a later write to a part of a block would fail.
     package func reclaim(_ file: DiskFile, _ range: Range<UInt64>) throws(DiskError) {
         let size = Salvage.blockSize

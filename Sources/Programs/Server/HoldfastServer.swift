@@ -55,6 +55,7 @@ package final class HoldfastServer {
         }
         do { try Node.requireKnownVersion(on: disk) } catch { throw .node(error, data: configuration.data) }
         let queue = try Self.system { () throws(SystemError) in try SystemDiskQueue(loop: loop, disk: disk) }
+        _ = try Self.system { () throws(SystemError) in try SenderPool(loop: loop) }
         queue.onDeletionFailed = { logger.warning("a file cannot be deleted; will retry", ["error": "\($0)"]) }
         try LogRebuild(disk: disk, configuration: configuration, logger: logger).resume()
         if configuration.formatsItself { try NodeBootstrap.formatIfEmpty(disk, configuration, loop, logger) }

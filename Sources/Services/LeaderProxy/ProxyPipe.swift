@@ -13,7 +13,8 @@ final class ProxyPipe: SessionPipe {
         /// Carries the `QueueSessions`.
         case queues
 
-        /// Maximum number of bytes that one side may send before the other side has consumed them.
+        /// Number of bytes that one side sends before the other side has consumed them. Small messages wait behind
+        /// these, so only a long round trip widens it: see `RelayStream`.
         var window: Int { self == .queues ? 1 << 20 : 256 << 10 }
     }
 
@@ -88,9 +89,9 @@ final class ProxyPipe: SessionPipe {
     /// Accepts a stream that another node has opened.
     static func accept(_ lane: Lane, _ number: UInt64, over link: RelayLink, _ proxy: LeaderProxy) -> ProxyPipe {
         let pipe = ProxyPipe(lane, to: link.peer, proxy)
-        pipe.stream = RelayStream(number: number, credit: lane.window, on: link, end: pipe)
+        pipe.stream = RelayStream(number: number, credit: RelayStream.maximumWindow, on: link, end: pipe)
         pipe.stream?.admit(.first)
-        link.send(.credit(stream: number, count: UInt32(lane.window)))
+        link.send(.credit(stream: number, count: UInt32(RelayStream.maximumWindow)))
         pipe.send(.status(proxy.status))
         return pipe
     }

@@ -142,3 +142,14 @@ package final class SimulatedDiskQueue: DiskQueue {
         jobs.removeAll()
     }
 }
+
+/// The simulated reader serves clients, too.
+extension SimulatedDiskQueue {
+    package func readRecords(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64) {
+        read(file, offset: offset, count: count, token: token)
+    }
+
+    package func readRecords(_ job: @escaping @Sendable (any FileReader) -> Void, token: UInt64) {
+        lookUp({ job($0) }, token: token)
+    }
+}

@@ -43,6 +43,15 @@ ssize_t holdfast_pread(int fd, void *bytes, size_t count, uint64_t offset) {
     RETRY(ssize_t, pread(fd, bytes, count, (off_t)offset))
 }
 
+ssize_t holdfast_pread_cached(int fd, void *bytes, size_t count, uint64_t offset) {
+    struct iovec piece = {.iov_base = bytes, .iov_len = count};
+    RETRY(ssize_t, preadv2(fd, &piece, 1, (off_t)offset, RWF_NOWAIT))
+}
+
+void holdfast_prefetch(int fd, uint64_t offset, uint64_t count) {
+    (void)posix_fadvise(fd, (off_t)offset, (off_t)count, POSIX_FADV_WILLNEED);
+}
+
 ssize_t holdfast_pwrite_pieces(int fd, const struct holdfast_piece *pieces, int count, uint64_t offset) {
     RETRY(ssize_t, pwritev(fd, (const struct iovec *)pieces, count, (off_t)offset))
 }

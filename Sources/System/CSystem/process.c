@@ -7,6 +7,7 @@
 #include <linux/futex.h>
 #include <malloc.h>
 #include <pthread.h>
+#include <sched.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -89,6 +90,36 @@ int holdfast_thread_set_background(void) {
     // On Linux, a nice value applies to a single thread if the thread id is given.
     pid_t thread = (pid_t)syscall(SYS_gettid);
     return setpriority(PRIO_PROCESS, (id_t)thread, 10) == 0 ? 0 : -errno;
+}
+
+/// Cores that the quota in `cpu.max` of a cgroup (version 2) pays for, rounded up; INT_MAX without a quota.
+static int quota_cores(const char *group) {
+    char path[PATH_MAX];
+    if (snprintf(path, sizeof path, "/sys/fs/cgroup%s/cpu.max", group) >= (int)sizeof path) return INT_MAX;
+    FILE *file = fopen(path, "re");
+    if (!file) return INT_MAX;
+    int quota = 0, period = 0;
+    int fields = fscanf(file, "%9d %9d", &quota, &period);
+    fclose(file);
+    return fields == 2 && quota > 0 && period > 0 ? (quota - 1) / period + 1 : INT_MAX;
+}
+
+int holdfast_usable_cores(void) {
+    cpu_set_t set;
+    int cores = sched_getaffinity(0, sizeof set, &set) == 0 ? CPU_COUNT(&set) : (int)sysconf(_SC_NPROCESSORS_ONLN);
+    char group[1024] = "";
+    FILE *file = fopen("/proc/self/cgroup", "re");
+    if (file) {
+        if (fscanf(file, "0::%1023s", group) != 1) group[0] = 0;
+        fclose(file);
+    }
+    // The quota of each enclosing group applies, too.
+    for (char *end = group + strlen(group); end; end = strrchr(group, '/')) {
+        *end = 0;
+        int quota = quota_cores(group);
+        if (quota < cores) cores = quota;
+    }
+    return cores < 1 ? 1 : cores;
 }
 
 int holdfast_tune_memory(void) {

@@ -233,6 +233,32 @@ struct QueueTests {
             view.next == 6 && view.raiseDeliveredLimit(now: .zero) == 22 && view.raiseDeliveredLimit(now: .zero) == nil)
     }
 
+    /// One message is committed in each millisecond, and a commit takes 100.
+    @Test func deliveriesKeepUpWithEvenlySpacedMessages() throws {
+        var leader = Leader()
+        let queue = try leader.declare("q")
+        var view = try leader.view(queue)
+        var raises = Deque<(limit: Int64, committedAt: Int)>()
+        var lateMessages: Int64 = 0
+        for time in 0..<1_500 {
+            leader.update([(queue, 1)])
+            if let raise = raises.first, raise.committedAt <= time {
+                try leader.settle(queue, 0..<0, deliveredLimit: raises.removeFirst().limit)
+            }
+            try leader.apply()
+            let partition = try #require(leader.broker.partition(PartitionKey(queue: queue)))
+            view.update(try #require(leader.broker.queue(ofTopic: queue)), partition)
+            while let offset = view.next, view.mayDeliver(offset) {
+                _ = view.deliver(.init(offset: offset, size: 0, priority: 0))
+            }
+            if let limit = view.raiseDeliveredLimit(now: .zero + .milliseconds(time)) {
+                raises.append((limit, time + 100))
+            }
+            if time >= 1_000 { lateMessages += view.ready.count }
+        }
+        #expect(lateMessages == 0 && raises.last?.limit ?? 0 < 2_500)
+    }
+
     @Test func theOldestMessageGoesFirstWhileTheGapsTakeTooMuchMemory() {
         var (view, random) = (ReadyMessages(), SplitMix64(seed: 2))
         let messages = (Int64(0)..<2_000).map {

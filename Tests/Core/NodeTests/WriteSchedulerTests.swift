@@ -9,7 +9,10 @@ private final class ScheduledLog {
     final class Client {
         let flow = WriteFlow()
         let size: Int
-        let maximumInFlight: Int
+        var maximumInFlight: Int
+        /// Time between a commit and the client's next write.
+        var pause = 0
+        var mostInFlight = 0
         var (inFlight, committedBytes, longest, readySince) = (0, 0, 0, 0)
 
         init(size: Int, inFlight: Int = .max) { (self.size, maximumInFlight) = (size, inFlight) }
@@ -26,6 +29,7 @@ private final class ScheduledLog {
 
     init(_ clients: [Client]) { self.clients = clients }
 
+    var windowBytes: Int { scheduler.windowBytes }
     private var time: Instant { Instant(sinceStart: .microseconds(now)) }
     private var log: WriteScheduler.Log {
         .init(
@@ -36,7 +40,7 @@ private final class ScheduledLog {
     /// Lets the window adapt for `seconds`, and then measures one second.
     func measure(after seconds: Int = 1) {
         for _ in 0..<seconds * 2000 { turn() }
-        for client in clients { (client.committedBytes, client.longest) = (0, 0) }
+        for client in clients { (client.committedBytes, client.longest, client.mostInFlight) = (0, 0, 0) }
         for _ in 0..<2000 { turn() }
     }
 
@@ -52,14 +56,15 @@ private final class ScheduledLog {
             guard let client = entry.client else { continue }
             client.inFlight -= 1
             client.committedBytes += entry.bytes
-            (client.longest, client.readySince) = (max(client.longest, now - client.readySince), now)
+            (client.longest, client.readySince) = (max(client.longest, now - client.readySince), now + client.pause)
         }
         _ = scheduler.takeTurns(log)
         for client in clients {
-            while client.inFlight < client.maximumInFlight,
+            while client.inFlight < client.maximumInFlight, now >= client.readySince,
                 scheduler.admit(client.size, of: client.flow, appliedIndex: applied, openIndex: log.openIndex, log)
             {
                 client.inFlight += 1
+                client.mostInFlight = max(client.mostInFlight, client.inFlight)
                 append(client.size, of: client)
             }
         }
@@ -82,6 +87,40 @@ private final class ScheduledLog {
         ScheduledLog(bulk + [small]).measure()
         #expect(small.committedBytes > 0 && small.longest <= 8000)
         #expect(bulk.allSatisfy { $0.committedBytes > 180_000_000 / producers })
+    }
+
+    @Test func besideASmallClientTheLogHasOneLargeRequestAtATime() {
+        let bulk = Client(size: 1_000_000)
+        let log = ScheduledLog([bulk, small])
+        log.bytesPerMicrosecond = 40
+        log.measure()
+        #expect(bulk.mostInFlight == 1 && bulk.committedBytes > 30_000_000)
+    }
+
+    @Test func betweenDistantNodesASmallWriteTakesAboutTwoCommits() {
+        let bulk = Client(size: 64_000)
+        let log = ScheduledLog([bulk, small])
+        (log.bytesPerMicrosecond, log.delay) = (12, 30_000)
+        log.measure(after: 4)
+        #expect(small.longest <= 75_000 && bulk.committedBytes > 9_000_000)
+    }
+
+    @Test func theWindowOpensWhenSmallClientsHaveLeft() {
+        let bulk = (0..<50).map { _ in Client(size: 16_000, inFlight: 20) }
+        let log = ScheduledLog(bulk + [small])
+        log.delay = 4_000
+        log.measure()
+        let shared = log.windowBytes
+        small.maximumInFlight = 0
+        log.measure(after: 0)
+        #expect(log.windowBytes > 4 * shared)
+    }
+
+    @Test func aClientThatWritesRarelyKeepsTheWindowShort() {
+        let log = ScheduledLog([Client(size: 200_000), small])
+        (log.delay, small.pause) = (2_000, 2_500_000)
+        log.measure(after: 7)
+        #expect(small.committedBytes > 0 && small.longest <= 8_000)
     }
 
     @Test func largeRequestsGetNoLargerShare() {

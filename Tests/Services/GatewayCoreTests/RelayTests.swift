@@ -32,6 +32,29 @@ struct RelayTests {
         #expect(notifications == ["notification " + text])
     }
 
+    @Test func aLongRoundTripWidensTheWindow() {
+        let window = caller.pipe.window
+        caller.notify(Note(String(repeating: "x", count: window / 2)))
+        leader.endTurn()
+        // The frames stay in the network while the clock moves.
+        nodes.cluster.clock.advance(milliseconds: 40)
+        nodes.cluster.settle()
+        caller.notify(Note(String(repeating: "x", count: 3 * window)))
+        leader.endTurn()
+        #expect(caller.pipe.backlogBytes == 0)
+    }
+
+    @Test func theRoundTripIsTheShortestRecentMeasurement() {
+        var timer = RoundTripTimer()
+        func measure(_ milliseconds: Int, at start: Int) -> Duration {
+            timer.onSent(inFlight: 100, at: .zero + .milliseconds(start))
+            for _ in 0..<2 { timer.onArrived(50, at: .zero + .milliseconds(start + milliseconds)) }
+            return timer.shortest
+        }
+        let results = [measure(500, at: 0), measure(1, at: 600), measure(40, at: 1_600), measure(40, at: 2_700)]
+        #expect(results == [500, 1, 1, 40].map(Duration.milliseconds))
+    }
+
     @Test func bytesWaitWhileTheLinkIsFull() throws {
         let transport = try #require(leader.node?.transport as? SimulatedTransport)
         transport.maximumClientFrame = 0

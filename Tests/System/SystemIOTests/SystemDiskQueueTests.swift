@@ -22,6 +22,7 @@ import Testing
             loop = try EventLoop.withManualClock()
             disk = try SystemDisk(root: root, exclusive: exclusive)
             queue = try SystemDiskQueue(loop: loop, disk: disk)
+            try SenderPool(loop: loop, cores: 2)
             queue.deliver = { [unowned self] in completions.append($0) }
         }
 
@@ -310,7 +311,57 @@ import Testing
         #expect(bench.disk.renumber(file) == nil)
     }
 
-    @Test func closingWhileTheReaderThreadSendsIsSafe() throws {
+    @Test func onlyLargeOutputGoesToASenderAndAFullSocketHoldsNone() throws {
+        let bench = try Bench(directory.path + "/d")
+        let senders = try #require(bench.loop.senders)
+        let server = try TestServer(loop: bench.loop, settings(), files: bench.queue)
+        defer { server.close() }
+        let clients = try (0..<5).map { _ in try RawClient(port: server.port, receiveBuffer: 16 * 1024) }
+        #expect(turn(bench.loop) { server.recorders.count == clients.count })
+        let connections = server.recorders.compactMap(\.connection)
+        let content = randomBytes(8 << 20, seed: 25)
+        for connection in connections { connection.send(ByteSlice(content).slice(0, 1_000)) }
+        #expect(turn(bench.loop) { connections.allSatisfy { $0.queuedBytes == 0 } } && senders.sentBytes == 0)
+        for connection in connections {
+            for start in stride(from: 1_000, to: content.count, by: 3_000) {
+                connection.send(ByteSlice(Array(content[start..<min(start + 3_000, content.count)])))
+            }
+        }
+        // There are more clients than threads, and only the last one reads.
+        #expect(turn(bench.loop) { connections.allSatisfy(\.isBlocked) } && senders.sentBytes > 0)
+        #expect(connections.allSatisfy { Int($0.bytesSent) + $0.queuedBytes == content.count })
+        #expect(
+            turn(bench.loop) {
+                clients[4].poll()
+                return clients[4].received.count >= content.count
+            })
+        #expect(clients[4].received == content)
+    }
+
+    /// Each job that needs the disk blocks here, as a replay would.
+    @Test func readsThatWaitForTheDiskDelayNeitherCachedOnesNorReplication() throws {
+        let bench = try Bench(directory.path + "/d")
+        let file = try bench.disk.open("segment", .createNew)
+        try bench.disk.write(file, offset: 0, [ByteSlice([1, 2, 3])])
+        let gates = (0..<5).map { _ in BinarySemaphore() }
+        for (token, gate) in gates.enumerated() {
+            let job: @Sendable (any FileReader) -> Void = { reader in
+                // The page cache has nothing beyond the end, so only the second run gets a result.
+                if case .success = Result(catching: { try reader.read(file, offset: 100, count: 1) }) { gate.wait() }
+            }
+            bench.queue.readRecords(job, token: UInt64(token))
+        }
+        bench.queue.readRecords({ _ in }, token: 10)
+        bench.queue.read(file, offset: 0, count: 3, token: 11)
+        #expect(turn(bench.loop) { bench.completions.count >= 2 } && bench.completions.count == 2)
+        for gate in gates { gate.signal() }
+        bench.queue.readRecords(file, offset: 1, count: 5, token: 12)
+        #expect(turn(bench.loop) { bench.completions.count == 8 })
+        #expect(
+            bench.completions.contains { if case .read(12, let bytes) = $0 { bytes.array == [2, 3] } else { false } })
+    }
+
+    @Test func closingWhileASenderThreadSendsIsSafe() throws {
         let bench = try Bench(directory.path + "/d")
         let file = try bench.disk.open("segment", .createNew)
         try bench.disk.write(file, offset: 0, [ByteSlice(randomBytes(1 << 20, seed: 24))])

@@ -55,6 +55,10 @@ package struct ReadyMessages: Sendable {
     private var deliveredBelow: Int64 = 0
     private var deliveredSinceRaise: Int64 = 0
     private var raisedAt = Instant.zero
+    /// Minimum distance between the next message and a new `deliveredLimit`, in messages.
+    private var minimumLead = Self.minimumRaise
+    /// Number of first deliveries since `minimumLead` has last grown.
+    private var deliveredSinceWait: Int64 = 0
 
     /// Offset below which the sizes of ready messages are counted in `measured`. Used only with a byte limit.
     package private(set) var measuredBelow: Int64 = 0
@@ -200,7 +204,10 @@ package struct ReadyMessages: Sendable {
         guard mayDeliver(message.offset) else { fatalError("ReadyMessages: \(message) is not below \(deliveredLimit)") }
         let attempts = take(message)
         deliveredBelow = max(deliveredBelow, message.offset + 1)
-        if attempts == nil { deliveredSinceRaise += 1 }
+        if attempts == nil {
+            deliveredSinceRaise += 1
+            deliveredSinceWait += 1
+        }
         return (attempts != nil || message.offset < redeliveredBelow, attempts ?? Attempts())
     }
 
@@ -245,15 +252,24 @@ package struct ReadyMessages: Sendable {
         if message.offset < measuredBelow { count(message) }
     }
 
-    /// New value for `QueueState.deliveredLimit`, which the caller must propose; nil if the limit is high enough. The
-    /// limit stays ahead by twice the number of recent deliveries, so that deliveries do not wait for commits.
+    /// New value for `QueueState.deliveredLimit`, which the caller must propose; nil if the limit is high enough.
+    ///
+    /// The limit stays ahead by twice the number of recent deliveries. That is too little if a commit takes longer
+    /// than those deliveries, so the distance doubles each time that a ready message has reached the committed limit.
     package mutating func raiseDeliveredLimit(now: Instant) -> Int64? {
         let front = max(deliveredBelow, next ?? end)
-        guard proposed - front <= max(deliveredSinceRaise, Self.minimumRaise / 2) else { return nil }
-        let pace = now - raisedAt < Self.paceWindow ? deliveredSinceRaise : 0
+        let isRecent = now - raisedAt < Self.paceWindow
+        if let next, !mayDeliver(next), isRecent, deliveredSinceWait > 0 {
+            // Messages that wait show the pace, too. Without deliveries, as in a failover, the distance stays.
+            minimumLead += min(minimumLead + min(ready.count, minimumLead), 4 * deliveredSinceWait)
+            deliveredSinceWait = 0
+        }
+        guard proposed - front <= max(deliveredSinceRaise, minimumLead / 2) else { return nil }
+        if !isRecent { minimumLead = max(minimumLead / 2, Self.minimumRaise) }
+        let pace = isRecent ? deliveredSinceRaise : 0
         deliveredSinceRaise = 0
         raisedAt = now
-        proposed = max(proposed, front + max(2 * pace, Self.minimumRaise))
+        proposed = max(proposed, front + max(2 * pace, minimumLead))
         return proposed
     }
 }

@@ -3,7 +3,7 @@ import HoldfastPorts
 
 /// Buffered reader of a file. Unreadable blocks (`EIO`) are replaced by filler bytes, which no checksum matches.
 package struct FileWindow {
-    let disk: any Disk
+    private let disk: any FileReader
     let file: DiskFile
     let size: UInt64
     private let windowSize: Int
@@ -17,7 +17,7 @@ package struct FileWindow {
     }
 
     /// Creates a reader that treats the file as if it ended at offset `end`.
-    package init(_ disk: any Disk, _ file: DiskFile, end: UInt64, windowSize: Int) {
+    package init(_ disk: any FileReader, _ file: DiskFile, end: UInt64, windowSize: Int) {
         self.disk = disk
         self.file = file
         self.windowSize = windowSize

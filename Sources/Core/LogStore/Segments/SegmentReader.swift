@@ -14,6 +14,7 @@ package struct SegmentReader {
 
     private let segment: StoredSegment
     private let positions: ArraySlice<EntryPosition>
+    private let disk: any Disk
     private let file: DiskFile
     private var window: FileWindow
     private var readCount = 0
@@ -21,6 +22,7 @@ package struct SegmentReader {
     package var index: UInt64 { segment.first + UInt64(max(readCount, 1)) - 1 }
 
     package init(_ disk: any Disk, _ segment: StoredSegment) throws(DiskError) {
+        self.disk = disk
         self.segment = segment
         switch segment.positions {
         case .resident(let resident): positions = resident
@@ -35,7 +37,7 @@ package struct SegmentReader {
         }
     }
 
-    package func close() { window.disk.close(file) }
+    package func close() { disk.close(file) }
 
     /// Reads the next command; nil at the end. Fails with `EBADMSG` at the first damaged entry.
     package mutating func next() throws(DiskError) -> Command? {

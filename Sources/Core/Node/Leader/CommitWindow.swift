@@ -3,16 +3,20 @@ import HoldfastBytes
 /// Number of uncommitted bytes that the cluster commits within a target time. It is learnt from the commit times of
 /// entries, as delay-based congestion control learns a window (TCP Vegas).
 ///
-/// The target is a multiple of the base time: the commit time of a small entry in an idle log. So distant nodes and
+/// There are two targets. A small write waits for the whole window, so the `shared` one is short. Each sync has a fixed
+/// cost, so bulk writes need the longer `bulk` one to fill a disk.
+///
+/// A target is a multiple of the base time: the commit time of a small entry in an idle log. So distant nodes and
 /// slow syncs do not limit throughput. A log that is never idle hides the base time, so a probe measures it (as in
 /// BBR's ProbeRTT): bulk writes pause, and the leader commits an empty entry.
 struct CommitWindow {
-    private static let baseTimesPerTarget = 5
     /// A period lasts this many base times, and at least `minimumPeriod`. It has at most one probe.
     private static let baseTimesPerPeriod = 100
     private static let minimumPeriod = Duration.seconds(1)
 
-    private(set) var bytes: Int
+    /// Sizes of the two windows, in bytes.
+    private(set) var shared: Int
+    private(set) var bulk: Int
     private let limits: ClosedRange<Int>
     private let minimumTarget: Duration
     /// Shortest commit time of this period and of the two periods before it; nil for a period without a sync.
@@ -24,12 +28,20 @@ struct CommitWindow {
     private var hasIdleSample = false
 
     init(_ settings: NodeSettings) {
-        bytes = min(settings.minimumWindowBytes, settings.maximumUncommittedBytes)
-        limits = bytes...settings.maximumUncommittedBytes
+        shared = min(settings.minimumWindowBytes, settings.maximumUncommittedBytes)
+        bulk = shared
+        limits = shared...settings.maximumUncommittedBytes
         minimumTarget = settings.commitTarget
     }
 
-    var target: Duration { max(minimumTarget, (baseTime ?? .zero) * Self.baseTimesPerTarget) }
+    private var sharedTarget: Duration { max(minimumTarget, (baseTime ?? .zero) * 2) }
+
+    /// On ext4, the sync of a large write takes three disk operations, and that of a small write only one. Twenty base
+    /// times make that cost negligible. Between distant nodes, the base time is mostly the round trip, and five do.
+    private var bulkTarget: Duration {
+        let base = baseTime ?? .zero
+        return max(minimumTarget, base * 5, min(base * 20, .milliseconds(100)))
+    }
 
     /// Whether the period is over, but has not shown the base time.
     func needsProbe(at now: Instant) -> Bool { !hasIdleSample && now >= periodEnd }
@@ -37,15 +49,16 @@ struct CommitWindow {
     /// Learns from an entry whose commit has taken `time`. `backlog` is its size plus that of the uncommitted entries
     /// before it, in bytes.
     mutating func onCommit(backlog: Int, time: Duration) {
+        shared = adapt(shared, to: sharedTarget, backlog: backlog, time: time)
+        bulk = max(adapt(bulk, to: bulkTarget, backlog: backlog, time: time), shared)
+    }
+
+    private func adapt(_ bytes: Int, to target: Duration, backlog: Int, time: Duration) -> Int {
         let target = target.wholeNanoseconds
         let time = max(time.wholeNanoseconds, 1)
         let estimate = Int(Int128(backlog) * Int128(min(target, 2 * time)) / Int128(time))
-        if time <= target {
-            bytes = max(bytes, estimate)
-        } else if estimate < bytes {
-            bytes -= (bytes - estimate) / 4
-        }
-        bytes = min(max(bytes, limits.lowerBound), limits.upperBound)
+        let new = time <= target ? max(bytes, estimate) : bytes - max(bytes - estimate, 0) / 4
+        return min(max(new, limits.lowerBound), limits.upperBound)
     }
 
     /// Learns the base time from an entry whose commit has included a sync.

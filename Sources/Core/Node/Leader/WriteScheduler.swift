@@ -17,8 +17,35 @@ package final class WriteFlow {
     }
 
     fileprivate var round = Round()
+    /// Time until which the client counts as a bulk producer.
+    fileprivate var isBulkUntil = Instant.zero
 
     package init() {}
+}
+
+/// Tells whether any client is making only small writes. It samples one client's round at a time.
+private struct SmallClients {
+    /// Time for which a bulk write marks its client as a bulk producer.
+    static let bulkTime = Duration.seconds(1)
+    private static let holdTimes = Duration.milliseconds(250)...Duration.seconds(10)
+
+    /// A client whose current round began with a small write. That may be the first of a burst.
+    var candidate: WriteFlow?
+    private var lastSeen: Instant?
+    /// Time for which small clients count as present after a write. It covers three of their recent pauses.
+    private var holdTime = Duration.seconds(1)
+
+    func arePresent(at now: Instant) -> Bool { lastSeen.map { now - $0 < holdTime } ?? false }
+
+    mutating func onApplied(_ index: UInt64, at now: Instant) {
+        guard let flow = candidate, flow.round.index <= index else { return }
+        candidate = nil
+        guard now >= flow.isBulkUntil else { return }
+        if let pause = lastSeen.map({ now - $0 }), pause < Self.holdTimes.upperBound {
+            holdTime = min(max(pause * 3, holdTime - pause / 2, Self.holdTimes.lowerBound), Self.holdTimes.upperBound)
+        }
+        lastSeen = now
+    }
 }
 
 /// Decides whose records enter the log next, so that a bulk producer does not delay other clients.
@@ -57,6 +84,10 @@ struct WriteScheduler {
     /// Index of the last entry with bulk writes; `max` until that entry is appended.
     private var bulkIndex: UInt64 = 0
     private var probe = Probe.none
+    private var smallClients = SmallClients()
+    /// Whether small clients were present at the last call of `endTurn` or `onApplied`, and the time of that call.
+    private var isShared = false
+    private var now = Instant.zero
 
     init(_ settings: NodeSettings, term: UInt64) {
         self.term = term
@@ -68,9 +99,9 @@ struct WriteScheduler {
 
     var waitingCount: Int { waiting.count }
 
-    /// Number of uncommitted bytes from which bulk writes wait. Two large writes always fit, so that the disks can
-    /// write one while the network carries the other.
-    var windowBytes: Int { max(window.bytes, quantum * 3 / 2) }
+    /// Number of uncommitted bytes from which bulk writes wait. Without small clients, two large writes always fit, so
+    /// that the disks can write one while the network carries the other.
+    var windowBytes: Int { isShared ? window.shared : max(window.bulk, quantum * 3 / 2) }
 
     /// Whether `flow` may write `bytes` now. If not, it is queued for a turn. Most calls do not evaluate `log`.
     mutating func admit(
@@ -81,9 +112,11 @@ struct WriteScheduler {
         defer { flow.round = round }
         if round.term != term || round.index <= appliedIndex {
             round = WriteFlow.Round(term: term, index: openIndex, allowance: smallBytes)
+            if smallClients.candidate == nil, now >= flow.isBulkUntil { smallClients.candidate = flow }
         }
         if bytes > round.allowance {
-            guard waiting.isEmpty, room(log()) > 0 else {
+            flow.isBulkUntil = now + SmallClients.bulkTime
+            guard waiting.isEmpty, fits(bytes, into: room(log())) else {
                 round.isWaiting = true
                 waiting.append((flow, bytes))
                 return false
@@ -96,24 +129,32 @@ struct WriteScheduler {
         return true
     }
 
-    /// Free bytes in the window. One bulk write fits if no other is uncommitted, so small writes cannot starve it.
-    private func room(_ log: Log) -> Int {
+    /// Free bytes in the window, and whether no bulk write is uncommitted.
+    private typealias Room = (bytes: Int, isEmpty: Bool)
+
+    private func room(_ log: Log) -> Room {
         // Two followers can commit without the leader. Its disk must keep up, or load would look like a slow disk.
         let lag = log.unflushedBytes - log.uncommittedBytes
-        guard probe == .none, lag <= Self.maximumLagWindows * windowBytes else { return 0 }
-        return max(windowBytes - log.uncommittedBytes, bulkIndex <= log.appliedIndex ? 1 : 0)
+        guard probe == .none, lag <= Self.maximumLagWindows * max(windowBytes, quantum) else { return (0, false) }
+        return (windowBytes - log.uncommittedBytes, bulkIndex <= log.appliedIndex)
     }
 
-    func hasTurns(_ log: Log) -> Bool { !waiting.isEmpty && room(log) > 0 }
+    /// One bulk write always fits, so small writes cannot starve it. Beside small clients, no further one may overrun
+    /// the window.
+    private func fits(_ bytes: Int, into room: Room) -> Bool { room.isEmpty || room.bytes >= (isShared ? bytes : 1) }
+
+    func hasTurns(_ log: Log) -> Bool { waiting.first.map { fits($0.bytes, into: room(log)) } ?? false }
 
     /// Gives turns to as many waiting clients as fit into the window, and returns these clients.
     mutating func takeTurns(_ log: Log) -> [WriteFlow] {
         var flows = [WriteFlow]()
         var room = room(log)
-        while room > 0, let (flow, bytes) = waiting.popFirst() {
+        while let (flow, bytes) = waiting.first, fits(bytes, into: room) {
+            waiting.removeFirst()
+            flow.isBulkUntil = now + SmallClients.bulkTime
             quantum = min(max(quantum - quantum / 16, bytes, quantumLimits.lowerBound), quantumLimits.upperBound)
             flow.round = .init(term: term, index: log.openIndex, allowance: max(bytes, quantum), isBulk: true)
-            room -= flow.round.allowance
+            room = (room.bytes - flow.round.allowance, false)
             flows.append(flow)
         }
         return flows
@@ -129,6 +170,7 @@ struct WriteScheduler {
     /// Call this when all admitted writes are appended. Returns whether the leader must append an empty entry now.
     /// Most calls do not evaluate `log`.
     mutating func endTurn(_ log: @autoclosure () -> Log, at now: Instant) -> Bool {
+        advance(to: now)
         if bulkIndex == .max { bulkIndex = log().openIndex - 1 }
         if probe == .none, !waiting.isEmpty, window.needsProbe(at: now) { probe = .draining }
         guard probe == .draining, bulkIndex <= log().appliedIndex else { return false }
@@ -136,7 +178,14 @@ struct WriteScheduler {
         return true
     }
 
+    private mutating func advance(to now: Instant) {
+        self.now = now
+        isShared = smallClients.arePresent(at: now)
+    }
+
     mutating func onApplied(_ proposal: PendingProposals.Proposal, isSynced: Bool, at now: Instant) {
+        smallClients.onApplied(proposal.index, at: now)
+        advance(to: now)
         let time = now - proposal.time
         let isProbe = probe == .appended(index: proposal.index)
         if isProbe { probe = .none }

@@ -10,6 +10,8 @@ struct FileRange: Sendable {
     private static let windowBytes = 128 << 10
     /// Ranges that are at most this many bytes apart are read together, which is cheaper than another system call.
     private static let maximumGap: UInt64 = 512
+    /// Number of reads that one job keeps in the disk's queue. More would delay the writes of the log.
+    private static let readsInFlight = 16
 
     let range: StoredRange
     let entry: EntryLocation
@@ -19,8 +21,26 @@ struct FileRange: Sendable {
     var end: UInt64 { start + UInt64(range.length) }
 
     /// Reads `parts`, which are in log order, and returns those that do not match their checksums. Blocks.
-    static func mismatches(in parts: ArraySlice<FileRange>, on disk: any Disk) -> [FileRange] {
+    static func mismatches(in parts: ArraySlice<FileRange>, on disk: any FileReader) -> [FileRange] {
+        let runs = runs(in: parts)
         var found: [FileRange] = []
+        var announced = 0
+        for (position, run) in runs.enumerated() {
+            while announced < min(position + readsInFlight, runs.count) {
+                disk.prefetch(runs[announced].file, runs[announced].bytes)
+                announced += 1
+            }
+            var window = FileWindow(disk, run.file, end: run.bytes.upperBound, windowSize: windowBytes)
+            found += run.parts.filter { !$0.isIntact(in: &window) }
+        }
+        return found
+    }
+
+    /// Ranges that are read together.
+    private typealias Run = (file: DiskFile, bytes: Range<UInt64>, parts: ArraySlice<FileRange>)
+
+    private static func runs(in parts: ArraySlice<FileRange>) -> [Run] {
+        var runs: [Run] = []
         var rest = parts
         while let first = rest.first {
             var end = first.end
@@ -29,11 +49,10 @@ struct FileRange: Sendable {
                 end = max(end, part.end)
                 return true
             }
-            var window = FileWindow(disk, first.entry.file, end: end, windowSize: windowBytes)
-            found += run.filter { !$0.isIntact(in: &window) }
+            runs.append((first.entry.file, first.start..<end, run))
             rest = rest.dropFirst(run.count)
         }
-        return found
+        return runs
     }
 
     private func isIntact(in window: inout FileWindow) -> Bool {

@@ -9,8 +9,9 @@ import HoldfastReplication
 /// An entry may have batches of thousands of partitions. So only the wanted ranges are read, verified and kept in
 /// memory. If a range does not match its checksums, the checksum of its whole entry decides.
 package final class LogReader {
-    /// Approximate number of bytes that one job verifies, so that a large response does not block the reader thread.
+    /// Approximate number of bytes, and number of ranges, that one job verifies. Other readers get their turn then.
     private static let verifyBytes = 4 << 20
+    private static let verifyRanges = 512
 
     private let context: NodeContext
     private let storage: Storage
@@ -70,13 +71,13 @@ package final class LogReader {
             return respond(read)
         }
         var byteCount = 0
-        let parts = read.onDisk[start...].prefix { part in
+        let parts = read.onDisk[start...].prefix(Self.verifyRanges).prefix { part in
             guard byteCount < Self.verifyBytes else { return false }
             byteCount += part.range.length
             return true
         }
         context.metrics.verifiedBytes += UInt64(byteCount)
-        storage.lookUp({ FileRange.mismatches(in: parts, on: $0) }) { [unowned self] result in
+        storage.readRecords({ FileRange.mismatches(in: parts, on: $0) }) { [unowned self] result in
             verifyEntries(of: result.value?[...] ?? parts, for: read) { [unowned self] in
                 verify(read, from: parts.endIndex, respond)
             }
@@ -120,7 +121,7 @@ package final class LogReader {
     private func readFromDisk(_ part: FileRange, _ respond: @escaping (ByteSlice?) -> Void) {
         let range = part.range
         context.metrics.verifiedBytes += UInt64(range.length)
-        storage.readBytes(part.entry.file, offset: part.start, count: range.length) { [unowned self] bytes in
+        storage.readRecords(part.entry.file, offset: part.start, count: range.length) { [unowned self] bytes in
             guard storage.log.holds(part.entry) else { return respond(nil) }
             guard let bytes, range.matches(bytes) else {
                 return readPayload(at: part.entry) { payload in

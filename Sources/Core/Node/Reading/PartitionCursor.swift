@@ -5,7 +5,8 @@ import HoldfastBytes
 /// offset index from disk, and remote segments from the bucket. Each function calls its callback at once if everything
 /// is in memory.
 package final class PartitionCursor {
-    private static let maximumReads = 128
+    /// Maximum number of reads in flight. They can all be in the disk's queue, before the writes of the log.
+    private static let maximumReads = 32
 
     package enum Location {
         /// Ranges with the batches from the offset on; never empty.

@@ -113,6 +113,20 @@ package final class Storage {
         disk.read(file, offset: offset, count: count, token: work.addRead(completed))
     }
 
+    /// Like `readBytes`, for a client. See `DiskQueue.readRecords`.
+    package func readRecords(_ file: DiskFile, offset: UInt64, count: Int, then done: @escaping (ByteSlice?) -> Void) {
+        reads.onSubmitted(at: context.ticks)
+        disk.readRecords(file, offset: offset, count: count, token: work.addRead(done))
+    }
+
+    /// Runs a job that reads for a client. It may run twice, and its last result counts.
+    package func readRecords<Value: Sendable>(
+        _ job: @escaping @Sendable (any FileReader) -> Value, then done: @escaping (Result<Value, DiskError>) -> Void
+    ) {
+        let result = JobResult<Value>()
+        disk.readRecords({ result.value = job($0) }, token: addLookUp(result, done))
+    }
+
     /// Reads one entry. The result is nil if the entry cannot be read or is damaged.
     package func readEntry(_ location: EntryLocation, then completed: @escaping (LogEntry?) -> Void) {
         readBytes(location.file, offset: location.headerOffset, count: location.byteCount) { bytes in
@@ -168,12 +182,19 @@ package final class Storage {
         then completed: @escaping (Result<Value, DiskError>) -> Void
     ) {
         let result = JobResult<Value>()
-        reads.onSubmitted(at: context.ticks)
-        let token = work.addJob { [unowned self] failure in
-            reads.onFinished(at: context.ticks)
-            completed(result.outcome(failure))
-        }
+        let token = addLookUp(result, completed)
         disk.lookUp({ (disk: any Disk) throws(DiskError) in result.value = try job(disk) }, token: token)
+    }
+
+    /// Returns the token of a job that counts as a read.
+    private func addLookUp<Value>(_ result: JobResult<Value>, _ done: @escaping (Result<Value, DiskError>) -> Void)
+        -> UInt64
+    {
+        reads.onSubmitted(at: context.ticks)
+        return work.addJob { [unowned self] failure in
+            reads.onFinished(at: context.ticks)
+            done(result.outcome(failure))
+        }
     }
 
     /// Runs `job` on another thread. It may compute for long, but not use the disk.

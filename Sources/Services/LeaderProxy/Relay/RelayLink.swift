@@ -4,8 +4,12 @@ import HoldfastPorts
 
 /// All streams on the link to one other node. They send in round-robin order and share `budget`.
 final class RelayLink {
-    /// Maximum number of bytes in flight in one direction, over all streams. This limits the delay of other streams.
-    static let budget = 2 << 20
+    /// Maximum number of bytes in flight in one direction, over all streams.
+    static let budget = 2 * RelayStream.maximumWindow
+    /// Maximum number of bytes that wait for the network. On a slow link, this limits the delay of other streams.
+    private static let maximumQueuedBytes = 256 << 10
+    /// Number of arrived bytes from which they are reported.
+    private static let reportBytes = 128 << 10
     /// Maximum number of bytes that a stream sends before the next one has its turn.
     static let chunkBytes = 64 << 10
     /// Number of arrived bytes that show a busy link. The statuses of idle pipes need much longer to reach it.
@@ -25,11 +29,15 @@ final class RelayLink {
     /// Last time at which another `busyBytes` had arrived. A stream's status may wait behind those of other streams.
     private(set) var lastBusy = Instant.zero
     private var bytesSinceBusy = 0
+    private var roundTrip = RoundTripTimer()
 
     init(to peer: NodeID, of node: Node) {
         self.peer = peer
         self.node = node
     }
+
+    /// Number of bytes that a gigabit link carries in one round trip.
+    var bytesPerRoundTrip: Int { Int(clamping: roundTrip.shortest.wholeNanoseconds / 8) }
 
     /// Sends a message. The refusal of a stream is its first message, and `arrived` needs no position.
     func send(_ message: RelayMessage) {
@@ -46,11 +54,15 @@ final class RelayLink {
 
     /// Sends the bytes of waiting streams while the link has capacity.
     func proceed() {
-        while !ready.isEmpty, bytesInFlight < Self.budget, node.transport.hasCapacity(for: Self.chunkBytes, to: peer) {
+        while !ready.isEmpty, bytesInFlight < Self.budget, node.transport.hasCapacity(for: Self.chunkBytes, to: peer),
+            bytesInFlight < 2 * Self.reportBytes
+                || node.transport.queuedBytes(to: peer, in: .relay) < Self.maximumQueuedBytes
+        {
             let stream = ready.removeFirst()
             let limit = min(Self.chunkBytes, Self.budget - bytesInFlight)
             guard let (pieces, count) = stream.takeTurn(limit: limit) else { continue }
             bytesInFlight += count
+            roundTrip.onSent(inFlight: bytesInFlight, at: node.clock.now)
             send(.bytes(stream: stream.number, pieces))
             if stream.endTurn() { ready.append(stream) }
         }
@@ -64,13 +76,14 @@ final class RelayLink {
             bytesSinceBusy = 0
         }
         unreportedBytes += count
-        guard unreportedBytes >= Self.budget / 4 else { return }
+        guard unreportedBytes >= Self.reportBytes else { return }
         send(.arrived(count: UInt32(clamping: unreportedBytes)))
         unreportedBytes = 0
     }
 
     func onArrived(_ count: Int) {
         bytesInFlight = max(bytesInFlight - count, 0)
+        roundTrip.onArrived(count, at: node.clock.now)
         proceed()
     }
 
@@ -78,5 +91,33 @@ final class RelayLink {
     func abandon() {
         for stream in streams.values { stream.forget() }
         ready = []
+    }
+}
+
+/// Measures the time from sending a byte to the report of its arrival, for one byte at a time. Reports come only after
+/// further bytes, and bytes can wait for the network, so only the shortest recent time is the round trip.
+struct RoundTripTimer {
+    private static let period = Duration.seconds(1)
+
+    /// Number of bytes whose arrival ends the current measurement, and its start.
+    private var probe: (bytes: Int, start: Instant)?
+    private var current: (shortest: Duration, end: Instant) = (.zero, .zero)
+    private var previous: Duration?
+
+    /// Shortest time in the last two periods that had a measurement; zero before the first.
+    var shortest: Duration { min(current.shortest, previous ?? current.shortest) }
+
+    mutating func onSent(inFlight: Int, at now: Instant) { if probe == nil { probe = (inFlight, now) } }
+
+    mutating func onArrived(_ count: Int, at now: Instant) {
+        probe?.bytes -= count
+        guard let (bytes, start) = probe, bytes <= 0 else { return }
+        probe = nil
+        guard now >= current.end else {
+            current.shortest = min(current.shortest, now - start)
+            return
+        }
+        previous = now < current.end + Self.period ? current.shortest : nil
+        current = (now - start, now + Self.period)
     }
 }

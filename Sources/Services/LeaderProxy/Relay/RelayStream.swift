@@ -2,7 +2,12 @@ import HoldfastBytes
 import HoldfastNode
 
 /// Bytes of one `ProxyPipe`, with flow control in both directions. The window acts like a socket's buffer.
+///
+/// The receiver gives credit for `maximumWindow`. The sender uses only its lane's window, or what the link carries in
+/// one round trip if that is more.
 final class RelayStream {
+    static let maximumWindow = 4 << 20
+
     let number: UInt64
     private let window: Int
     /// Link that carries the stream; nil when the stream has ended.
@@ -10,7 +15,7 @@ final class RelayStream {
     private var end: ProxyPipe?
     private var output = Deque<ByteSlice>()
     private(set) var queuedBytes = 0
-    /// Bytes that this side may still send.
+    /// Bytes that the other side would still accept.
     private var credit: Int
     private var isQueued = false
     /// Bytes that were received and not yet given back as credit.
@@ -47,21 +52,28 @@ final class RelayStream {
     }
 
     func onCredit(_ count: Int) {
-        credit = min(credit + count, window)
+        credit = min(credit + count, Self.maximumWindow)
         end?.onCredit()
         enqueueIfReady()
     }
 
+    /// Number of bytes that this side may send now.
+    private var sendableBytes: Int {
+        let reach = min(max(window, link?.bytesPerRoundTrip ?? 0), Self.maximumWindow)
+        return max(min(queuedBytes, credit - (Self.maximumWindow - reach)), 0)
+    }
+
     private func enqueueIfReady() {
-        guard !isQueued, queuedBytes > 0, credit > 0 else { return }
+        guard !isQueued, sendableBytes > 0 else { return }
         isQueued = true
         link?.enqueue(self)
     }
 
-    /// Takes up to `limit` bytes from the queue; nil if the stream has ended. `endTurn` must follow.
+    /// Takes up to `limit` bytes from the queue; nil if the stream has ended or must wait. `endTurn` must follow
+    /// any other result.
     func takeTurn(limit: Int) -> (pieces: [ByteSlice], count: Int)? {
-        guard link != nil else { return nil }
-        let count = min(limit, credit, queuedBytes)
+        guard link != nil, endTurn() else { return nil }
+        let count = min(limit, sendableBytes)
         var pieces: [ByteSlice] = []
         var missing = count
         while missing > 0, let piece = output.first {
@@ -78,7 +90,7 @@ final class RelayStream {
 
     /// Finishes the stream's turn to send. Returns whether it has more bytes and credit, and so needs another turn.
     func endTurn() -> Bool {
-        isQueued = queuedBytes > 0 && credit > 0
+        isQueued = sendableBytes > 0
         return isQueued
     }
 
@@ -97,7 +109,7 @@ final class RelayStream {
 
     func onBytes(_ bytes: ByteSlice) {
         uncreditedBytes += bytes.count
-        guard uncreditedBytes <= window else { return abort(reason: "the other node exceeded the window") }
+        guard uncreditedBytes <= Self.maximumWindow else { return abort(reason: "the other node exceeded the window") }
         end?.onBytes(bytes)
     }
 

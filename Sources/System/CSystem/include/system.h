@@ -130,6 +130,10 @@ int holdfast_open_directory(const char *path);
 /// Locks the file for this process, without waiting. Returns -EWOULDBLOCK if another process has the lock.
 int holdfast_lock_exclusive(int fd);
 ssize_t holdfast_pread(int fd, void *bytes, size_t count, uint64_t offset);
+/// Reads only what is in the page cache. Returns -EOPNOTSUPP if the file system cannot tell.
+ssize_t holdfast_pread_cached(int fd, void *bytes, size_t count, uint64_t offset);
+/// Starts to read a range into the page cache. It is a hint, so it reports no error.
+void holdfast_prefetch(int fd, uint64_t offset, uint64_t count);
 ssize_t holdfast_pwrite_pieces(int fd, const struct holdfast_piece *pieces, int count, uint64_t offset);
 int holdfast_fdatasync(int fd);
 int holdfast_fsync(int fd);
@@ -211,6 +215,8 @@ int holdfast_announce_entry_traps(void);
 void holdfast_trap_entry(uint64_t index, uint64_t term, uint8_t kind);
 /// Sets the name that a crash prints for a kind of command. At most 47 bytes are kept.
 void holdfast_trap_name_kind(uint8_t kind, const char *name);
+/// Number of cores that the process may use: its affinity, limited by the CPU quota of its cgroup. At least 1.
+int holdfast_usable_cores(void);
 /// Lowers the scheduling and I/O priority of the calling thread.
 int holdfast_thread_set_background(void);
 

@@ -9,7 +9,4 @@ package final class DiskMetrics: Sendable {
     package let directWrites = Atomic<UInt64>(0)
     /// Number of batches in each group commit.
     package let batchesPerGroupCommit = LogLinearHistogram()
-    package let readBytes = LogLinearHistogram()
-    /// Number of bytes sent by each `FileSend`, a job that sends parts of files to a socket.
-    package let sendBytes = LogLinearHistogram()
 }

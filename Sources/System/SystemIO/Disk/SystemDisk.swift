@@ -135,6 +135,11 @@ package final class SystemDisk: Disk {
             orMapping: { parked throws(DiskError) in try parked.read(offset: offset, count: count) })
     }
 
+    package func prefetch(_ file: DiskFile, _ range: Range<UInt64>) {
+        guard let open = table.withLock({ $0.files[file.id] }), !range.isEmpty else { return }
+        withExtendedLifetime(open) { holdfast_prefetch(open.descriptor, range.lowerBound, UInt64(range.count)) }
+    }
+
     /// Uses the mapping of a parked file that cannot be opened again, for example because it was deleted.
     private func reading<Value>(
         _ file: DiskFile, _ operation: String, _ body: (OpenFile) throws(DiskError) -> Value,

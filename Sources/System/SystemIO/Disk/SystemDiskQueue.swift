@@ -2,10 +2,11 @@ import HoldfastBytes
 import HoldfastCSystem
 import HoldfastPorts
 
-/// Asynchronous disk of a node, with five threads:
+/// Asynchronous disk of a node, with these threads:
 /// - The log writer runs batches of operations (group commit).
 /// - The deleter deletes the files that the log writer has discarded.
-/// - The reader serves reads, short lookups, and file ranges for sockets.
+/// - The reader serves the reads of replication and repair, and short lookups.
+/// - The `RecordReaders` serve the reads of clients.
 /// - Two background threads of low priority run long file jobs and computations.
 ///
 /// For the event-loop thread only. After a batch has failed, no further batch is executed or completed. Reads and jobs
@@ -26,15 +27,12 @@ package final class SystemDiskQueue: DiskQueue {
     private let jobs = WorkQueue<Job>()
     private let computations = WorkQueue<Job>()
     private var completions: Mailbox<DiskCompletion>
-    private var sendResults: Mailbox<FileSend.Result>
+    private let recordReaders: RecordReaders
     private var deletionFailures: Mailbox<DiskError>
-    private var senders: [UInt64: (FileSend.Result) -> Void] = [:]
-    private var nextSend: UInt64 = 1
     private var threads: [WorkerThread] = []
 
     private enum ReadWork: Sendable {
         case read(DiskFile, offset: UInt64, count: Int, token: UInt64)
-        case send(FileSend)
         case job(Job)
     }
 
@@ -49,7 +47,7 @@ package final class SystemDiskQueue: DiskQueue {
         // The handlers need `self`, which is not initialised yet. They reach it through `reference`, set below.
         let reference = WeakOwner()
         completions = loop.makeMailbox { reference.owner?.received($0) }
-        sendResults = loop.makeMailbox { reference.owner?.received($0) }
+        recordReaders = try RecordReaders(disk)
         deletionFailures = loop.makeMailbox { for failure in $0 { reference.owner?.onDeletionFailed?(failure) } }
         reference.owner = self
         do throws(SystemError) {
@@ -74,6 +72,7 @@ package final class SystemDiskQueue: DiskQueue {
         computations.close()
         for thread in threads { thread.join() }
         threads = []
+        recordReaders.shutDown()
     }
 
     package func submit(_ operations: [DiskOperation], token: UInt64) {
@@ -92,23 +91,22 @@ package final class SystemDiskQueue: DiskQueue {
         reads.push(.job(Job(token: token, run: job)))
     }
 
+    package func readRecords(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64) {
+        recordReaders.run({ Self.read(file, offset: offset, count: count, token: token, from: $0) }) {
+            [completions] in completions.post($0)
+        }
+    }
+
+    package func readRecords(_ job: @escaping @Sendable (any FileReader) -> Void, token: UInt64) {
+        recordReaders.run(job) { [completions] in completions.post(.job(token: token, nil)) }
+    }
+
     package func run(_ job: @escaping @Sendable (any Disk) throws(DiskError) -> Void, token: UInt64) {
         jobs.push(Job(token: token, run: job))
     }
 
     package func compute(_ job: @escaping @Sendable () -> Void, token: UInt64) {
         computations.push(Job(token: token, run: { _ in job() }))
-    }
-
-    /// Sends `chunks` on the reader thread, then calls `done` on the loop. Until then, do not use or close `socket`.
-    func send(
-        _ chunks: [FileChunk], skipping: Int, to socket: Int32, tls: TLSStream?,
-        _ done: @escaping (FileSend.Result) -> Void
-    ) {
-        let id = nextSend
-        nextSend += 1
-        senders[id] = done
-        reads.push(.send(FileSend(id: id, disk: disk, socket: socket, tls: tls, chunks: chunks, skipped: skipping)))
     }
 
     private func received(_ messages: [DiskCompletion]) {
@@ -119,10 +117,6 @@ package final class SystemDiskQueue: DiskQueue {
             }
             deliver?(message)
         }
-    }
-
-    private func received(_ results: [FileSend.Result]) {
-        for result in results { senders.removeValue(forKey: result.id)?(result) }
     }
 }
 
@@ -135,7 +129,6 @@ extension SystemDiskQueue {
         let jobs = jobs
         let computations = computations
         let completions = completions
-        let sendResults = sendResults
         let disk = disk
         let metrics = metrics
         let deleter = FileDeleter(disk: disk)
@@ -145,7 +138,7 @@ extension SystemDiskQueue {
         threads.append(
             try WorkerThread("file-deleter") { deleter.run { failures.post($0) } })
         threads.append(
-            try WorkerThread("disk-reader") { Self.readFiles(reads, disk, metrics, completions, sendResults) })
+            try WorkerThread("disk-reader") { Self.readFiles(reads, disk, completions) })
         threads.append(
             try WorkerThread("disk-jobs") { Self.runJobs(jobs, disk, completions) })
         threads.append(
@@ -167,28 +160,23 @@ extension SystemDiskQueue {
         }
     }
 
-    private static func readFiles(
-        _ reads: WorkQueue<ReadWork>, _ disk: SystemDisk, _ metrics: DiskMetrics,
-        _ completions: Mailbox<DiskCompletion>, _ sendResults: Mailbox<FileSend.Result>
-    ) {
+    private static func readFiles(_ reads: WorkQueue<ReadWork>, _ disk: SystemDisk, _ done: Mailbox<DiskCompletion>) {
         while let taken = reads.takeAll() {
             for work in taken {
                 switch work {
                 case .read(let file, let offset, let count, let token):
-                    do throws(DiskError) {
-                        let bytes = try disk.read(file, offset: offset, count: count)
-                        metrics.readBytes.record(UInt64(bytes.count))
-                        completions.post(.read(token: token, bytes))
-                    } catch {
-                        completions.post(.readFailed(token: token, error))
-                    }
-                case .send(let send):
-                    let result = send.perform()
-                    metrics.sendBytes.record(UInt64(result.sent))
-                    sendResults.post(result)
-                case .job(let job): run(job, disk, completions)
+                    done.post(read(file, offset: offset, count: count, token: token, from: disk))
+                case .job(let job): run(job, disk, done)
                 }
             }
+        }
+    }
+
+    private static func read(_ file: DiskFile, offset: UInt64, count: Int, token: UInt64, from disk: any FileReader)
+        -> DiskCompletion
+    {
+        do { return .read(token: token, try disk.read(file, offset: offset, count: count)) } catch {
+            return .readFailed(token: token, error)
         }
     }
 

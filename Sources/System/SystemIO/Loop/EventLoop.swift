@@ -19,6 +19,9 @@ package final class EventLoop: Clock {
     /// Monotonic time that a test sets by hand; nil if the loop reads the system's clock.
     var manualTime: Instant?
 
+    /// Threads for large output; nil if the loop sends everything itself. File ranges need them.
+    package internal(set) var senders: SenderPool?
+
     let waker: Waker
     private let epoll: Int32
     private var registrations: [Registration] = []

@@ -17,17 +17,18 @@ extension Connection: TurnFlushable {
         queueFlush()
     }
 
-    /// Queues a part of a file, which a disk thread sends. The connection closes if `file` is closed before that, so a
+    /// Queues a part of a file, which a sender thread sends. The connection closes if `file` is closed before that, so a
     /// client that does not read holds neither a descriptor nor the space of a deleted file.
     package func send(file: DiskFile, offset: UInt64, length: Int) {
         guard length >= 0 else { fatalError("file chunk of \(length) bytes") }
         guard state == .open, length > 0 else { return }
-        output.append(.file(FileChunk(file: file, offset: offset, length: length)))
+        guard let files else { fatalError("connection \(id) has a file chunk and no disk queue") }
+        output.append(.file(FileChunk(disk: files.disk, file: file, offset: offset, length: length)))
         queueFlush()
     }
 
     func queueFlush() {
-        guard !isFlushQueued, !isBlocked, !readerOwnsSocket else { return }
+        guard !isFlushQueued, !isBlocked, !isLent else { return }
         isFlushQueued = true
         loop.flushAtTurnEnd(self)
     }
@@ -36,23 +37,22 @@ extension Connection: TurnFlushable {
 
     func flushAtTurnEnd() {
         isFlushQueued = false
-        guard state == .open || state == .flushing, !isBlocked, !readerOwnsSocket else { return }
+        guard state == .open || state == .flushing, !isBlocked, !isLent else { return }
         let hadOutput = !output.isEmpty
         var budget = settings.writeBudget
         while !output.isEmpty {
-            let files = output.headFiles()
-            if !files.isEmpty { return startFileSend(files) }
+            if needsSender { return lendSocket() }
             // Let other connections write, too. The event loop sends the rest in its next iteration, without a wait.
             if budget <= 0 { return queueFlush() }
-            let sent = writeGathered()
-            guard sent > 0 else { return }
-            budget -= sent
-            if settings.isPeer, output.isEmpty, state == .open, let handler {
-                for piece in handler.nextOutput(for: self) { output.append(.bytes(piece)) }
-            }
+            let before = output.count
+            let step = writer.write(&output, using: loop.pieces)
+            budget -= before - output.count
+            guard finish(step, sent: before - output.count) else { return }
         }
         finishFlush(hadOutput: hadOutput)
     }
+
+    private var writer: SocketWriter { SocketWriter(socket: descriptor, tls: tls) }
 
     private func finishFlush(hadOutput: Bool) {
         if state == .flushing {
@@ -62,57 +62,45 @@ extension Connection: TurnFlushable {
         }
     }
 
-    /// Sends queued bytes with one system call. Returns the byte count; 0 if the socket is full or has failed.
-    private func writeGathered() -> Int {
-        let (used, bytes, fileFollows) = output.gather(
-            loop.pieces, capacity: EventLoop.vectorCapacity, maximumBytes: tls == nil ? .max : TLSStream.batchBytes)
-        let sent =
-            tls?.send(UnsafeBufferPointer(start: loop.pieces, count: used), count: bytes)
-            ?? holdfast_send(descriptor, loop.pieces, Int32(used), fileFollows ? 1 : 0)
-        if sent == -Int(EAGAIN) {
-            block()
-            return 0
-        }
-        if sent < 0 {
-            close(.failed(SystemError("sending", peer, errno: Int32(-sent))))
-            return 0
-        }
+    /// Handles the result of a write. Returns whether the socket may take more.
+    private func finish(_ step: SocketWriter.Step, sent: Int) -> Bool {
         countSent(sent)
-        output.advance(sent)
-        if sent < bytes, tls == nil {
-            block()
-            return 0
+        switch step {
+        case .progressed:
+            if settings.isPeer, output.isEmpty, state == .open, let handler {
+                for piece in handler.nextOutput(for: self) { output.append(.bytes(piece)) }
+            }
+            return true
+        case .blocked:
+            isBlocked = true
+            updateInterest()
+        case .socketFailed(let errno): close(.failed(SystemError("sending", peer, errno: errno)))
+        case .fileFailed(let failure): close(.fileFailed(failure))
         }
-        return sent
+        return false
     }
 
-    private func block() {
-        isBlocked = true
-        updateInterest()
+    // MARK: Sender threads
+
+    /// After `limitUnsent`, the loop must know at all times what the kernel has taken. Such a socket takes little.
+    private var needsSender: Bool {
+        output.headFile != nil || output.count >= loop.senders?.minimumBytes ?? .max && !limitsUnsent
     }
 
-    // MARK: File chunks
-
-    private func startFileSend(_ chunks: [FileChunk]) {
-        guard let files else { fatalError("connection \(id) has a file chunk and no disk queue") }
-        readerOwnsSocket = true
-        files.send(chunks, skipping: output.headWritten, to: descriptor, tls: tls) { self.finishFileSend($0) }
+    private func lendSocket() {
+        guard let senders = loop.senders else { fatalError("connection \(id) has a file chunk and no sender threads") }
+        isLent = true
+        senders.send(output.prefix(bytes: SenderPool.jobBytes), with: writer, id: id) { self.takeSocketBack($0) }
     }
 
-    private func finishFileSend(_ result: FileSend.Result) {
-        readerOwnsSocket = false
+    private func takeSocketBack(_ result: SenderPool.Result) {
+        isLent = false
         guard state != .closed else {
             holdfast_close(descriptor)
             return
         }
-        countSent(result.sent)
         output.advance(result.sent)
-        switch result.outcome {
-        case .progressed:
-            if output.isEmpty { finishFlush(hadOutput: true) } else { queueFlush() }
-        case .blocked: block()
-        case .socketFailed(let errno): close(.failed(SystemError("sending", peer, errno: errno)))
-        case .fileFailed(let failure): close(.fileFailed(failure))
-        }
+        guard finish(result.step, sent: result.sent) else { return }
+        if output.isEmpty { finishFlush(hadOutput: true) } else { queueFlush() }
     }
 }

@@ -4,8 +4,8 @@ import HoldfastCSystem
 
 /// Non-blocking TCP connection, with or without TLS. For the event-loop thread only.
 ///
-/// Queued output is written at the end of each iteration of the event loop, in as few system calls as possible. File
-/// ranges are sent by a disk thread; meanwhile no other thread writes to the socket or closes it.
+/// Queued output is written at the end of each iteration of the event loop, in as few system calls as possible. Large
+/// output and file ranges are sent by the `SenderPool`; meanwhile no other thread writes to the socket or closes it.
 package final class Connection {
     /// Id of the connection, unique within its event loop.
     package let id: UInt64
@@ -40,7 +40,8 @@ package final class Connection {
     var output = OutputQueue()
     var isFlushQueued = false
     var isBlocked = false
-    var readerOwnsSocket = false
+    /// Whether a sender thread has the socket.
+    var isLent = false
     var reachabilityTimer: TimerID?
     /// Last result of `transmittedBytes`; nil without `limitUnsent`.
     private var transmitted: Int?
@@ -131,6 +132,8 @@ package final class Connection {
         set { assembler.maximumFrame = newValue }
     }
 
+    var limitsUnsent: Bool { transmitted != nil }
+
     func countReceived(_ count: Int) { bytesReceived += UInt64(count) }
     func countSent(_ count: Int) { bytesSent += UInt64(count) }
 }
@@ -181,16 +184,16 @@ extension Connection {
         guard state != .closed else { return }
         // Ignore an error: the kernel then still sends the bytes, which can only cause duplicates.
         if transmittedBytes() < bytesSent, state == .open { _ = holdfast_reset_on_close(descriptor) }
-        if state != .lingering, !readerOwnsSocket { tls?.sendCloseNotify() }
+        if state != .lingering, !isLent { tls?.sendCloseNotify() }
         state = .closed
         if let timer = closing.timer { loop.cancel(timer) }
         if let reachabilityTimer { loop.cancel(reachabilityTimer) }
         output.removeAll()
         endLargeFrame()
         loop.unregister(descriptor)
-        if readerOwnsSocket {
-            // `shutdown` ends a running sendfile. Do not close the descriptor yet: a new connection could get the same
-            // number while the disk thread still writes. `finishFileSend` closes it.
+        if isLent {
+            // `shutdown` ends a running job. Do not close the descriptor yet: a new connection could get the same
+            // number while the sender thread still writes. `takeSocketBack` closes it.
             holdfast_shutdown(descriptor)
         } else {
             holdfast_close(descriptor)

@@ -2,8 +2,8 @@ import HoldfastBytes
 import HoldfastCSystem
 
 /// Queued output of a connection, in order: byte slices, which are not copied, and parts of files.
-struct OutputQueue {
-    enum Chunk {
+struct OutputQueue: Sendable {
+    enum Chunk: Sendable {
         case bytes(ByteSlice)
         case file(FileChunk)
 
@@ -14,6 +14,10 @@ struct OutputQueue {
             }
         }
     }
+
+    /// Maximum number of chunks in a `prefix`. It is at least the number that one `gather` takes: after a full socket,
+    /// `TLSStream` needs the same bytes again.
+    private static let maximumPrefixChunks = 4 * EventLoop.vectorCapacity
 
     private var chunks = Deque<Chunk>()
     /// Number of bytes of the first chunk that are already sent.
@@ -35,14 +39,18 @@ struct OutputQueue {
         count = 0
     }
 
-    /// Returns the consecutive file ranges at the front of the queue; empty if the queue begins with bytes in memory.
-    func headFiles() -> [FileChunk] {
-        var files: [FileChunk] = []
-        for chunk in chunks {
-            guard case .file(let file) = chunk, files.count < 64 else { break }
-            files.append(file)
+    /// The file range at the front of the queue; nil if the queue begins with bytes in memory.
+    var headFile: FileChunk? { if case .file(let file)? = chunks.first { file } else { nil } }
+
+    /// A copy of the front of the queue, with about `bytes` bytes.
+    func prefix(bytes: Int) -> OutputQueue {
+        var front = OutputQueue()
+        for chunk in chunks.prefix(Self.maximumPrefixChunks) {
+            front.append(chunk)
+            if front.count - headWritten >= bytes { break }
         }
-        return files
+        front.advance(headWritten)
+        return front
     }
 
     /// Fills `pieces` with the bytes at the front of the queue. `fileFollows` is true if a part of a file comes next.

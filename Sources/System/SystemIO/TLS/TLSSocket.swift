@@ -52,6 +52,15 @@ final class TLSSocket {
     /// Reserves memory for the records of `count` bytes of plaintext.
     func reserve(_ count: Int) { records.reserve(count + count / 64 + 128) }
 
+    /// Removes the collected records that are not sent yet.
+    func takeRecords() -> ByteSlice {
+        defer {
+            records = ByteWriter(capacity: 0)
+            sent = 0
+        }
+        return records.finish().dropFirst(sent)
+    }
+
     /// Sends the collected records. Returns 0 if all are sent, and otherwise a negative errno.
     func flush() -> Int {
         guard unsentBytes > 0 else { return 0 }

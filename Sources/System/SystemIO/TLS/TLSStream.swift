@@ -6,7 +6,8 @@ import Synchronization
 /// TLS connection whose handshake is complete. Its methods stand in for recv, sendmsg and sendfile: they return a
 /// number of plaintext bytes, or a negative errno.
 ///
-/// The event loop may receive while the disk reader sends. `lock` protects the state that both use.
+/// The event loop may receive while a sender thread sends. `lock` protects the state that both use. A sender holds it
+/// for one record at a time, and not during its system calls, so that it does not stall the loop.
 package final class TLSStream: @unchecked Sendable {
     /// Maximum plaintext of one record, in bytes (RFC 8446, §5.1).
     static let recordBytes = 16 << 10
@@ -30,8 +31,10 @@ package final class TLSStream: @unchecked Sendable {
     private let socket: TLSSocket
     /// Result of all further calls of `receive`; nil while the connection is open.
     private var end: Int?
-    /// Number of bytes that are encrypted, but count as sent only when the kernel has taken all their records.
-    private var encryptedBytes = 0
+    /// Whether `send` has records that the kernel has not taken yet. No later record may overtake them.
+    private var isSending = false
+    /// Those records, and the size of their plaintext in bytes. Only the thread that has the socket uses it.
+    private var unsent: (records: ByteSlice, plaintextBytes: Int)?
 
     init(_ session: TLSSession, descriptor: Int32) {
         self.session = session
@@ -63,7 +66,7 @@ package final class TLSStream: @unchecked Sendable {
                 records += 1
             } while hasBufferedInput && count < buffer.count && records < Self.maximumRecordsPerRead
             // Reading can cause alerts. They must not pile up for a client that does not read them.
-            if encryptedBytes == 0 { _ = socket.flush() }
+            if !isSending { _ = socket.flush() }
             if socket.unsentBytes > 2 * Self.batchBytes {
                 end = -Int(EPROTO)
                 hasBufferedInput = true
@@ -84,20 +87,35 @@ package final class TLSStream: @unchecked Sendable {
     /// Sends `pieces`, which have `count` bytes, at most `batchBytes`. After EAGAIN, the next call must begin with the
     /// same bytes. That call returns only the count of the earlier one.
     func send(_ pieces: UnsafeBufferPointer<holdfast_piece>, count: Int) -> Int {
-        lock.withLock { _ in
-            if encryptedBytes == 0 {
+        if unsent == nil {
+            lock.withLock { _ in
+                isSending = true
                 socket.reserve(count)
-                guard encrypt(pieces, count: count) else { return -Int(EPIPE) }
-                encryptedBytes = count
             }
-            let result = socket.flush()
-            return result < 0 ? result : exchange(&encryptedBytes, with: 0)
+            guard encrypt(pieces, count: count) else { return -Int(EPIPE) }
+            unsent = (lock.withLock { _ in socket.takeRecords() }, count)
         }
+        guard let (records, plaintextBytes) = unsent else { return 0 }
+        let sent = records.withUnsafeBytes { bytes in
+            var piece = holdfast_piece(base: bytes.baseAddress, length: bytes.count)
+            return holdfast_send(descriptor, &piece, 1, 0)
+        }
+        guard sent == records.count else {
+            if sent > 0 { unsent?.records = records.dropFirst(sent) }
+            return sent < 0 ? sent : -Int(EAGAIN)
+        }
+        unsent = nil
+        lock.withLock { _ in
+            isSending = false
+            // A read may have caused an alert meanwhile.
+            _ = socket.flush()
+        }
+        return plaintextBytes
     }
 
     /// Sends at most `count` bytes of a file. Blocks while it reads them. Returns 0 at the end of the file.
     func send(file: Int32, offset: UInt64, count: Int) -> Int {
-        if lock.withLock({ _ in encryptedBytes > 0 }) { return send(.init(start: nil, count: 0), count: 0) }
+        if unsent != nil { return send(.init(start: nil, count: 0), count: 0) }
         return withUnsafeTemporaryAllocation(byteCount: min(count, Self.batchBytes), alignment: 16) { buffer in
             let size = holdfast_pread(file, buffer.baseAddress, buffer.count, offset)
             guard size > 0 else { return size }
@@ -110,7 +128,7 @@ package final class TLSStream: @unchecked Sendable {
     /// Sends TLS's close_notify alert, unless the socket is full or has failed.
     func sendCloseNotify() {
         lock.withLock { _ in
-            guard end ?? 0 == 0, socket.end == nil else { return }
+            guard end ?? 0 == 0, socket.end == nil, !isSending else { return }
             session.sendCloseNotify()
             _ = socket.flush()
         }
@@ -141,11 +159,13 @@ package final class TLSStream: @unchecked Sendable {
 
     private func encrypt(_ bytes: UnsafeRawBufferPointer) -> Bool {
         // The other side may have asked for smaller records (RFC 6066, §4).
-        var done = 0
-        while done < bytes.count {
-            guard case .done(let count) = session.write(.init(rebasing: bytes[done...])) else { return false }
-            done += count
+        lock.withLock { _ in
+            var done = 0
+            while done < bytes.count {
+                guard case .done(let count) = session.write(.init(rebasing: bytes[done...])) else { return false }
+                done += count
+            }
+            return true
         }
-        return true
     }
 }
